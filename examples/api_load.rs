@@ -60,7 +60,7 @@ impl Connection {
         Ok(Self { sender })
     }
 
-    async fn ask(&mut self, method: Method, path: &str, body: String) -> anyhow::Result<Bytes> {
+    async fn request(&mut self, method: Method, path: &str, body: String) -> anyhow::Result<Bytes> {
         let request = Request::builder()
             .method(method)
             .uri(path)
@@ -69,9 +69,9 @@ impl Connection {
             .header("x-openstack-ironic-api-version", "1.99")
             .body(Full::new(Bytes::from(body)))?;
         self.sender.ready().await?;
-        let answer = self.sender.send_request(request).await?;
-        let status = answer.status();
-        let body = answer.into_body().collect().await?.to_bytes();
+        let response = self.sender.send_request(request).await?;
+        let status = response.status();
+        let body = response.into_body().collect().await?.to_bytes();
         if !status.is_success() {
             bail!("{path}: {status}: {}", String::from_utf8_lossy(&body));
         }
@@ -88,25 +88,31 @@ impl Load {
         match self.kind {
             Kind::Show => {
                 let path = format!("/v1/nodes/sim-{node:05}");
-                connection.ask(Method::GET, &path, String::new()).await?;
+                connection
+                    .request(Method::GET, &path, String::new())
+                    .await?;
             }
             Kind::List => {
                 let path = format!("/v1/nodes?limit={PAGE}");
-                connection.ask(Method::GET, &path, String::new()).await?;
+                connection
+                    .request(Method::GET, &path, String::new())
+                    .await?;
             }
             Kind::Detail => {
                 let path = format!("/v1/nodes/detail?limit={PAGE}");
-                connection.ask(Method::GET, &path, String::new()).await?;
+                connection
+                    .request(Method::GET, &path, String::new())
+                    .await?;
             }
             Kind::Patch => {
                 let path = format!("/v1/nodes/sim-{node:05}");
                 let body = format!(r#"[{{"op":"add","path":"/extra/load","value":{number}}}]"#);
-                connection.ask(Method::PATCH, &path, body).await?;
+                connection.request(Method::PATCH, &path, body).await?;
             }
             Kind::Create => {
                 let name = self.first + number;
                 let body = format!(r#"{{"driver":"fake-hardware","name":"load-{name}"}}"#);
-                connection.ask(Method::POST, "/v1/nodes", body).await?;
+                connection.request(Method::POST, "/v1/nodes", body).await?;
             }
             Kind::Walk => self.walk(connection).await?,
         }
@@ -117,7 +123,9 @@ impl Load {
         let (mut seen, mut marker) = (0, String::new());
         loop {
             let path = format!("/v1/nodes?limit={PAGE}{marker}");
-            let body = connection.ask(Method::GET, &path, String::new()).await?;
+            let body = connection
+                .request(Method::GET, &path, String::new())
+                .await?;
             let page: serde_json::Value = serde_json::from_slice(&body)?;
             let nodes = page["nodes"].as_array().context("a list has nodes")?;
             seen += nodes.len();
@@ -161,15 +169,15 @@ fn kind(word: &str) -> anyhow::Result<Kind> {
 }
 
 fn at(sorted: &[Duration], percent: usize) -> f64 {
-    let place = (sorted.len() * percent / 100).min(sorted.len().saturating_sub(1));
+    let index = (sorted.len() * percent / 100).min(sorted.len().saturating_sub(1));
     sorted
-        .get(place)
+        .get(index)
         .map_or(f64::NAN, |took| took.as_secs_f64() * 1000.0)
 }
 
 fn main() -> anyhow::Result<()> {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let [what, count, connections, ports, nodes, rest @ ..] = &words[..] else {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let [what, count, connections, ports, nodes, rest @ ..] = &arguments[..] else {
         bail!("usage: api_load KIND COUNT CONNECTIONS PORT[,PORT...] NODES [FIRST]");
     };
     let load = Arc::new(Load {

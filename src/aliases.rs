@@ -40,14 +40,14 @@ mod tests {
             .alias("show")
             .arg(Arg::new("all").long("all").alias("every"));
         let command = Command::new("baton").subcommand(list);
-        let told = |line: &str| warnings(line.split(' ').map(str::to_owned), &command);
+        let warnings_for = |line: &str| warnings(line.split(' ').map(str::to_owned), &command);
         let expected = [
             "`show` is now called `list`",
             "`--every` is now called `--all`",
         ];
-        assert_eq!(told("baton show --every=x"), expected);
+        assert_eq!(warnings_for("baton show --every=x"), expected);
         assert_eq!(
-            told("baton list --all show -- --every"),
+            warnings_for("baton list --all show -- --every"),
             Vec::<String>::new()
         );
     }

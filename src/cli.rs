@@ -3,7 +3,7 @@
 
 use crate::{aliases, cluster, help, output, run, simulators};
 use anyhow::Context as _;
-use baton_api::{Case, Policy, PolicyError, check_audit_log};
+use baton_api::{Policy, PolicyCase, PolicyError, check_audit_log};
 use baton_bmc_sim::command::BmcSimArgs;
 use baton_bmc_sim::dev::DevArgs;
 use baton_cli::FleetCommand;
@@ -147,7 +147,7 @@ pub(crate) fn main() -> ExitCode {
     match dispatch(cli.command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            output::complain(&format!("baton: {error:#}"));
+            output::print_error(&format!("baton: {error:#}"));
             ExitCode::from(exit_code(&error))
         }
     }
@@ -206,13 +206,13 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
         Command::Config(ConfigCommand::FromIronic { files }) => {
             let FromIronic { toml, taken, left } = from_ironic(&files)?;
             output::print(&toml);
-            output::complain(&format!(
+            output::print_error(&format!(
                 "converted {taken} options; {left} are commented out, each with the reason"
             ));
             if let Err(errors) = Config::parse("the new file", &toml, &Environment::empty()) {
-                output::complain("fix these errors before you start baton with it:");
+                output::print_error("fix these errors before you start baton with it:");
                 for problem in errors.problems {
-                    output::complain(&format!("  {problem}"));
+                    output::print_error(&format!("  {problem}"));
                 }
             }
         }
@@ -233,7 +233,7 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
                 output::print(&actions.join("\n"));
                 return Ok(());
             };
-            let case = Case {
+            let case = PolicyCase {
                 action,
                 user,
                 user_domain,
@@ -311,11 +311,11 @@ mod tests {
         let error = nova.context("no compute client").expect_err("an error");
         assert_eq!(exit_code(&error), EXIT_CONFIG);
         assert_eq!(exit_code(&anyhow::anyhow!("the disk is gone")), 1);
-        for (expelled, told) in [(true, EXIT_CONFIG), (false, 1)] {
+        for (expelled, expected) in [(true, EXIT_CONFIG), (false, 1)] {
             let what = "a reason".into();
             let ended: Result<(), _> = Err(Fatal { what, expelled });
             let error = ended.context("it ended").expect_err("an error");
-            assert_eq!(exit_code(&error), told);
+            assert_eq!(exit_code(&error), expected);
         }
     }
 }

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 /// How long a joining conductor retries its request for an ID, in addition to two session periods.
 /// By then, a dead member with the same host name is known to be down.
-const JOIN_PATIENCE: Duration = Duration::from_secs(5);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `baton cluster`
 #[derive(Debug, Subcommand)]
@@ -120,7 +120,7 @@ pub(crate) async fn run(command: ClusterCommand) -> anyhow::Result<()> {
             days,
             ca_days,
         } => {
-            let wanted = certs::Wanted {
+            let wanted = certs::CertsRequest {
                 hosts,
                 shared,
                 dir: out,
@@ -155,7 +155,7 @@ async fn join(config: &Config, given: Vec<String>) -> anyhow::Result<String> {
     if entry.via.is_empty() {
         bail!("set the address of a member with --via HOST:PORT or in `[cluster] join`");
     }
-    entry.patience = JOIN_PATIENCE + config.session_periods().ttl * 2;
+    entry.join_timeout = JOIN_TIMEOUT + config.session_periods().ttl * 2;
     let (cluster, conductor) = Cluster::prepare(options, clocks::env()).await?;
     Ok(format!(
         "this conductor ({}) can join cluster {cluster} as conductor {conductor}\n",

@@ -19,7 +19,7 @@ fn is_accepted(line: &str) -> bool {
 }
 
 /// Returns all spellings of an argument. For a free-form value, one placeholder is used.
-fn ways(arg: &Arg) -> Vec<String> {
+fn spellings(arg: &Arg) -> Vec<String> {
     let mut names: Vec<String> = arg
         .get_long()
         .map(|long| format!("--{long}"))
@@ -72,7 +72,7 @@ fn lines(command: &Command, path: &str) -> Vec<String> {
     let (required, optional): (Vec<&Arg>, Vec<&Arg>) = command
         .get_arguments()
         .partition(|arg| arg.is_required_set());
-    let required: Vec<Vec<String>> = required.into_iter().map(ways).collect();
+    let required: Vec<Vec<String>> = required.into_iter().map(spellings).collect();
     // Builds a line with the first spelling of each required argument, except for the one that
     // `other` replaces.
     let line = |other: Option<(usize, &String)>| {
@@ -90,7 +90,7 @@ fn lines(command: &Command, path: &str) -> Vec<String> {
     for (at, ways) in required.iter().enumerate() {
         lines.extend(ways.iter().map(|way| line(Some((at, way)))));
     }
-    let optional: Vec<String> = optional.into_iter().flat_map(ways).collect();
+    let optional: Vec<String> = optional.into_iter().flat_map(spellings).collect();
     let others: Vec<String> = optional.iter().flat_map(|way| with_values(way)).collect();
     for way in &optional {
         let alone: Vec<String> = with_values(way)

@@ -14,17 +14,17 @@ pub(crate) fn print(text: &str) {
     if let Err(error) = written
         && error.kind() != ErrorKind::BrokenPipe
     {
-        complain(&format!("baton: cannot write to standard output: {error}"));
+        print_error(&format!("baton: cannot write to standard output: {error}"));
     }
 }
 
 /// Prints a warning on standard error, so that programs do not mistake it for output.
 pub(crate) fn warn(text: &str) {
-    complain(&format!("warning: {text}"));
+    print_error(&format!("warning: {text}"));
 }
 
 /// Prints a text on standard error. A write error is ignored, because it cannot be reported
 /// anywhere.
-pub(crate) fn complain(text: &str) {
+pub(crate) fn print_error(text: &str) {
     drop(writeln!(stderr().lock(), "{}", for_terminal(text)));
 }

@@ -15,7 +15,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// The watchdog interval if the service manager has set none. It is long, because the notifications
 /// then have no effect.
-const UNWATCHED: Duration = Duration::from_secs(24 * 3600);
+const WATCHDOG_FALLBACK: Duration = Duration::from_secs(24 * 3600);
 
 /// Runs one conductor until SIGTERM or Ctrl-C.
 pub(crate) fn run(file: Option<&Path>) -> anyhow::Result<()> {
@@ -51,16 +51,16 @@ async fn serve(
         scheme(config.admin.cert_file.is_some()),
         process.listeners.admin
     ));
-    tell(NotifyState::Ready);
+    notify_systemd(NotifyState::Ready);
     // The watchdog is notified from the thread of the actors, so the service manager restarts the
     // process if that thread hangs.
-    let watchdog = sd_notify::watchdog_enabled().unwrap_or(UNWATCHED);
+    let watchdog = sd_notify::watchdog_enabled().unwrap_or(WATCHDOG_FALLBACK);
     let mut alive = tokio::time::interval(watchdog / 2);
     loop {
         tokio::select! {
             biased;
             () = stop.received() => break,
-            _ = alive.tick() => tell(NotifyState::Watchdog),
+            _ = alive.tick() => notify_systemd(NotifyState::Watchdog),
             fatal = process.cluster.failed() => {
                 let why = if fatal.expelled {
                     "the cluster refuses this process"
@@ -71,14 +71,14 @@ async fn serve(
             }
             () = process.cluster.asked_to_leave() => {
                 tracing::info!("leaving the cluster");
-                tell(NotifyState::Stopping);
+                notify_systemd(NotifyState::Stopping);
                 return process.leave(config.conductor.graceful_shutdown_timeout).await;
             }
             _ = hangup.recv() => reload(&mut config, file, &log, &process),
         }
     }
     tracing::info!("stopping");
-    tell(NotifyState::Stopping);
+    notify_systemd(NotifyState::Stopping);
     process
         .stop(config.conductor.graceful_shutdown_timeout)
         .await;
@@ -86,7 +86,7 @@ async fn serve(
 }
 
 /// Notifies systemd, if it started this process.
-fn tell(state: NotifyState<'_>) {
+fn notify_systemd(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::warn!(%error, "could not notify the service manager");
     }

@@ -146,8 +146,8 @@ impl Process {
     }
 
     /// Stops as [`Process::stop`] does, and leaves the cluster permanently.
-    pub(crate) async fn leave(self, patience: Duration) -> anyhow::Result<()> {
-        let cluster = self.end_work(patience).await;
+    pub(crate) async fn leave(self, drain_timeout: Duration) -> anyhow::Result<()> {
+        let cluster = self.end_work(drain_timeout).await;
         let aside = cluster.leave().await.context(
             "this conductor has stopped, but the others have not confirmed that it has left the cluster; run `baton \
              cluster status` on another one",
@@ -159,13 +159,13 @@ impl Process {
     /// Stops gracefully: hands the nodes over, stops accepting requests, ends the sessions and
     /// closes the log. `drain_timeout` limits the wait for work that no other conductor could
     /// finish.
-    pub(crate) async fn stop(self, patience: Duration) {
-        self.end_work(patience).await.shutdown().await;
+    pub(crate) async fn stop(self, drain_timeout: Duration) {
+        self.end_work(drain_timeout).await.shutdown().await;
     }
 
-    async fn end_work(self, patience: Duration) -> Cluster {
+    async fn end_work(self, drain_timeout: Duration) -> Cluster {
         self.cluster.vitals().stopping();
-        self.conductor.drain(patience).await;
+        self.conductor.drain(drain_timeout).await;
         self.listeners.close().await;
         self.conductor.stop().await;
         self.notifications.stop().await;

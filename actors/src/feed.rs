@@ -35,7 +35,7 @@ pub(crate) struct Touched {
 #[derive(Default)]
 pub struct ChangeFeed {
     touched: Mutex<Touched>,
-    news: Notify,
+    notify: Notify,
 }
 
 /// Signals that there are changes; [`ChangeFeed::take`] returns them.
@@ -46,7 +46,7 @@ impl ChangeFeed {
     pub(crate) fn changes(self: Arc<Self>) -> impl Stream<Item = Changed> {
         stream::unfold(self, |feed| async move {
             tokio::time::sleep(PACE).await;
-            feed.news.notified().await;
+            feed.notify.notified().await;
             Some((Changed, feed))
         })
     }
@@ -76,7 +76,7 @@ impl ChangeSink for ChangeFeed {
         }
         drop(touched);
         if any {
-            self.news.notify_one();
+            self.notify.notify_one();
         }
     }
 
@@ -84,6 +84,6 @@ impl ChangeSink for ChangeFeed {
         let mut touched = self.touched();
         (touched.everything, touched.replaced) = (true, true);
         drop(touched);
-        self.news.notify_one();
+        self.notify.notify_one();
     }
 }

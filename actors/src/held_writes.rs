@@ -8,7 +8,7 @@
 
 use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;
-use baton_model::machine::{Answer, BmcError, Call};
+use baton_model::machine::{BmcError, Call, CallResponse};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
 use baton_model::port::machine::Machines;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Interval for checking whether the file exists.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// BMCs whose power commands can be held back.
 struct HeldWrites {
@@ -38,7 +38,7 @@ pub(crate) fn holdable(bmc: Arc<dyn Machines>) -> Arc<dyn Machines> {
     }
 }
 
-fn note(file: &Path, suffix: &str, line: &str) {
+fn append_line(file: &Path, suffix: &str, line: &str) {
     let written = OpenOptions::new()
         .create(true)
         .append(true)
@@ -61,7 +61,7 @@ impl Machines for HeldWrites {
         target: &'a BmcTarget,
         call: &'a Call,
         budget: Duration,
-    ) -> BoxFuture<'a, Result<Answer, BmcError>> {
+    ) -> BoxFuture<'a, Result<CallResponse, BmcError>> {
         let Call::Send { command, session } = call else {
             return self.inner.call(target, call, budget);
         };
@@ -73,15 +73,15 @@ impl Machines for HeldWrites {
             // future.
             let (inner, file) = (self.inner.clone(), self.file.clone());
             let (target, call) = (target.clone(), call.clone());
-            let what = format!("{command} in {session}");
+            let description = format!("{command} in {session}");
             let held = tokio::runtime::Handle::current().spawn(async move {
-                note(&file, ".reached", &what);
+                append_line(&file, ".reached", &description);
                 while file.exists() {
-                    tokio::time::sleep(LOOK_EVERY).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
                 let result = inner.call(&target, &call, budget).await;
                 let ended = result.as_ref().map(drop);
-                note(&file, ".ended", &format!("{what}: {ended:?}"));
+                append_line(&file, ".ended", &format!("{description}: {ended:?}"));
                 result
             });
             held.await.unwrap_or_else(|error| {

@@ -8,7 +8,7 @@ use baton_model::ids::ConductorId;
 use baton_model::machine::{SensorCounts, SensorDigest};
 use baton_model::port::BoxFuture;
 use baton_model::port::peer::Peers;
-use baton_model::port::power::{PowerReport, PowerReports, Told};
+use baton_model::port::power::{PowerReport, PowerReportResult, PowerReports};
 use baton_model::state::ConductorStatus;
 use futures_util::future::join_all;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,11 +16,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// Timeout for the report of another conductor, which only reads its own memory.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Interval for checking freshness in order to log it; a twelfth of the default power sync
 /// interval.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Maximum of rows in a report for another conductor; about 10 KiB.
 const ROWS_MAX: u32 = 200;
@@ -50,12 +50,12 @@ impl PowerReporter {
     }
 
     /// Returns the report for another conductor, with at most `ROWS_MAX` rows.
-    pub(crate) async fn tell(&self, worst: u32) -> Told {
+    pub(crate) async fn report_for_peer(&self, worst: u32) -> PowerReportResult {
         self.report(usize::try_from(worst.min(ROWS_MAX)).unwrap_or(0))
             .await
     }
 
-    async fn report(&self, worst: usize) -> Told {
+    async fn report(&self, worst: usize) -> PowerReportResult {
         let freshness = self.here(worst);
         match self.shared.pool.send(GetStats).await {
             Ok(stats) => Ok(PowerReport {
@@ -66,13 +66,16 @@ impl PowerReporter {
         }
     }
 
-    async fn ask(&self, conductor: ConductorId, worst: usize) -> Told {
+    async fn report_of(&self, conductor: ConductorId, worst: usize) -> PowerReportResult {
         if conductor == self.shared.lease.me() {
             return self.report(worst).await;
         }
         let rows = u32::try_from(worst).unwrap_or(u32::MAX);
-        let asked = self.peers.power_report(conductor, rows, PATIENCE).await;
-        asked.map_err(|error| error.to_string())?
+        let result = self
+            .peers
+            .power_report(conductor, rows, REPORT_TIMEOUT)
+            .await;
+        result.map_err(|error| error.to_string())?
     }
 
     /// Logs when nodes become stale and when all are fresh again. Runs until the reporter is
@@ -80,7 +83,7 @@ impl PowerReporter {
     pub(crate) async fn watch(reporter: Weak<Self>) {
         let mut alarmed = false;
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
             let Some(reporter) = reporter.upgrade() else {
                 return;
             };
@@ -137,7 +140,7 @@ impl PowerReports for PowerReporter {
         *self.shared.sensor_counts()
     }
 
-    fn everywhere(&self, worst: usize) -> BoxFuture<'_, Vec<(ConductorId, Told)>> {
+    fn everywhere(&self, worst: usize) -> BoxFuture<'_, Vec<(ConductorId, PowerReportResult)>> {
         let conductors: Vec<ConductorId> = {
             let state = self.shared.state.read();
             state
@@ -147,9 +150,9 @@ impl PowerReports for PowerReporter {
                 .map(|(id, _)| *id)
                 .collect()
         };
-        let asked = conductors
-            .into_iter()
-            .map(move |conductor| async move { (conductor, self.ask(conductor, worst).await) });
-        Box::pin(join_all(asked))
+        let requests = conductors.into_iter().map(move |conductor| async move {
+            (conductor, self.report_of(conductor, worst).await)
+        });
+        Box::pin(join_all(requests))
     }
 }

@@ -9,19 +9,19 @@ use baton_model::machine::Call;
 use baton_model::node::core::{Probed, Prober};
 use baton_model::ownership::others;
 use baton_model::pool::{Endpoint, Job, Priority};
-use baton_model::port::node::{NodeAnswer, NodeRequest, Reach};
+use baton_model::port::node::{NodeRequest, NodeResponse, ProbeResult};
 use baton_model::port::peer::Forwarded;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Timeout of the BMC call, including queueing; the same as for a power sync read.
-const CALL_PATIENCE: Duration = Duration::from_secs(60);
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Timeout of the request to the other conductor: the BMC call plus a margin for the network.
-const PATIENCE: Duration = CALL_PATIENCE.saturating_add(Duration::from_secs(5));
+const REQUEST_TIMEOUT: Duration = CALL_TIMEOUT.saturating_add(Duration::from_secs(5));
 
 /// Asks another conductor to probe the node's BMC. Returns `None` if there is no such conductor.
-pub(crate) async fn ask(
+pub(crate) async fn request_probe(
     shared: &Shared,
     node: NodeId,
     prober: Prober,
@@ -44,9 +44,9 @@ pub(crate) async fn ask(
         request: NodeRequest::Probe(is_urgent),
         seen,
     };
-    let reach = match peers.forward(to, request, PATIENCE).await {
-        Ok(Ok(NodeAnswer::Probed(reach))) => reach,
-        _ => Reach::Unknown,
+    let reach = match peers.forward(to, request, REQUEST_TIMEOUT).await {
+        Ok(Ok(NodeResponse::Probed(reach))) => reach,
+        _ => ProbeResult::Unknown,
     };
     Some(Probed {
         host,
@@ -57,7 +57,7 @@ pub(crate) async fn ask(
 
 /// Probes the BMC, subject to the limits of this conductor's sync pool. Returns `None` if no call
 /// is allowed.
-pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Option<Reach> {
+pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Option<ProbeResult> {
     let (job, target) = {
         let state = shared.state.read();
         let record = state.node(node)?;
@@ -69,7 +69,7 @@ pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Optio
             bmc: endpoint.bmc,
             target: &target,
             now: shared.env.clock.wall(),
-            window: shared.knobs().login_window,
+            window: shared.settings().login_window,
         };
         attempt.admit(&state).ok()?;
         let job = Job {
@@ -81,7 +81,7 @@ pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Optio
                 Priority::Recovery
             },
             call: Call::LogIn,
-            deadline: shared.env.clock.now() + CALL_PATIENCE,
+            deadline: shared.env.clock.now() + CALL_TIMEOUT,
             ticket: Ticket(0),
             epoch: record.epoch,
             login_reason: record.reason_to_log_in(),
@@ -95,7 +95,7 @@ pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Optio
         reply_to,
     };
     shared.pool.try_send(probe).ok()?;
-    let reach = Reach::of(&reply.await.ok()?.outcome);
+    let reach = ProbeResult::of(&reply.await.ok()?.outcome);
     // Remove the BMC from the pool, unless the node has moved here meanwhile: a BMC has few
     // sessions, and the pool would keep counting it as unresponsive.
     let is_ours = {

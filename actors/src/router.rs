@@ -5,12 +5,12 @@
 //! the router retries for as long as a takeover takes.
 
 use crate::conductor::Registry;
-use crate::node::effects::{READ_PATIENCE, WALK_PATIENCE};
+use crate::node::effects::{READ_TIMEOUT, WALK_TIMEOUT};
 use baton_model::ids::{ConductorId, NodeId, RequestId, Revision};
 use baton_model::node::edit::Refused;
 use baton_model::port::BoxFuture;
-use baton_model::port::node::{NodeAnswer, NodeError, NodeGateway, NodeRequest};
-use baton_model::port::peer::{CallError, Forwarded, Peers};
+use baton_model::port::node::{NodeError, NodeGateway, NodeRequest, NodeResponse};
+use baton_model::port::peer::{Forwarded, PeerCallError, Peers};
 use baton_model::state::StateView;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,14 +20,14 @@ use tokio::time::Instant;
 /// How long a request is retried to find an owner: two seconds for a takeover, and one for the new
 /// actor to respond. Retries are idempotent, because the request keeps its id and the executing
 /// conductor deduplicates by it.
-const PATIENCE: Duration = Duration::from_secs(3);
+const OWNER_SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Interval for looking up the owner again.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The time that a conductor gets to respond, in addition to the wait for the node's lock. It
 /// includes a second for the commit.
-const ANSWER_MARGIN: Duration = Duration::from_secs(5);
+const RESPONSE_MARGIN: Duration = Duration::from_secs(5);
 
 /// How long a BMC may be busy before it accepts a synchronous command
 /// (`power_state_change_timeout`).
@@ -38,8 +38,8 @@ const fn time_of_bmc(request: &NodeRequest) -> Duration {
     match request {
         NodeRequest::Command(command) => BUSY.saturating_add(command.limit()),
         // The same timeouts as in the node actor.
-        NodeRequest::Ask(call) if call.is_laborious() => WALK_PATIENCE,
-        NodeRequest::Ask(_) => READ_PATIENCE,
+        NodeRequest::Ask(call) if call.is_laborious() => WALK_TIMEOUT,
+        NodeRequest::Ask(_) => READ_TIMEOUT,
         // Neutron responds only after it has configured the switch.
         NodeRequest::Connect(_) => BUSY,
         _ => Duration::ZERO,
@@ -76,8 +76,8 @@ impl Router {
         }
     }
 
-    async fn try_once(&self, request: &mut Forwarded) -> Result<NodeAnswer, NodeError> {
-        let (to, seen) = self.place(request)?;
+    async fn try_once(&self, request: &mut Forwarded) -> Result<NodeResponse, NodeError> {
+        let (to, seen) = self.route(request)?;
         request.seen = seen;
         match to {
             None => Err(NodeError::NotOwner(None)),
@@ -93,7 +93,7 @@ impl Router {
     /// Returns the conductor that must handle the request, and the node revision on which that
     /// choice is based. This is the owner, or, for a request about running work, the lock holder,
     /// which may be a previous owner.
-    fn place(&self, request: &Forwarded) -> Result<(Option<ConductorId>, Revision), Refused> {
+    fn route(&self, request: &Forwarded) -> Result<(Option<ConductorId>, Revision), Refused> {
         let state = self.state.read();
         let record = state.node(request.node);
         let record = record.ok_or_else(|| Refused::no_such_node(request.node))?;
@@ -118,24 +118,24 @@ impl Router {
         &self,
         owner: ConductorId,
         request: &Forwarded,
-    ) -> Result<NodeAnswer, NodeError> {
-        let limit = self.lock_wait() + ANSWER_MARGIN + time_of_bmc(&request.request);
-        let answered = tokio::select! {
+    ) -> Result<NodeResponse, NodeError> {
+        let limit = self.lock_wait() + RESPONSE_MARGIN + time_of_bmc(&request.request);
+        let result = tokio::select! {
             biased;
             answered = self.peers.forward(owner, request.clone(), limit) => answered,
             // The owner may be suspended or partitioned; once the node has moved, retry at the new
             // owner.
             () = self.moved_from(owner, request) => return Err(NodeError::NotOwner(None)),
         };
-        match answered {
-            Ok(answer) => answer,
+        match result {
+            Ok(response) => response,
             // Nothing was sent: the owner is starting, gone, or about to be replaced. Look up the
             // owner again.
-            Err(CallError::NotSent { reason }) => {
+            Err(PeerCallError::NotSent { reason }) => {
                 tracing::debug!(conductor = %owner, reason, "could not reach the owner of the node");
                 Err(NodeError::NotOwner(None))
             }
-            Err(CallError::Unknown { reason }) => Err(NodeError::Unavailable {
+            Err(PeerCallError::Unknown { reason }) => Err(NodeError::Unavailable {
                 reason: format!(
                     "conductor {owner} did not confirm that it accepted the request: {reason}"
                 )
@@ -149,7 +149,7 @@ impl Router {
     async fn moved_from(&self, owner: ConductorId, request: &Forwarded) {
         loop {
             tokio::time::sleep(PAUSE).await;
-            if !matches!(self.place(request), Ok((Some(still), _)) if still == owner) {
+            if !matches!(self.route(request), Ok((Some(still), _)) if still == owner) {
                 return;
             }
         }
@@ -172,7 +172,7 @@ impl NodeGateway for Router {
         node: NodeId,
         id: RequestId,
         request: NodeRequest,
-    ) -> BoxFuture<'_, Result<NodeAnswer, NodeError>> {
+    ) -> BoxFuture<'_, Result<NodeResponse, NodeError>> {
         let mut forwarded = Forwarded {
             node,
             id,
@@ -180,23 +180,25 @@ impl NodeGateway for Router {
             seen: Revision(0),
         };
         Box::pin(async move {
-            let last = Instant::now() + self.lock_wait() + ANSWER_MARGIN;
-            let mut deadline = Instant::now() + PATIENCE;
-            let owner = |request: &Forwarded| self.place(request).ok().and_then(|(to, _)| to);
-            let mut former = None;
+            let last = Instant::now() + self.lock_wait() + RESPONSE_MARGIN;
+            let mut deadline = Instant::now() + OWNER_SEARCH_TIMEOUT;
+            let owner = |request: &Forwarded| self.route(request).ok().and_then(|(to, _)| to);
+            let mut previous_owner = None;
             loop {
-                let asked = Instant::now();
-                let answer = self.try_once(&mut forwarded).await;
-                let is_first_failure_there = answer.is_err() && {
+                let started = Instant::now();
+                let response = self.try_once(&mut forwarded).await;
+                let is_first_failure_there = response.is_err() && {
                     let now = owner(&forwarded);
-                    former.replace(now).is_none_or(|former| former != now)
+                    previous_owner
+                        .replace(now)
+                        .is_none_or(|former| former != now)
                 };
-                if is_first_failure_there || asked.elapsed() > PATIENCE {
+                if is_first_failure_there || started.elapsed() > OWNER_SEARCH_TIMEOUT {
                     // The request may have waited for the lock at a conductor that has since lost
                     // the node, so restart the search timeout.
-                    deadline = (Instant::now() + PATIENCE).min(last);
+                    deadline = (Instant::now() + OWNER_SEARCH_TIMEOUT).min(last);
                 }
-                match answer {
+                match response {
                     Err(NodeError::NotOwner(_) | NodeError::Unavailable { .. })
                         if Instant::now() < deadline =>
                     {
@@ -225,32 +227,32 @@ mod tests {
     use baton_model::node::intent::{Intent, IntentKind};
     use baton_model::node::power::PowerRequest;
     use baton_model::node::record::NodeRecord;
-    use baton_model::port::peer::PeerAnswers;
-    use baton_model::port::power::Told;
+    use baton_model::port::peer::PeerHandler;
+    use baton_model::port::power::PowerReportResult;
     use std::sync::Mutex;
     use uuid::Uuid;
 
-    type Answer = Result<Result<NodeAnswer, NodeError>, CallError>;
+    type ForwardResult = Result<Result<NodeResponse, NodeError>, PeerCallError>;
 
     /// Fake peers that return scripted responses, starting with the last element.
-    struct Planned {
-        answers: Mutex<Vec<Answer>>,
-        asked: Mutex<Vec<(ConductorId, RequestId)>>,
+    struct ScriptedPeers {
+        responses: Mutex<Vec<ForwardResult>>,
+        requests: Mutex<Vec<(ConductorId, RequestId)>>,
     }
 
-    impl Peers for Planned {
+    impl Peers for ScriptedPeers {
         fn forward(
             &self,
             to: ConductorId,
             request: Forwarded,
             _: Duration,
-        ) -> BoxFuture<'_, Answer> {
-            self.asked.lock().unwrap().push((to, request.id));
-            let answer = self.answers.lock().unwrap().pop().unwrap();
+        ) -> BoxFuture<'_, ForwardResult> {
+            self.requests.lock().unwrap().push((to, request.id));
+            let answer = self.responses.lock().unwrap().pop().unwrap();
             Box::pin(async move {
                 if matches!(answer, Ok(Err(NodeError::NotOwner(_)))) {
                     // Simulates the wait for the node's lock.
-                    tokio::time::sleep(PATIENCE * 2 / 3).await;
+                    tokio::time::sleep(OWNER_SEARCH_TIMEOUT * 2 / 3).await;
                 }
                 answer
             })
@@ -261,11 +263,11 @@ mod tests {
             of: ConductorId,
             _: u32,
             _: Duration,
-        ) -> BoxFuture<'_, Result<Told, CallError>> {
+        ) -> BoxFuture<'_, Result<PowerReportResult, PeerCallError>> {
             panic!("nobody asks {of} for a report")
         }
 
-        fn answer_with(&self, _: Arc<dyn PeerAnswers>) {}
+        fn set_handler(&self, _: Arc<dyn PeerHandler>) {}
     }
 
     fn up(conductor: u64) -> Command {
@@ -284,7 +286,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn news_of_running_work_goes_to_who_does_it() {
+    async fn reports_about_running_work_go_to_the_lock_holder() {
         let cluster = TestCluster::new();
         let state = cluster.state.clone();
         cluster.commit(up(2));
@@ -308,12 +310,12 @@ mod tests {
             request: None,
             write: None,
         };
-        let life = intent.holder_session();
+        let holder_session = intent.holder_session();
         record.intent = Some(intent);
         cluster.commit(Command::NodeCreate(Box::new(record)));
-        let peers = Arc::new(Planned {
-            answers: Mutex::new(vec![Ok(Ok(NodeAnswer::Accepted)); 3]),
-            asked: Mutex::default(),
+        let peers = Arc::new(ScriptedPeers {
+            responses: Mutex::new(vec![Ok(Ok(NodeResponse::Accepted)); 3]),
+            requests: Mutex::default(),
         });
         let registry = Arc::new(Registry::new(state.clone()));
         let lock_wait = Duration::from_secs(3);
@@ -322,9 +324,9 @@ mod tests {
 
         ask(NodeRequest::Seen("it booted".into())).await.unwrap();
         ask(NodeRequest::SyncNow).await.unwrap();
-        cluster.commit(Command::ConductorDown(life));
+        cluster.commit(Command::ConductorDown(holder_session));
         ask(NodeRequest::Seen("it booted".into())).await.unwrap();
-        let asked = peers.asked.lock().unwrap();
+        let asked = peers.requests.lock().unwrap();
         let asked: Vec<_> = asked.iter().map(|(conductor, _)| *conductor).collect();
         assert_eq!(asked, [holder, owner, owner]);
     }
@@ -338,15 +340,15 @@ mod tests {
         let record = NodeRecord::new(node, "ipmi".into(), WallMs(0));
         cluster.commit(Command::NodeCreate(Box::new(record)));
         let reason = || "a planned fault".to_owned();
-        let peers = Arc::new(Planned {
-            answers: Mutex::new(vec![
-                Ok(Ok(NodeAnswer::Accepted)),
-                Err(CallError::Unknown { reason: reason() }),
-                Err(CallError::NotSent { reason: reason() }),
+        let peers = Arc::new(ScriptedPeers {
+            responses: Mutex::new(vec![
+                Ok(Ok(NodeResponse::Accepted)),
+                Err(PeerCallError::Unknown { reason: reason() }),
+                Err(PeerCallError::NotSent { reason: reason() }),
                 Ok(Err(NodeError::NotOwner(None))),
                 Ok(Err(NodeError::NotOwner(None))),
             ]),
-            asked: Mutex::default(),
+            requests: Mutex::default(),
         });
         let state = cluster.state.clone();
         let registry = Arc::new(Registry::new(state.clone()));
@@ -356,13 +358,15 @@ mod tests {
 
         let id = RequestId("req-1".into());
         let answer = router.request(node, id.clone(), NodeRequest::SyncNow).await;
-        assert_eq!(answer, Ok(NodeAnswer::Accepted));
+        assert_eq!(answer, Ok(NodeResponse::Accepted));
         let five_times = vec![(owner, id); 5];
-        assert_eq!(*peers.asked.lock().unwrap(), five_times);
+        assert_eq!(*peers.requests.lock().unwrap(), five_times);
         // An owner that has not applied the revision that the caller has seen does not handle the
         // request.
         let revision = view.read().node(node).unwrap().revision;
         let registry = Registry::new(view);
-        assert!(registry.knows(node, revision) && !registry.knows(node, revision.next()));
+        assert!(
+            registry.has_revision(node, revision) && !registry.has_revision(node, revision.next())
+        );
     }
 }

@@ -9,7 +9,7 @@ use baton_model::env::{Env, Mono};
 use baton_model::freshness::Freshness;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId};
 use baton_model::machine::{Call, SensorCounts, SensorDigest};
-use baton_model::node::core::Knobs;
+use baton_model::node::core::NodeSettings;
 use baton_model::pool::BlockPrefix;
 use baton_model::port::agent::Agents;
 use baton_model::port::broker::SensorSink;
@@ -96,7 +96,7 @@ impl OwnLease for Lease {
 }
 
 impl LeaseCheck for Lease {
-    fn may_leave(&self, node: NodeId, epoch: Epoch, call: &Call) -> bool {
+    fn may_send(&self, node: NodeId, epoch: Epoch, call: &Call) -> bool {
         if !call.needs_lease() {
             return true;
         }
@@ -144,7 +144,7 @@ pub struct Shared {
     pub pool: Addr<SyncPoolActor>,
     /// How addresses are grouped into blocks.
     pub prefix: BlockPrefix,
-    knobs: RwLock<Arc<Knobs>>,
+    settings: RwLock<Arc<NodeSettings>>,
     freshness: Mutex<Freshness>,
     boot_times: Mutex<BootTimes>,
     sensors: Mutex<BTreeMap<NodeId, SensorDigest>>,
@@ -175,7 +175,7 @@ impl Shared {
         host: Box<str>,
         pool: Addr<SyncPoolActor>,
         prefix: BlockPrefix,
-        knobs: Arc<Knobs>,
+        settings: Arc<NodeSettings>,
     ) -> Self {
         Self {
             env,
@@ -186,7 +186,7 @@ impl Shared {
             host,
             pool,
             prefix,
-            knobs: RwLock::new(knobs),
+            settings: RwLock::new(settings),
             freshness: Mutex::new(Freshness::new()),
             boot_times: Mutex::default(),
             sensors: Mutex::default(),
@@ -229,23 +229,23 @@ impl Shared {
     /// reports.
     #[must_use]
     pub fn ended(&self) -> Receiver<EndedWork> {
-        let (tell, hear) = mpsc::channel(ENDED_MAX);
-        drop(self.ended.set(tell));
-        hear
+        let (sender, receiver) = mpsc::channel(ENDED_MAX);
+        drop(self.ended.set(sender));
+        receiver
     }
 
     /// Reports finished work. `work` is called only if there is a receiver and its channel is not
     /// full.
-    pub fn tell_ended(&self, work: impl FnOnce() -> EndedWork) {
-        if let Some(Ok(place)) = self.ended.get().map(Sender::try_reserve) {
-            place.send(work());
+    pub fn report_ended(&self, work: impl FnOnce() -> EndedWork) {
+        if let Some(Ok(permit)) = self.ended.get().map(Sender::try_reserve) {
+            permit.send(work());
         }
     }
 
     /// Returns the current node settings.
     #[must_use]
-    pub fn knobs(&self) -> Arc<Knobs> {
-        self.knobs
+    pub fn settings(&self) -> Arc<NodeSettings> {
+        self.settings
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
@@ -279,7 +279,10 @@ impl Shared {
     }
 
     /// Replaces the node settings after a reload.
-    pub fn set_knobs(&self, knobs: Arc<Knobs>) {
-        *self.knobs.write().unwrap_or_else(PoisonError::into_inner) = knobs;
+    pub fn set_settings(&self, settings: Arc<NodeSettings>) {
+        *self
+            .settings
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = settings;
     }
 }

@@ -19,7 +19,7 @@ use baton_config::Config;
 use baton_config::sections::ConsoleSection;
 use baton_model::env::Env;
 use baton_model::ids::NodeId;
-use baton_model::node::core::Knobs;
+use baton_model::node::core::NodeSettings;
 use baton_model::outbox::OutboxSettings;
 use baton_model::pool::{BlockPrefix, PoolSettings};
 use baton_model::port::BoxFuture;
@@ -31,9 +31,9 @@ use baton_model::port::compute::{Compute, Notifier};
 use baton_model::port::console::ConsoleRequest;
 use baton_model::port::lease::LeaseCheck;
 use baton_model::port::machine::Machines;
-use baton_model::port::node::{EndedWork, NodeAnswer, NodeError, NodeGateway, NodeRequest};
-use baton_model::port::peer::{Forwarded, PeerAnswers, Peers};
-use baton_model::port::power::{PowerReports, Told};
+use baton_model::port::node::{EndedWork, NodeError, NodeGateway, NodeRequest, NodeResponse};
+use baton_model::port::peer::{Forwarded, PeerHandler, Peers};
+use baton_model::port::power::{PowerReportResult, PowerReports};
 use baton_model::port::vital::Vitals;
 use baton_model::session::SessionPeriods;
 use baton_model::state::StateView;
@@ -50,7 +50,7 @@ const LOGOUT_BUDGET: Duration = Duration::from_secs(3);
 const EVENTS_WITHIN: Duration = Duration::from_secs(5);
 
 /// Interval for checking whether the notifier is idle.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The change feeds of a conductor's actors. The cluster member has to be started with their
 /// [`Feeds::sinks`].
@@ -113,7 +113,7 @@ pub struct Parts {
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The settings of the node cores.
-    pub nodes: Knobs,
+    pub nodes: NodeSettings,
     /// The rate and concurrency limits of the sync pool.
     pub pool: PoolSettings,
     /// The settings for sending power events.
@@ -128,7 +128,7 @@ impl From<&Config> for Settings {
     fn from(config: &Config) -> Self {
         let types = config.default.enabled_hardware_types.iter();
         Self {
-            nodes: config.node_knobs(),
+            nodes: config.node_settings(),
             pool: config.pool_settings(),
             outbox: config.outbox_settings(),
             profile: Profile {
@@ -261,7 +261,7 @@ impl Conductor {
             runtime,
         )
         .open(&vitals);
-        peers.answer_with(Arc::new(Answers {
+        peers.set_handler(Arc::new(PeerRequestHandler {
             nodes: registry.clone(),
             shared: Arc::downgrade(&shared),
             power: Arc::downgrade(&power),
@@ -336,7 +336,7 @@ impl Conductor {
             stale_after,
         } = settings;
         self.router.set_lock_wait(nodes.lock_wait);
-        self.shared.set_knobs(Arc::new(nodes));
+        self.shared.set_settings(Arc::new(nodes));
         self.power.set_stale_after(stale_after);
         let pool = self.shared.pool.try_send(Configure(pool));
         let outbox = self.notifier.try_send(ConfigureOutbox(outbox));
@@ -348,14 +348,14 @@ impl Conductor {
     /// Hands over all nodes and the pending power events. `grace_period` limits the wait for work
     /// that no other conductor could finish. Node requests are still accepted, and forwarded to the
     /// new owners.
-    pub fn drain(&self, patience: Duration) -> BoxFuture<'_, ()> {
+    pub fn drain(&self, grace_period: Duration) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            if let Err(error) = self.actor.send(Drain { patience }).await {
+            if let Err(error) = self.actor.send(Drain { grace_period }).await {
                 tracing::error!(%error, "the conductor actor had already stopped");
             }
             let idle = async {
                 while matches!(self.notifier.send(IsIdle).await, Ok(false)) {
-                    tokio::time::sleep(LOOK_EVERY).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
             };
             if tokio::time::timeout(EVENTS_WITHIN, idle).await.is_err() {
@@ -379,22 +379,22 @@ impl Conductor {
 
 /// Handles requests from other conductors. The cluster member owns this handler, so it uses weak
 /// references to avoid a cycle.
-struct Answers {
+struct PeerRequestHandler {
     nodes: Arc<Registry>,
     shared: Weak<Shared>,
     power: Weak<PowerReporter>,
     copies: Weak<Copies>,
 }
 
-impl PeerAnswers for Answers {
-    fn forwarded(&self, forwarded: Forwarded) -> BoxFuture<'_, Result<NodeAnswer, NodeError>> {
+impl PeerHandler for PeerRequestHandler {
+    fn forwarded(&self, forwarded: Forwarded) -> BoxFuture<'_, Result<NodeResponse, NodeError>> {
         let Forwarded {
             node,
             id,
             request,
             seen,
         } = forwarded;
-        if !self.nodes.knows(node, seen) {
+        if !self.nodes.has_revision(node, seen) {
             // This conductor lags behind the caller, which retries shortly.
             return Box::pin(std::future::ready(Err(NodeError::NotOwner(None))));
         }
@@ -402,28 +402,28 @@ impl PeerAnswers for Answers {
             return Box::pin(async move {
                 let shared = self.shared.upgrade().ok_or(NodeError::NotOwner(None))?;
                 let reach = probe::run(&shared, node, is_urgent).await;
-                Ok(NodeAnswer::Probed(reach.unwrap_or_default()))
+                Ok(NodeResponse::Probed(reach.unwrap_or_default()))
             });
         }
         if let NodeRequest::Console(ConsoleRequest::Copy(request)) = request {
-            let answer = self
+            let response = self
                 .copies
                 .upgrade()
-                .and_then(|copies| copies.answer(node, request));
+                .and_then(|copies| copies.handle_request(node, request));
             return Box::pin(std::future::ready(
-                answer
-                    .map(NodeAnswer::Console)
+                response
+                    .map(NodeResponse::Console)
                     .ok_or(NodeError::NotOwner(None)),
             ));
         }
         self.nodes.request(node, id, request)
     }
 
-    fn power_report(&self, worst: u32) -> BoxFuture<'_, Told> {
+    fn power_report(&self, worst: u32) -> BoxFuture<'_, PowerReportResult> {
         let power = self.power.upgrade();
         Box::pin(async move {
             match power {
-                Some(power) => power.tell(worst).await,
+                Some(power) => power.report_for_peer(worst).await,
                 None => Err("it is stopping".into()),
             }
         })

@@ -7,7 +7,7 @@ use baton_model::driver::BmcTarget;
 use baton_model::env::{Clock, Entropy, Env, Mono};
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, StartCount, WallMs};
 use baton_model::machine::{
-    Answer, BmcCommand, BmcError, BmcIdentity, BmcSession, Call, PowerAction, PowerRead,
+    BmcCommand, BmcError, BmcIdentity, BmcSession, Call, CallResponse, PowerAction, PowerRead,
     PowerReading,
 };
 use baton_model::port::BoxFuture;
@@ -362,7 +362,7 @@ impl TestBmc {
 }
 
 impl TestBmc {
-    async fn read(&self, target: &BmcTarget, budget: Duration) -> Result<Answer, BmcError> {
+    async fn read(&self, target: &BmcTarget, budget: Duration) -> Result<CallResponse, BmcError> {
         let address = Self::address(target);
         let (silent, power) = self.with(&address, |machine| {
             machine.reads += 1;
@@ -396,7 +396,7 @@ impl TestBmc {
             });
         }
         self.open(&address);
-        Ok(Answer::Power(PowerRead {
+        Ok(CallResponse::Power(PowerRead {
             power,
             session: self.own(&address).map(BmcSession::Ipmi),
             health: None,
@@ -409,7 +409,7 @@ impl TestBmc {
         command: &BmcCommand,
         session: &BmcSession,
         budget: Duration,
-    ) -> Result<Answer, BmcError> {
+    ) -> Result<CallResponse, BmcError> {
         let operation = command.operation();
         let mut held = self.writes_held.subscribe();
         if held.wait_for(|held| !held).await.is_err() {
@@ -442,7 +442,7 @@ impl TestBmc {
             let bmc = address;
             return Err(BmcError::SessionOver { bmc, operation });
         }
-        Ok(Answer::Done)
+        Ok(CallResponse::Done)
     }
 
     async fn end(
@@ -450,7 +450,7 @@ impl TestBmc {
         bmc: Box<str>,
         session: &BmcSession,
         budget: Duration,
-    ) -> Result<Answer, BmcError> {
+    ) -> Result<CallResponse, BmcError> {
         let operation = "end session";
         let (silent, keeps) = self.with(&bmc, |machine| {
             if let BmcSession::Ipmi(id) = session
@@ -473,7 +473,7 @@ impl TestBmc {
                 reason,
             });
         }
-        Ok(Answer::Done)
+        Ok(CallResponse::Done)
     }
 }
 
@@ -483,12 +483,12 @@ impl Machines for TestBmc {
         target: &'a BmcTarget,
         call: &'a Call,
         budget: Duration,
-    ) -> BoxFuture<'a, Result<Answer, BmcError>> {
+    ) -> BoxFuture<'a, Result<CallResponse, BmcError>> {
         Box::pin(async move {
             let address = Self::address(target);
             match call {
                 Call::ReadPower => self.read(target, budget).await,
-                Call::Identify => Ok(Answer::Identity(BmcIdentity::default())),
+                Call::Identify => Ok(CallResponse::Identity(BmcIdentity::default())),
                 Call::Send { command, session } => {
                     self.send(address, command, session, budget).await
                 }

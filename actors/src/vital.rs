@@ -8,14 +8,14 @@ use baton_model::port::vital::Vitals;
 /// The process exits if the actor ends.
 pub(crate) fn start<A: Actor<Context = Context<A>>>(
     vitals: &Vitals,
-    what: &'static str,
+    name: &'static str,
     mailbox: usize,
     actor: A,
 ) -> Addr<A> {
     let (sender, receiver) = channel::channel(mailbox);
     let address = Addr::new(sender);
-    let life = Context::with_receiver(receiver).into_future(actor);
-    actix_rt::spawn(vitals.keep(what, life));
+    let task = Context::with_receiver(receiver).into_future(actor);
+    actix_rt::spawn(vitals.keep(name, task));
     address
 }
 

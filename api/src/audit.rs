@@ -36,7 +36,7 @@ const FIRST: &str = "none";
 /// extensions.
 #[derive(Clone)]
 pub(crate) struct AuditedCall {
-    pub(crate) who: Identity,
+    pub(crate) identity: Identity,
     pub(crate) body: Bytes,
 }
 
@@ -44,10 +44,10 @@ pub(crate) struct AuditedCall {
 pub(crate) struct AuditLog {
     path: PathBuf,
     clock: Arc<dyn Clock>,
-    end: Mutex<End>,
+    end: Mutex<LogTail>,
 }
 
-struct End {
+struct LogTail {
     file: File,
     bytes: u64,
     hash: String,
@@ -68,7 +68,7 @@ impl AuditLog {
             line["hash"].as_str().map(str::to_owned)
         });
         let hash = hash.unwrap_or_else(|| FIRST.to_owned());
-        let end = Mutex::new(End { file, bytes, hash });
+        let end = Mutex::new(LogTail { file, bytes, hash });
         Ok(Self {
             path: path.to_owned(),
             clock,
@@ -101,10 +101,10 @@ impl AuditLog {
         set("status", response.status().as_u16().into());
         let id = response.headers().get(request_id::HEADER);
         set("request_id", json!(id.and_then(|id| id.to_str().ok())));
-        if let Some(asked) = response.extensions().get::<AuditedCall>() {
-            set("user", json!(asked.who.user()));
-            set("project", json!(asked.who.project()));
-            set("body", body(&asked.body));
+        if let Some(audited) = response.extensions().get::<AuditedCall>() {
+            set("user", json!(audited.identity.user()));
+            set("project", json!(audited.identity.project()));
+            set("body", body(&audited.body));
         }
         let mut end = self.end.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = self.write(&mut end, line) {
@@ -113,7 +113,7 @@ impl AuditLog {
         }
     }
 
-    fn write(&self, end: &mut End, mut line: Map<String, Value>) -> io::Result<()> {
+    fn write(&self, end: &mut LogTail, mut line: Map<String, Value>) -> io::Result<()> {
         if end.bytes >= FILE_BYTES_MAX {
             let old = |number: u32| {
                 let mut name = self.path.clone().into_os_string();
@@ -188,17 +188,17 @@ pub fn check(files: &[PathBuf]) -> Result<u64, String> {
         let failed = |error: io::Error| format!("{}: {error}", path.display());
         let lines = BufReader::new(File::open(path).map_err(failed)?).lines();
         for (number, text) in lines.enumerate() {
-            let place = format!("{}:{}", path.display(), number + 1);
+            let position = format!("{}:{}", path.display(), number + 1);
             let text = text.map_err(failed)?;
             let line = serde_json::from_str::<Map<String, Value>>(&text);
-            let mut line = line.map_err(|_| format!("{place}: not an audit log entry"))?;
+            let mut line = line.map_err(|_| format!("{position}: not an audit log entry"))?;
             let hash = line.remove("hash");
             if hash != Some(hash_of(&line).into()) {
-                return Err(format!("{place}: this line was changed"));
+                return Err(format!("{position}: this line was changed"));
             }
             if last.is_some_and(|last| line.get("previous") != Some(&last.into())) {
                 return Err(format!(
-                    "{place}: lines before this one were removed or added"
+                    "{position}: lines before this one were removed or added"
                 ));
             }
             last = hash.as_ref().and_then(Value::as_str).map(str::to_owned);
@@ -216,9 +216,9 @@ mod tests {
     use baton_model::env::Mono;
     use baton_model::ids::WallMs;
 
-    struct Noon;
+    struct FixedClock;
 
-    impl Clock for Noon {
+    impl Clock for FixedClock {
         fn now(&self) -> Mono {
             Mono(0)
         }
@@ -232,7 +232,7 @@ mod tests {
         let line = AuditLog::before(&request).expect("it changes something");
         let mut response = StatusCode::FORBIDDEN.into_response();
         response.extensions_mut().insert(AuditedCall {
-            who: Identity::Admin(Some("ann".into())),
+            identity: Identity::Admin(Some("ann".into())),
             body: Bytes::copy_from_slice(body.as_bytes()),
         });
         log.after(line, &response);
@@ -242,7 +242,7 @@ mod tests {
     fn whatever_is_done_to_the_log_is_noticed() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("audit.log");
-        let open = || AuditLog::open(&path, Arc::new(Noon)).expect("a log");
+        let open = || AuditLog::open(&path, Arc::new(FixedClock)).expect("a log");
         let secret = r#"[{"op":"add","path":"/driver_info/ipmi_password","value":"s3cret"}]"#;
         call(&open(), "/v1/nodes/a", secret);
         let mut file = append(&path).expect("the log");
@@ -265,8 +265,8 @@ mod tests {
             (format!("{text}hello\n"), "not an audit log entry"),
         ] {
             std::fs::write(&path, wrong).expect("written");
-            let told = check(std::slice::from_ref(&path)).expect_err("noticed");
-            assert!(told.contains(word), "{told}");
+            let message = check(std::slice::from_ref(&path)).expect_err("noticed");
+            assert!(message.contains(word), "{message}");
         }
     }
 
@@ -274,7 +274,7 @@ mod tests {
     fn a_log_that_was_moved_away_is_begun_anew_and_older_ones_stay() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("audit.log");
-        let log = AuditLog::open(&path, Arc::new(Noon)).expect("a log");
+        let log = AuditLog::open(&path, Arc::new(FixedClock)).expect("a log");
         let old = dir.path().join("audit.log.1");
         std::fs::write(&old, "kept").expect("written");
         std::fs::remove_file(&path).expect("removed");

@@ -21,7 +21,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout;
 
 /// Maximum size of a response.
-const ANSWER_BYTES_MAX: usize = 16 << 20;
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// Timeout of one request: enough for a failover or a membership change.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -165,9 +165,9 @@ impl Client {
         let bytes = body.map_or_else(Bytes::new, |body| Bytes::from(body.to_string()));
         let request = self.request(&method, path, bytes);
         let exchange = async {
-            let answer = self.http.request(request).await?;
-            let status = answer.status().as_u16();
-            let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX);
+            let response = self.http.request(request).await?;
+            let status = response.status().as_u16();
+            let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX);
             let body = body.collect().await?.to_bytes();
             let value = if body.is_empty() {
                 Value::Null
@@ -203,7 +203,7 @@ impl Client {
             let mut pending = Vec::new();
             while let Some(frame) = timeout(LIMIT, body.frame()).await? {
                 pending.extend_from_slice(&frame?.into_data().unwrap_or_default());
-                if pending.len() > ANSWER_BYTES_MAX {
+                if pending.len() > RESPONSE_BYTES_MAX {
                     return Err("a line of the response is too long".into());
                 }
                 let end = pending.iter().rposition(|byte| *byte == b'\n');
@@ -231,14 +231,14 @@ impl Client {
             return Err(ClientError::new(what));
         }
         let request = self.request(&Method::GET, path, Bytes::new());
-        let answer = timeout(LIMIT, self.http.request(request)).await;
+        let response = timeout(LIMIT, self.http.request(request)).await;
         let unanswered = || format!("{} did not respond", self.base);
-        let answer = answer
+        let response = response
             .map_err(ClientError::because(unanswered()))?
             .map_err(ClientError::because(unanswered()))?;
-        let (status, mut body) = (answer.status(), answer.into_body());
+        let (status, mut body) = (response.status(), response.into_body());
         if !status.is_success() {
-            let text = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
+            let text = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
             let text = text.map(|text| text.to_bytes()).unwrap_or_default();
             let value: Value = serde_json::from_slice(&text).unwrap_or_default();
             let what = value["error"].as_str().unwrap_or(status.as_str());

@@ -66,13 +66,13 @@ impl Certificates {
 
 /// The handler that serves boot files and images to machines.
 #[derive(Clone)]
-pub struct MachineFiles(Arc<Answerer>);
+pub struct MachineFiles(Arc<FileHandler>);
 
-type Answerer = dyn Fn(IpAddr, Request<()>) -> BoxFuture<'static, Response> + Send + Sync;
+type FileHandler = dyn Fn(IpAddr, Request<()>) -> BoxFuture<'static, Response> + Send + Sync;
 
 impl MachineFiles {
     /// Wraps `handler`, which gets the client's address and the request.
-    pub fn new<F, A, B>(answer: F) -> Self
+    pub fn new<F, A, B>(handler: F) -> Self
     where
         F: Fn(IpAddr, Request<()>) -> A + Send + Sync + 'static,
         A: Future<Output = hyper::Response<B>> + Send + 'static,
@@ -80,8 +80,8 @@ impl MachineFiles {
         B::Error: Into<axum::BoxError>,
     {
         Self(Arc::new(move |peer, request| {
-            let answering = answer(peer, request);
-            Box::pin(async move { answering.await.map(Body::new) })
+            let response = handler(peer, request);
+            Box::pin(async move { response.await.map(Body::new) })
         }))
     }
 }
@@ -116,7 +116,7 @@ pub enum ListenError {
 ///
 /// With Keystone and without a configured token, callers log in as at the API. Cross-site browser
 /// requests are refused.
-pub async fn answer_operator<B>(
+pub async fn handle_admin_request<B>(
     operators: &AdminApi,
     api: &PublicApi,
     is_open: bool,
@@ -159,7 +159,7 @@ where
 /// Wraps `handler` to write an audit log line for each modifying request.
 fn audited<F, A>(
     log: Option<Arc<AuditLog>>,
-    answer: F,
+    handler: F,
 ) -> impl Fn(Request<Incoming>) -> BoxFuture<'static, Response> + Clone + Send + Sync + 'static
 where
     F: Fn(Request<Incoming>) -> A + Clone + Send + Sync + 'static,
@@ -172,19 +172,19 @@ where
             request.extensions_mut().insert(Arc::clone(log));
         }
         let line = log.as_ref().and_then(|_| AuditLog::before(&request));
-        let answering = answer(request);
+        let pending = handler(request);
         Box::pin(async move {
             let (Some(log), Some(line)) = (log, line) else {
-                return answering.await;
+                return pending.await;
             };
             // A separate task finishes the request and its audit line even if the client
             // disconnects.
-            let answered = tokio::spawn(async move {
-                let response = answering.await;
+            let task = tokio::spawn(async move {
+                let response = pending.await;
                 log.after(line, &response);
                 response
             });
-            match answered.await {
+            match task.await {
                 Ok(response) => response,
                 Err(failed) => std::panic::resume_unwind(failed.into_panic()),
             }
@@ -250,28 +250,28 @@ impl Listeners {
             let token = AdminToken::of_conductor(config, &*ports.env.entropy);
             let operators = AdminApi::new(ports, token, Arc::new(Mutex::new(metrics)));
             let stop = watch::Sender::new(false);
-            let answering = api.clone();
-            let answer = audited(audit.clone(), move |request| {
-                let api = answering.clone();
+            let shared_api = api.clone();
+            let handler = audited(audit.clone(), move |request| {
+                let api = shared_api.clone();
                 async move { api.handle(request).await }
             });
             let address = SocketAddr::new(config.api.host_ip, config.api.port);
             let option = "[api] host_ip, port";
             let (public, public_server) =
-                listen(address, option, certificates.public, answer, &stop).await?;
+                listen(address, option, certificates.public, handler, &stop).await?;
             let is_open = config.default.auth_strategy == AuthStrategy::NoAuth;
-            let answering = api.clone();
-            let answer = audited(audit, move |request| {
-                let (operators, api) = (operators.clone(), answering.clone());
-                async move { answer_operator(&operators, &api, is_open, request).await }
+            let shared_api = api.clone();
+            let handler = audited(audit, move |request| {
+                let (operators, api) = (operators.clone(), shared_api.clone());
+                async move { handle_admin_request(&operators, &api, is_open, request).await }
             });
             let (address, option) = (config.admin.listen, "[admin] listen");
             let (admin, admin_server) =
-                listen(address, option, certificates.admin, answer, &stop).await?;
+                listen(address, option, certificates.admin, handler, &stop).await?;
             let mut servers = vec![public_server, admin_server];
             if let (Some(address), Some(files)) = (config.deploy.listen, files) {
                 let agents = api.clone();
-                let answer = move |mut request: Request<Incoming>| {
+                let handler = move |mut request: Request<Incoming>| {
                     request.extensions_mut().insert(DeployListener);
                     let (agents, files) = (agents.clone(), files.clone());
                     async move {
@@ -283,7 +283,7 @@ impl Listeners {
                         (files.0)(peer, request.map(drop)).await
                     }
                 };
-                let (_, server) = listen(address, "[deploy] listen", None, answer, &stop).await?;
+                let (_, server) = listen(address, "[deploy] listen", None, handler, &stop).await?;
                 servers.push(server);
             }
             Ok(Self {
@@ -321,7 +321,7 @@ async fn listen<F, A>(
     address: SocketAddr,
     option: &'static str,
     tls: Option<Arc<Certificate>>,
-    answer: F,
+    handler: F,
     stop: &watch::Sender<bool>,
 ) -> Result<(SocketAddr, JoinHandle<()>), ListenError>
 where
@@ -343,6 +343,6 @@ where
     let shutdown = async move {
         drop(stopping.wait_for(|stop| *stop).await);
     };
-    let server = serve(listener, answer, options, shutdown);
+    let server = serve(listener, handler, options, shutdown);
     Ok((bound, tokio::spawn(server)))
 }

@@ -160,7 +160,7 @@ impl From<&Config> for ApiOptions {
                 .notifier
                 .compute_user
                 .as_deref()
-                .filter(|_| config.tells_compute())
+                .filter(|_| config.notifies_compute())
                 .map(Box::from),
             lessee_source: config.conductor.automatic_lessee_source,
             disallowed_steps: vec![

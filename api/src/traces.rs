@@ -23,21 +23,21 @@ pub async fn export(config: Config, mut ended: Receiver<EndedWork>) {
     let host = config.host();
     let collector = Client::new(base.trim_end_matches('/').to_owned());
     let mut batch = Vec::new();
-    let mut was_well = true;
+    let mut was_ok = true;
     while ended.recv_many(&mut batch, BATCH).await > 0 {
         let traces = document(&host, &batch);
         batch.clear();
-        let answer = collector.send(Method::POST, "/v1/traces", Some(traces));
-        let trouble = match answer.await {
+        let response = collector.send(Method::POST, "/v1/traces", Some(traces));
+        let failure = match response.await {
             Ok((200..=299, _)) => None,
             Ok((status, _)) => Some(format!("it responded with {status}")),
             Err(error) => Some(error.to_string()),
         };
         // Once for each outage.
-        if let Some(error) = trouble.as_deref().filter(|_| was_well) {
+        if let Some(error) = failure.as_deref().filter(|_| was_ok) {
             tracing::warn!(%error, "the collector of `log.otlp_endpoint` does not accept traces");
         }
-        was_well = trouble.is_none();
+        was_ok = failure.is_none();
     }
 }
 

@@ -6,7 +6,7 @@ use crate::ipmi::IpmiClient;
 use crate::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;
-use baton_model::machine::{Answer, BmcError, Call};
+use baton_model::machine::{BmcError, Call, CallResponse};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
 use baton_model::port::machine::Machines;
@@ -51,7 +51,7 @@ impl Machines for BmcClient {
         target: &'a BmcTarget,
         call: &'a Call,
         budget: Duration,
-    ) -> BoxFuture<'a, Result<Answer, BmcError>> {
+    ) -> BoxFuture<'a, Result<CallResponse, BmcError>> {
         match target {
             BmcTarget::Redfish(target) => Box::pin(self.redfish.call(target, call, budget)),
             BmcTarget::Ipmi(target) => Box::pin(self.ipmi.call(target, call, budget)),

@@ -4,7 +4,7 @@
 //! error. While it is slow, the response may come after the client's timeout although the events
 //! were received.
 
-use crate::farm::Asker;
+use crate::farm::ProcessId;
 use crate::plant::Plant;
 use crate::rng::Rng;
 use crate::settings;
@@ -13,7 +13,7 @@ use crate::trace::Trace;
 use baton_model::node::power::PowerState;
 use baton_model::port::BoxFuture;
 use baton_model::port::compute::{
-    Compute, ComputeError, ItemResult, MaySend, PowerUpdate, ServerPower, Trouble,
+    Compute, ComputeError, ItemResult, MaySend, PowerUpdate, ServerPower, UnavailableCause,
 };
 use baton_model::state::StateView;
 use std::collections::BTreeMap;
@@ -30,7 +30,7 @@ const SLOW_MS: (u64, u64) = (200, 1900);
 
 /// A power event that the service has received.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Said {
+pub struct ReceivedEvent {
     /// The time of arrival, in simulated milliseconds.
     pub at: u64,
     /// The sequence number of the event in the sender's outbox.
@@ -38,9 +38,9 @@ pub struct Said {
     /// The reported power state.
     pub state: PowerState,
     /// The process that sent the event.
-    pub from: Asker,
+    pub from: ProcessId,
     /// Whether the response reached the sender before it timed out or died.
-    pub answered: bool,
+    pub is_acknowledged: bool,
 }
 
 struct Item {
@@ -51,26 +51,26 @@ struct Item {
 
 enum Event {
     Request {
-        from: Asker,
+        from: ProcessId,
         items: Vec<Item>,
-        reply: oneshot::Sender<Answer>,
+        reply: oneshot::Sender<BatchResult>,
     },
-    Answer {
-        code: Answer,
-        reply: oneshot::Sender<Answer>,
-        heard: Vec<(Uuid, usize)>,
+    Response {
+        code: BatchResult,
+        reply: oneshot::Sender<BatchResult>,
+        received: Vec<(Uuid, usize)>,
     },
 }
 
-type Answer = Result<usize, u16>;
+type BatchResult = Result<usize, u16>;
 
 struct Inner {
     due: Timeline<Event>,
-    chance: Rng,
+    randomness: Rng,
     trace: Trace,
     down: bool,
     slow: bool,
-    heard: BTreeMap<Uuid, Vec<Said>>,
+    received: BTreeMap<Uuid, Vec<ReceivedEvent>>,
 }
 
 /// The simulated compute service. Clones share their state.
@@ -80,14 +80,14 @@ pub struct Nova(Arc<Mutex<Inner>>);
 impl Nova {
     /// Creates a service that has received no events.
     #[must_use]
-    pub fn new(chance: Rng, trace: Trace) -> Self {
+    pub fn new(randomness: Rng, trace: Trace) -> Self {
         Self(Arc::new(Mutex::new(Inner {
             due: Timeline::default(),
-            chance,
+            randomness,
             trace,
             down: false,
             slow: false,
-            heard: BTreeMap::new(),
+            received: BTreeMap::new(),
         })))
     }
 
@@ -116,21 +116,21 @@ impl Nova {
 
     /// Returns the received events of each instance, in order.
     #[must_use]
-    pub fn heard(&self) -> BTreeMap<Uuid, Vec<Said>> {
-        self.inner().heard.clone()
+    pub fn received(&self) -> BTreeMap<Uuid, Vec<ReceivedEvent>> {
+        self.inner().received.clone()
     }
 
-    fn post(&self, from: Asker, items: Vec<Item>) -> oneshot::Receiver<Answer> {
-        let (reply, answer) = oneshot::channel();
+    fn post(&self, from: ProcessId, items: Vec<Item>) -> oneshot::Receiver<BatchResult> {
+        let (reply, response) = oneshot::channel();
         self.inner().send(Event::Request { from, items, reply });
-        answer
+        response
     }
 }
 
 impl Inner {
     fn send(&mut self, event: Event) {
         let (low, high) = if self.slow { SLOW_MS } else { DELAY_MS };
-        let delay = self.chance.between(low, high);
+        let delay = self.randomness.between(low, high);
         self.due.send(delay, event);
     }
 
@@ -138,10 +138,14 @@ impl Inner {
         match event {
             Event::Request { from, items, reply } => {
                 if self.down {
-                    if self.chance.chance(50) {
-                        let heard = Vec::new();
+                    if self.randomness.chance(50) {
+                        let received = Vec::new();
                         let code = Err(503);
-                        self.send(Event::Answer { code, reply, heard });
+                        self.send(Event::Response {
+                            code,
+                            reply,
+                            received,
+                        });
                     }
                     return;
                 }
@@ -149,29 +153,37 @@ impl Inner {
                 let mut places = Vec::new();
                 for item in items {
                     let short: String = item.instance.to_string().chars().take(8).collect();
-                    self.trace.note(format_args!(
+                    self.trace.log(format_args!(
                         "compute hears of {short} from conductor {} (boot {}): {} #{}",
                         from.host, from.boot, item.state, item.seq
                     ));
-                    let heard = self.heard.entry(item.instance).or_default();
-                    places.push((item.instance, heard.len()));
-                    heard.push(Said {
+                    let received = self.received.entry(item.instance).or_default();
+                    places.push((item.instance, received.len()));
+                    received.push(ReceivedEvent {
                         at: self.due.now(),
                         seq: item.seq,
                         state: item.state,
                         from,
-                        answered: false,
+                        is_acknowledged: false,
                     });
                 }
-                let heard = places;
-                self.send(Event::Answer { code, reply, heard });
+                let received = places;
+                self.send(Event::Response {
+                    code,
+                    reply,
+                    received,
+                });
             }
-            Event::Answer { code, reply, heard } => {
+            Event::Response {
+                code,
+                reply,
+                received: heard,
+            } => {
                 let arrived = reply.send(code).is_ok();
                 for (instance, place) in heard {
-                    let said = self.heard.get_mut(&instance);
-                    if let Some(said) = said.and_then(|said| said.get_mut(place)) {
-                        said.answered = arrived;
+                    let events = self.received.get_mut(&instance);
+                    if let Some(event) = events.and_then(|said| said.get_mut(place)) {
+                        event.is_acknowledged = arrived;
                     }
                 }
             }
@@ -182,7 +194,7 @@ impl Inner {
 /// The service as one conductor process sees it.
 pub struct NovaPort {
     nova: Nova,
-    me: Asker,
+    me: ProcessId,
     state: StateView,
     plant: Plant,
     /// For the planted bug that loses events.
@@ -195,7 +207,7 @@ const LOST_ONE_IN: u64 = 4;
 impl NovaPort {
     /// Creates the client of the process `me`.
     #[must_use]
-    pub const fn new(nova: Nova, me: Asker, state: StateView, plant: Plant) -> Self {
+    pub const fn new(nova: Nova, me: ProcessId, state: StateView, plant: Plant) -> Self {
         Self {
             nova,
             me,
@@ -223,19 +235,19 @@ impl NovaPort {
             };
             batch.iter().map(item).collect()
         };
-        let answer = self.nova.post(self.me, items);
-        match tokio::time::timeout(settings::COMPUTE_LIMIT, answer).await {
+        let response = self.nova.post(self.me, items);
+        match tokio::time::timeout(settings::COMPUTE_LIMIT, response).await {
             Ok(Ok(Ok(count))) => Ok(vec![ItemResult(200); count]),
-            Ok(Ok(Err(code))) => Err(unavailable(Trouble::Status(code), "down")),
+            Ok(Ok(Err(code))) => Err(unavailable(UnavailableCause::Status(code), "down")),
             // A client cannot distinguish a lost request from a lost response.
-            Ok(Err(_)) | Err(_) => Err(unavailable(Trouble::Timeout, "no answer")),
+            Ok(Err(_)) | Err(_) => Err(unavailable(UnavailableCause::Timeout, "no answer")),
         }
     }
 }
 
-fn unavailable(trouble: Trouble, reason: &str) -> ComputeError {
+fn unavailable(cause: UnavailableCause, reason: &str) -> ComputeError {
     ComputeError::Unavailable {
-        trouble,
+        cause,
         reason: reason.into(),
         retry_after: None,
     }
@@ -254,11 +266,11 @@ impl Compute for NovaPort {
             if self.is_lost() {
                 return Ok(vec![ItemResult(200); batch.len()]);
             }
-            let answer = self.send(batch).await;
+            let response = self.send(batch).await;
             if self.plant == Plant::TwoNotifiers {
                 drop(self.send(batch).await);
             }
-            answer
+            response
         })
     }
 

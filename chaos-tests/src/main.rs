@@ -6,7 +6,7 @@ use baton_chaos_tests::blackbox;
 use baton_chaos_tests::plant::Plant;
 use baton_chaos_tests::scenario::{self, BadDay, Plan, Report};
 use baton_chaos_tests::trace::first_difference;
-use baton_chaos_tests::world::nemesis::Temper;
+use baton_chaos_tests::world::nemesis::FaultMix;
 use clap::{Parser, Subcommand, ValueEnum as _};
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -43,8 +43,8 @@ struct Arguments {
     #[arg(long, default_value_t = 20)]
     trouble_s: u64,
     /// The kinds of faults to inject.
-    #[arg(long, value_enum, default_value_t = Temper::Mixed)]
-    temper: Temper,
+    #[arg(long, value_enum, default_value_t = FaultMix::Mixed)]
+    temper: FaultMix,
     /// Run this script instead of random failures; use it with `--machines 40`.
     #[arg(long, value_enum)]
     bad_day: Option<BadDay>,
@@ -98,8 +98,8 @@ fn main() -> anyhow::Result<ExitCode> {
             conductors: arguments.conductors,
             machines: arguments.machines,
             flow_machines: arguments.flow_machines,
-            trouble_ms: arguments.trouble_s * 1000,
-            temper: arguments.temper,
+            faults_ms: arguments.trouble_s * 1000,
+            fault_mix: arguments.temper,
             plant: arguments.plant,
             bad_day: arguments.bad_day,
         };
@@ -150,7 +150,7 @@ fn describe(report: &Report, arguments: &Arguments) -> String {
             report.trace.len(),
             report.digest,
         ),
-        format!("    requests: {}", counts(&report.answers)),
+        format!("    requests: {}", counts(&report.results)),
         format!("    trouble: {}", counts(&report.injections)),
     ];
     if report.plan.flow_machines > 0 {
@@ -173,14 +173,14 @@ fn describe(report: &Report, arguments: &Arguments) -> String {
         }
         lines.push("  broken:".to_owned());
         lines.extend(report.violations.iter().map(|one| format!("    {one}")));
-        lines.push(format!("  again: {}", again(&report.plan)));
+        lines.push(format!("  again: {}", repeat_command(&report.plan)));
     }
     lines.push(String::new());
     lines.join("\n")
 }
 
 /// The command that repeats a run.
-fn again(plan: &Plan) -> String {
+fn repeat_command(plan: &Plan) -> String {
     let day = plan.bad_day.and_then(|day| day.to_possible_value());
     let day = day.map(|day| format!(" --bad-day {}", day.get_name()));
     format!(
@@ -189,8 +189,8 @@ fn again(plan: &Plan) -> String {
         plan.conductors,
         plan.machines,
         plan.flow_machines,
-        plan.trouble_ms / 1000,
-        plan.temper,
+        plan.faults_ms / 1000,
+        plan.fault_mix,
         plan.plant,
         day.unwrap_or_default(),
     )

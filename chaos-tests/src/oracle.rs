@@ -123,7 +123,7 @@ impl Oracle {
     }
 
     /// Records that the member `id` runs on `host`.
-    pub fn note_member(&self, id: ConductorId, host: Host) {
+    pub fn record_member(&self, id: ConductorId, host: Host) {
         self.inner().members.insert(id, host);
     }
 
@@ -157,7 +157,7 @@ impl Oracle {
         let mut inner = self.inner();
         if let Some((first, known)) = inner.entries.get(&(index, place)).copied() {
             if known != digest {
-                self.trace.note(format_args!(
+                self.trace.log(format_args!(
                     "DISAGREEMENT at entry {index}: conductors {first} and {host} applied different things"
                 ));
                 inner.disagreements.push(Disagreement {
@@ -200,7 +200,7 @@ impl Oracle {
                 ));
             }
         }
-        self.trace.note(format_args!(
+        self.trace.log(format_args!(
             "entry {index}.{place} by conductor {host}: {} #{digest:016x}",
             touched.join("; ")
         ));
@@ -310,7 +310,7 @@ impl ChangeSink for Observer {
     }
 
     fn reset(&self, index: LogIndex) {
-        self.oracle.trace.note(format_args!(
+        self.oracle.trace.log(format_args!(
             "conductor {} installed a snapshot up to entry {index}",
             self.host
         ));
@@ -318,13 +318,13 @@ impl ChangeSink for Observer {
 }
 
 /// Implements `Plant::DeafFeed`: a change feed that drops all changes of conductors.
-pub struct Deaf(pub Arc<dyn ChangeSink>);
+pub struct LossyFeed(pub Arc<dyn ChangeSink>);
 
-impl ChangeSink for Deaf {
+impl ChangeSink for LossyFeed {
     fn applied(&self, index: LogIndex, changes: &[Change]) {
-        let heard = |change: &&Change| !matches!(change, Change::Conductor(_));
-        let heard: Vec<Change> = changes.iter().filter(heard).copied().collect();
-        self.0.applied(index, &heard);
+        let is_kept = |change: &&Change| !matches!(change, Change::Conductor(_));
+        let kept: Vec<Change> = changes.iter().filter(is_kept).copied().collect();
+        self.0.applied(index, &kept);
     }
 
     fn reset(&self, index: LogIndex) {

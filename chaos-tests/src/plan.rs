@@ -4,7 +4,7 @@ use crate::plant::Plant;
 
 /// The kinds of faults that the nemesis injects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
-pub enum Temper {
+pub enum FaultMix {
     /// All kinds of faults.
     #[default]
     Mixed,
@@ -46,9 +46,9 @@ pub struct Plan {
     /// Further machines, which run provisioning flows.
     pub flow_machines: u64,
     /// How long faults are injected, in simulated milliseconds; zero for a run without faults.
-    pub trouble_ms: u64,
+    pub faults_ms: u64,
     /// The kinds of faults to inject.
-    pub temper: Temper,
+    pub fault_mix: FaultMix,
     /// A bug to plant.
     pub plant: Plant,
     /// The script that takes the place of random failures and requests.
@@ -64,8 +64,8 @@ impl Plan {
             conductors: 3,
             machines: 6,
             flow_machines: 0,
-            trouble_ms: 20_000,
-            temper: Temper::Mixed,
+            faults_ms: 20_000,
+            fault_mix: FaultMix::Mixed,
             plant: Plant::None,
             bad_day: None,
         }
@@ -76,7 +76,7 @@ impl Plan {
     pub const fn with_flows(seed: u64) -> Self {
         Self {
             flow_machines: 6,
-            trouble_ms: 60_000,
+            faults_ms: 60_000,
             ..Self::of(seed)
         }
     }

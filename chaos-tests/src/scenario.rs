@@ -5,7 +5,7 @@ use crate::bad_days;
 use crate::flows::FlowMachine;
 use crate::invariants::{self, Violation, unhealed, unsettled};
 pub use crate::plan::{BadDay, Plan};
-use crate::workload::{Ask, Call, Told};
+use crate::workload::{Call, ClientRequest, ClientResult};
 use crate::world::World;
 use crate::world::nemesis::Nemesis;
 use baton_model::node::provision::ProvisionState;
@@ -46,7 +46,7 @@ pub struct Report {
     /// Commands that reached machines.
     pub commands: usize,
     /// The number of client requests, by kind of result.
-    pub answers: BTreeMap<&'static str, u64>,
+    pub results: BTreeMap<&'static str, u64>,
     /// The number of injected faults, by kind.
     pub injections: BTreeMap<&'static str, u64>,
     /// The flows that have reached their target, by kind.
@@ -64,10 +64,10 @@ pub struct Report {
 pub fn run(plan: Plan) -> Report {
     let mut world = World::new(plan);
     let mut violations = Vec::new();
-    if let Err(what) = prologue(&mut world) {
+    if let Err(message) = prologue(&mut world) {
         violations.push(Violation {
             invariant: "healed",
-            what,
+            message,
         });
     } else {
         match plan.bad_day {
@@ -77,15 +77,18 @@ pub fn run(plan: Plan) -> Report {
                     world.start(host);
                 }
                 let invariant = "bad_day";
-                violations.extend(failed.map(|what| Violation { invariant, what }));
+                violations.extend(failed.map(|what| Violation {
+                    invariant,
+                    message: what,
+                }));
             }
-            None => trouble(&mut world, plan),
+            None => run_with_faults(&mut world, plan),
         }
         settle(&mut world);
         violations.extend(invariants::check(&world));
     }
     for violation in &violations {
-        world.trace().note(format_args!("VIOLATION of {violation}"));
+        world.trace().log(format_args!("VIOLATION of {violation}"));
     }
     report(&world, plan, violations)
 }
@@ -116,9 +119,11 @@ fn prologue(world: &mut World) -> Result<(), String> {
             .contains(&false);
         for (node, _) in nodes {
             let record = world.oracle().newest(node);
-            let ask = match record.as_deref() {
-                None => Ask::Create,
-                Some(record) if record.provision_state == ProvisionState::Enroll => Ask::Manage,
+            let request = match record.as_deref() {
+                None => ClientRequest::Create,
+                Some(record) if record.provision_state == ProvisionState::Enroll => {
+                    ClientRequest::Manage
+                }
                 Some(record) if record.intent.is_none() && record.power_state.is_some() => continue,
                 Some(_) => {
                     done = false;
@@ -127,7 +132,7 @@ fn prologue(world: &mut World) -> Result<(), String> {
             };
             done = false;
             let now = world.now();
-            world.ask(now, node, ask);
+            world.send_request(now, node, request);
         }
         done
     });
@@ -141,12 +146,12 @@ fn prologue(world: &mut World) -> Result<(), String> {
 }
 
 /// Runs the clients while the nemesis injects faults, and then undoes the faults.
-fn trouble(world: &mut World, plan: Plan) {
-    let trouble_ms = plan.trouble_ms;
+fn run_with_faults(world: &mut World, plan: Plan) {
+    let trouble_ms = plan.faults_ms;
     world.clients_work = true;
     if trouble_ms > 0 {
         let now = world.now();
-        world.nemesis.wake(now, plan.temper);
+        world.nemesis.enable(now, plan.fault_mix);
     }
     world.wait(trouble_ms.max(5_000), 1000, |_| false);
     Nemesis::heal(world);
@@ -160,7 +165,7 @@ fn settle(world: &mut World) {
     };
     let healed = world.wait(HEALING_LIMIT_MS, 100, |world| unhealed(world).is_empty());
     if healed {
-        world.trace().note("everything has healed");
+        world.trace().log("everything has healed");
         world.wait(SETTLING_LIMIT_MS, 100, is_quiet);
         // Keep running, because the next round of power sync may still find a machine that differs
         // from its record.
@@ -192,7 +197,7 @@ fn report(world: &World, plan: Plan, violations: Vec<Violation>) -> Report {
         lasted_ms: world.now(),
         entries: world.oracle().last_index(),
         commands: machines.iter().map(|machine| machine.ledger.len()).sum(),
-        answers,
+        results: answers,
         injections: world.nemesis.made.clone(),
         completed,
         ended_early,
@@ -202,11 +207,11 @@ fn report(world: &World, plan: Plan, violations: Vec<Violation>) -> Report {
 }
 
 const fn kind_of(call: &Call) -> &'static str {
-    match &call.told {
+    match &call.result {
         None => "unanswered",
-        Some((_, Told::Done(_))) => "done",
-        Some((_, Told::Value(_))) => "read",
-        Some((_, Told::Refused(_))) => "refused",
-        Some((_, Told::Unknown(_))) => "unknown",
+        Some((_, ClientResult::Done(_))) => "done",
+        Some((_, ClientResult::Value(_))) => "read",
+        Some((_, ClientResult::Refused(_))) => "refused",
+        Some((_, ClientResult::Unknown(_))) => "unknown",
     }
 }

@@ -5,7 +5,7 @@ use crate::plant::Plant;
 use crate::world::net::Host;
 use baton_actors::Settings;
 use baton_actors::conductor::Profile;
-use baton_model::node::core::{Knobs, Safeguards};
+use baton_model::node::core::{NodeSettings, Safeguards};
 use baton_model::outbox::OutboxSettings;
 use baton_model::pool::PoolSettings;
 use baton_model::session::SessionPeriods;
@@ -42,7 +42,7 @@ const LOGIN_WINDOW: Duration = Duration::from_secs(180);
 #[must_use]
 pub fn conductor(name: &str, host: Host, plant: Plant, fast_track: bool) -> Settings {
     Settings {
-        nodes: baton_flows::nodes::knobs(nodes(plant, fast_track), CALLBACK_TIMEOUT),
+        nodes: baton_flows::nodes::settings(nodes(plant, fast_track), CALLBACK_TIMEOUT),
         pool: pool(),
         outbox: outbox(),
         profile: Profile {
@@ -66,10 +66,10 @@ fn outbox() -> OutboxSettings {
     }
 }
 
-fn nodes(plant: Plant, fast_track: bool) -> Knobs {
+fn nodes(plant: Plant, fast_track: bool) -> NodeSettings {
     let mut safeguards = Safeguards::default();
     safeguards.limit.take_if(|_| plant == Plant::NoBrake);
-    Knobs {
+    NodeSettings {
         safeguards,
         sync_interval: Some(SYNC_INTERVAL).filter(|_| plant != Plant::NoSync),
         recovery_interval: Some(Duration::from_secs(4)),
@@ -79,7 +79,7 @@ fn nodes(plant: Plant, fast_track: bool) -> Knobs {
         login_window: LOGIN_WINDOW,
         notify: true,
         fast_track: fast_track.then_some(FAST_TRACK_TIMEOUT),
-        ..Knobs::default()
+        ..NodeSettings::default()
     }
 }
 

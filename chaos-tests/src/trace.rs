@@ -66,10 +66,10 @@ impl Trace {
     }
 
     /// Adds a line.
-    pub fn note(&self, what: impl std::fmt::Display) {
+    pub fn log(&self, message: impl std::fmt::Display) {
         let mut inner = self.inner();
         let (seconds, millis) = (inner.now / 1000, inner.now % 1000);
-        let line = format!("{seconds:>4}.{millis:03} {what}");
+        let line = format!("{seconds:>4}.{millis:03} {message}");
         inner.hash = hash(inner.hash, line.as_bytes());
         inner.hash = hash(inner.hash, b"\n");
         inner.lines.push(line);

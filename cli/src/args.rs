@@ -1,6 +1,6 @@
 //! The arguments that many commands share.
 
-use super::{ClientError, Operator};
+use super::{AdminClient, ClientError};
 use baton_config::{Config, Environment};
 use clap::Args;
 use clap_complete::engine::CompletionCandidate;
@@ -20,14 +20,14 @@ pub struct AdminArgs {
 }
 
 impl AdminArgs {
-    pub(super) fn operator(&self) -> Result<Operator, ClientError> {
-        Operator::new(&load(self.config.as_deref())?, self.admin.as_deref())
+    pub(super) fn operator(&self) -> Result<AdminClient, ClientError> {
+        AdminClient::new(&load(self.config.as_deref())?, self.admin.as_deref())
     }
 }
 
 /// Arguments that select the output format.
 #[derive(Clone, Debug, Args)]
-pub struct FormArgs {
+pub struct FormatArgs {
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -36,7 +36,7 @@ pub struct FormArgs {
     output: Option<String>,
 }
 
-impl FormArgs {
+impl FormatArgs {
     pub(super) const fn is_json(&self) -> bool {
         self.json || self.output.is_some()
     }
@@ -45,8 +45,8 @@ impl FormArgs {
 /// Returns the node names that start with `current`, for shell completion.
 pub(super) fn names(current: &OsStr) -> Vec<CompletionCandidate> {
     /// The longest acceptable delay after the Tab key.
-    const PATIENCE: Duration = Duration::from_secs(2);
-    let ask = async |start: &str| {
+    const COMPLETION_TIMEOUT: Duration = Duration::from_secs(2);
+    let query = async |start: &str| {
         let admin = AdminArgs {
             config: None,
             admin: None,
@@ -61,9 +61,9 @@ pub(super) fn names(current: &OsStr) -> Vec<CompletionCandidate> {
         .to_str()
         .zip(runtime.ok())
         .and_then(|(start, runtime)| {
-            let asked =
-                runtime.block_on(async { tokio::time::timeout(PATIENCE, ask(start)).await });
-            asked.ok()?.ok()
+            let result = runtime
+                .block_on(async { tokio::time::timeout(COMPLETION_TIMEOUT, query(start)).await });
+            result.ok()?.ok()
         });
     let nodes = found.into_iter().flatten();
     nodes

@@ -1,11 +1,11 @@
 //! `baton baseline`: shows where machines differ from a runbook, and runs it on those that do.
 
-use super::batch::Pace;
+use super::batch::BatchLimits;
 use super::nodes::Node;
 use super::power::question;
 use super::screen::confirm;
-use super::status::{columns, word};
-use super::{ClientError, Operator, list, words};
+use super::status::{columns, display_text};
+use super::{AdminClient, ClientError, list, render};
 use futures_util::{StreamExt as _, stream};
 use hyper::Method;
 use serde_json::{Value, json};
@@ -54,7 +54,7 @@ pub struct BaselineArgs {
 }
 
 impl BaselineArgs {
-    fn why_not(&self, node: &Node) -> Option<&'static str> {
+    fn skip_reason(&self, node: &Node) -> Option<&'static str> {
         match node.state.as_str() {
             state if !["manageable", "available", "active"].contains(&state) => {
                 Some("not manageable, available or active")
@@ -69,21 +69,25 @@ impl BaselineArgs {
 }
 
 fn joined(texts: &Value) -> String {
-    list(texts).iter().map(word).collect::<Vec<_>>().join(", ")
+    list(texts)
+        .iter()
+        .map(display_text)
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 fn members(group: &Value) -> impl Iterator<Item = String> {
-    list(&group["names"]).iter().map(word)
+    list(&group["names"]).iter().map(display_text)
 }
 
 /// Formats one baseline, with a table row for each difference.
 fn describe(one: &Value) -> String {
-    let runbook = word(&one["runbook"]);
+    let runbook = display_text(&one["runbook"]);
     if let Some(problem) = one["problem"].as_str() {
         return format!("{runbook}: {problem}");
     }
     let names =
-        |group: &Value| words::names(list(&group["names"]), group["count"].as_u64().unwrap_or(0));
+        |group: &Value| render::names(list(&group["names"]), group["count"].as_u64().unwrap_or(0));
     let counts =
         ["matching", "differing", "unknown"].map(|key| format!("{} {key}", one[key]["count"]));
     let mut lines = vec![format!("{runbook}: {}", counts.join(", "))];
@@ -119,7 +123,7 @@ fn describe(one: &Value) -> String {
     lines.join("\n")
 }
 
-impl Operator {
+impl AdminClient {
     async fn compare(&self, runbook: Option<&str>, select: &str) -> Result<Value, ClientError> {
         let query = form_urlencoded::Serializer::new(String::new())
             .append_pair("select", select)
@@ -146,16 +150,16 @@ impl Operator {
         end: &str,
     ) -> Result<(), ClientError> {
         let path = format!("/v1/nodes/{}", node.name);
-        self.ask(Method::PUT, &format!("{path}/states/provision"), Some(body))
+        self.request(Method::PUT, &format!("{path}/states/provision"), Some(body))
             .await?;
         // A failed node keeps its `target_provision_state`.
-        let rests = |now: &Value| {
+        let is_finished = |now: &Value| {
             now["reservation"].is_null()
                 && (now["target_provision_state"].is_null()
-                    || word(&now["provision_state"]).ends_with("failed"))
+                    || display_text(&now["provision_state"]).ends_with("failed"))
         };
-        let now = self.until(&path, LIMIT, rests).await?;
-        let [state, error] = ["provision_state", "last_error"].map(|key| word(&now[key]));
+        let now = self.poll_until(&path, LIMIT, is_finished).await?;
+        let [state, error] = ["provision_state", "last_error"].map(|key| display_text(&now[key]));
         if state == end {
             return Ok(());
         }
@@ -182,7 +186,9 @@ impl Operator {
             ));
         }
         let matches = async || {
-            let report = self.compare(Some(runbook), &word(&now["uuid"])).await?;
+            let report = self
+                .compare(Some(runbook), &display_text(&now["uuid"]))
+                .await?;
             Ok::<_, ClientError>(report["baselines"][0]["matching"]["count"] == 1)
         };
         if matches().await? {
@@ -220,7 +226,7 @@ impl Operator {
         &self,
         args: &BaselineArgs,
         json: bool,
-        tell: &dyn Fn(&str),
+        print: &dyn Fn(&str),
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
         let select = args.select.join(" ");
@@ -263,13 +269,13 @@ impl Operator {
                 report["total"]
             ));
         }
-        tell(&match all {
+        print(&match all {
             _ if json => format!("{report:#}"),
             [] => "no runbook is a baseline; mark one with `baremetal runbook set RUNBOOK --extra baseline=true`".to_owned(),
             _ => all.iter().map(describe).collect::<Vec<_>>().join("\n\n"),
         });
         if args.apply.is_some() {
-            self.apply_baseline(args, &report["baselines"][0], nodes, &unread, tell)
+            self.apply_baseline(args, &report["baselines"][0], nodes, &unread, print)
                 .await?;
         }
         match unread.len() {
@@ -286,9 +292,9 @@ impl Operator {
         baseline: &Value,
         mut nodes: Vec<Node>,
         unread: &BTreeSet<String>,
-        tell: &dyn Fn(&str),
+        print: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
-        let runbook = word(&baseline["runbook"]);
+        let runbook = display_text(&baseline["runbook"]);
         if nodes.is_empty() {
             return Err(ClientError::new(format!(
                 "no selected node is compared with {runbook}"
@@ -296,53 +302,56 @@ impl Operator {
         }
         let differing: BTreeSet<String> = members(&baseline["differing"]).collect();
         nodes.retain(|node| differing.contains(&node.name));
-        let mut left: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
+        let mut skipped: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
         nodes.retain(|node| {
             let why = args
-                .why_not(node)
+                .skip_reason(node)
                 .or(unread.contains(&node.name).then_some("BMC not read"));
             if let Some(why) = why {
-                left.entry(why).or_default().push(node.name.as_str().into());
+                skipped
+                    .entry(why)
+                    .or_default()
+                    .push(node.name.as_str().into());
             }
             why.is_none()
         });
-        for (why, names) in left {
-            tell(&format!(
+        for (why, names) in skipped {
+            print(&format!(
                 "skipped, {why}: {}",
-                words::names(&names, names.len() as u64)
+                render::names(&names, names.len() as u64)
             ));
         }
         if nodes.is_empty() {
-            tell("no machine needs a change");
+            print("no machine needs a change");
             return Ok(());
         }
         let names: Value = nodes.iter().map(|node| node.name.as_str()).collect();
-        tell(&format!(
+        print(&format!(
             "steps: {}\nmachines: {}",
             joined(&baseline["steps"]),
             joined(&names)
         ));
         if nodes.iter().any(|node| node.state == "available") {
-            tell(
+            print(
                 "available nodes are provided again afterwards, with automated cleaning if it is on",
             );
         }
         if args.dry_run {
-            tell("nothing was changed");
+            print("nothing was changed");
             return Ok(());
         }
         let steps = self.steps_of(&runbook).await?;
         if !args.yes && !confirm(&question(&format!("run {runbook} and restart"), &nodes)) {
             return Err(ClientError::new("nothing was changed"));
         }
-        let pace = Pace {
+        let pace = BatchLimits {
             at_once: args.at_once,
             failures_max: args.failures,
         };
         pace.run(
             &nodes,
             async |node| Box::pin(self.conform(node, &runbook, &steps)).await,
-            tell,
+            print,
         )
         .await
     }

@@ -8,19 +8,19 @@ use std::cell::Cell;
 
 /// The concurrency limit and the number of tolerated failures of a batch.
 #[derive(Clone, Copy)]
-pub(super) struct Pace {
+pub(super) struct BatchLimits {
     pub(super) at_once: usize,
     pub(super) failures_max: usize,
 }
 
-impl Pace {
+impl BatchLimits {
     /// Runs `work` for each node and prints each failure and a summary. An operation that has
     /// started is never cancelled, because it may consist of several requests.
     pub(super) async fn run(
         self,
         nodes: &[Node],
         work: impl AsyncFn(&Node) -> Result<(), ClientError>,
-        tell: &dyn Fn(&str),
+        print: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
         let (done, failed) = (Cell::new(0), Cell::new(0));
         let one = async |node: &Node| {
@@ -31,7 +31,7 @@ impl Pace {
                 Ok(()) => done.set(done.get() + 1),
                 Err(error) => {
                     failed.set(failed.get() + 1);
-                    tell(&format!("{}: {error}", node.name));
+                    print(&format!("{}: {error}", node.name));
                 }
             }
         };
@@ -44,7 +44,7 @@ impl Pace {
             failed: failed.get() as u64,
             is_stopped: failed.get() > self.failures_max,
         };
-        outcome.report(tell)
+        outcome.report(print)
     }
 }
 
@@ -68,7 +68,7 @@ impl Outcome {
         }
     }
 
-    pub(super) fn report(self, tell: &dyn Fn(&str)) -> Result<(), ClientError> {
+    pub(super) fn report(self, print: &dyn Fn(&str)) -> Result<(), ClientError> {
         let (all, done, failed) = (self.all, self.done, self.failed);
         let result = format!("{done} of {all} machines succeeded");
         if self.is_stopped {
@@ -76,7 +76,7 @@ impl Outcome {
                 "stopped after {failed} failures: {result}"
             )));
         }
-        tell(&result);
+        print(&result);
         if failed > 0 {
             return Err(ClientError::new(format!(
                 "{failed} of {all} machines failed"

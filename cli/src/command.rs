@@ -1,15 +1,15 @@
 //! The commands that send requests to a running conductor.
 
-use super::args::{AdminArgs, FormArgs, load, names};
+use super::args::{AdminArgs, FormatArgs, load, names};
 use super::baseline::BaselineArgs;
-use super::batch::Pace;
+use super::batch::BatchLimits;
 use super::console::ConsoleArgs;
 use super::corrections::CorrectionsCommand;
 use super::import::{IronicArgs, Move, secrets};
 use super::power::{Plan, PowerAction};
 use super::racks::RackCommand;
 use super::screen::repeat;
-use super::{ClientError, Operator, doctor, support};
+use super::{AdminClient, ClientError, doctor, support};
 use baton_model::port::BoxFuture;
 use clap::Subcommand;
 use clap_complete::engine::ArgValueCompleter;
@@ -26,7 +26,7 @@ pub enum FleetCommand {
         admin: AdminArgs,
         /// As text or JSON.
         #[command(flatten)]
-        form: FormArgs,
+        form: FormatArgs,
     },
     /// List nodes with their states.
     Nodes {
@@ -39,7 +39,7 @@ pub enum FleetCommand {
         select: Vec<String>,
         /// As text or JSON.
         #[command(flatten)]
-        form: FormArgs,
+        form: FormatArgs,
     },
     /// Show the state, the running operation and the recent events of a node.
     Node {
@@ -51,7 +51,7 @@ pub enum FleetCommand {
         node: String,
         /// As text or JSON.
         #[command(flatten)]
-        form: FormArgs,
+        form: FormatArgs,
         /// Refresh every second until Ctrl-C.
         #[arg(long, conflicts_with_all = ["json", "output"])]
         watch: bool,
@@ -133,7 +133,7 @@ pub enum FleetCommand {
         admin: AdminArgs,
         /// As text or JSON.
         #[command(flatten)]
-        form: FormArgs,
+        form: FormatArgs,
         /// What to do.
         #[command(subcommand)]
         command: Option<CorrectionsCommand>,
@@ -146,7 +146,7 @@ pub enum FleetCommand {
         admin: AdminArgs,
         /// As text or JSON.
         #[command(flatten)]
-        form: FormArgs,
+        form: FormatArgs,
         /// What to do.
         #[command(subcommand)]
         command: Option<RackCommand>,
@@ -161,7 +161,7 @@ pub enum FleetCommand {
         args: BaselineArgs,
         /// As text or JSON.
         #[command(flatten)]
-        form: FormArgs,
+        form: FormatArgs,
     },
     /// Import nodes from a running Ironic. Without `--move` or `--undo`, this is a dry run.
     Import {
@@ -202,7 +202,7 @@ pub enum LockCommand {
         admin: AdminArgs,
         /// As text or JSON.
         #[command(flatten)]
-        form: FormArgs,
+        form: FormatArgs,
     },
     /// Break the lock of a node, which fails its running operation. A firmware or RAID job
     /// continues in the BMC: the node then goes to maintenance, and baton does not change the power
@@ -227,7 +227,7 @@ impl FleetCommand {
     /// [`ClientError`]
     pub fn run<'a>(
         self,
-        tell: &'a dyn Fn(&str),
+        print: &'a dyn Fn(&str),
         warn: &'a dyn Fn(&str),
     ) -> LocalBoxFuture<'a, Result<(), ClientError>> {
         Box::pin(async move {
@@ -244,7 +244,7 @@ impl FleetCommand {
                 } => {
                     let operator = admin.operator()?;
                     if watch {
-                        return repeat(async || operator.node(&node, false).await, tell).await;
+                        return repeat(async || operator.node(&node, false).await, print).await;
                     }
                     operator.node(&node, form.is_json()).await?
                 }
@@ -259,11 +259,11 @@ impl FleetCommand {
                         .await?
                 }
                 Self::Console { admin, node, args } => {
-                    return admin.operator()?.console(&node, args, tell).await;
+                    return admin.operator()?.console(&node, args, print).await;
                 }
                 Self::Top(admin) => {
                     let operator = admin.operator()?;
-                    return repeat(async || operator.glance().await, tell).await;
+                    return repeat(async || operator.overview().await, print).await;
                 }
                 Self::Doctor {
                     admin,
@@ -272,23 +272,23 @@ impl FleetCommand {
                 } => {
                     let config = load(admin.config.as_deref())?;
                     if nodes.is_empty() {
-                        return doctor::run(&config, tell).await;
+                        return doctor::run(&config, print).await;
                     }
-                    let operator = Operator::new(&config, admin.admin.as_deref())?;
+                    let operator = AdminClient::new(&config, admin.admin.as_deref())?;
                     if let Some(folder) = record {
                         let [node] = nodes.as_slice() else {
                             return Err(ClientError::new("--record takes one node"));
                         };
-                        tell(&doctor::record(&operator, node, &folder, warn).await?);
+                        print(&doctor::record(&operator, node, &folder, warn).await?);
                         return Ok(());
                     }
                     // Without a configuration file, nothing is known of the conductor's settings.
                     let known = admin.config.is_some().then_some(&config);
-                    return doctor::examine_nodes(&operator, known, &nodes, tell).await;
+                    return doctor::examine_nodes(&operator, known, &nodes, print).await;
                 }
                 Self::SupportBundle { admin, file } => {
                     let config = load(admin.config.as_deref())?;
-                    let operator = Operator::new(&config, admin.admin.as_deref())?;
+                    let operator = AdminClient::new(&config, admin.admin.as_deref())?;
                     support::write(&operator, &config, &file).await?
                 }
                 Self::Lock(LockCommand::List { admin, form }) => {
@@ -313,14 +313,14 @@ impl FleetCommand {
                         action,
                         select: select.join(" "),
                         is_emergency: emergency,
-                        is_trial: dry_run,
-                        is_sure: yes,
-                        pace: Pace {
+                        is_dry_run: dry_run,
+                        skips_confirmation: yes,
+                        limits: BatchLimits {
                             at_once,
                             failures_max: failures,
                         },
                     };
-                    return admin.operator()?.power(plan, tell, warn).await;
+                    return admin.operator()?.power(plan, print, warn).await;
                 }
                 Self::Corrections {
                     admin,
@@ -340,7 +340,7 @@ impl FleetCommand {
                 }
                 Self::Baseline { admin, args, form } => {
                     let operator = admin.operator()?;
-                    return operator.baseline(&args, form.is_json(), tell, warn).await;
+                    return operator.baseline(&args, form.is_json(), print, warn).await;
                 }
                 Self::Import {
                     admin,
@@ -365,12 +365,12 @@ impl FleetCommand {
                         }
                     }
                     let both = Move {
-                        ironic: Operator::of_ironic(&ironic)?,
+                        ironic: AdminClient::of_ironic(&ironic)?,
                         baton: admin.operator()?.waiting_for_locks(),
                         secrets: secrets.unwrap_or_default(),
                         at_once,
-                        is_sure: yes,
-                        tell,
+                        skips_confirmation: yes,
+                        print,
                         warn,
                     };
                     return if undo {
@@ -380,7 +380,7 @@ impl FleetCommand {
                     };
                 }
             };
-            tell(&text);
+            print(&text);
             Ok(())
         })
     }
@@ -397,7 +397,7 @@ pub enum MembersCommand {
         admin: AdminArgs,
         /// As text or JSON.
         #[command(flatten)]
-        form: FormArgs,
+        form: FormatArgs,
     },
     /// Remove this conductor from the cluster. It hands over its nodes and exits.
     Leave(AdminArgs),

@@ -1,7 +1,7 @@
 //! `baton console`: the serial console of a machine in this terminal.
 
-use super::status::word;
-use super::{ClientError, Operator, list};
+use super::status::display_text;
+use super::{AdminClient, ClientError, list};
 use baton_model::console::Filter;
 use clap::Args;
 use hyper::Method;
@@ -14,9 +14,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 
 /// Delay before a failed read is retried: about the duration of a takeover.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Delay between two reads, so that continuous output causes at most about 30 requests a second.
-const GATHER: Duration = Duration::from_millis(30);
+const READ_INTERVAL: Duration = Duration::from_millis(30);
 /// Maximum bytes of input in one request: a quarter of a second at 9600 baud.
 const KEYS_AT_ONCE: usize = 256;
 /// Maximum bytes of queued input. The escape key still works after a paste of up to this size.
@@ -96,25 +96,31 @@ fn keyboard(escape: u8) -> (mpsc::Receiver<u8>, oneshot::Receiver<()>) {
     (keys, left)
 }
 
-impl Operator {
+impl AdminClient {
     /// Attaches the terminal to the console of `node`, or searches its history.
     pub(super) async fn console(
         &self,
         node: &str,
         args: ConsoleArgs,
-        tell: &dyn Fn(&str),
+        print: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
         let found = self.get(&format!("/admin/v1/nodes/{node}")).await?;
-        let path = format!("/v1/nodes/{}/states/console", word(&found["uuid"]));
+        let path = format!("/v1/nodes/{}/states/console", display_text(&found["uuid"]));
         if args.enable {
-            self.ask(Method::PUT, &path, Some(json!({"enabled": true})))
+            self.request(Method::PUT, &path, Some(json!({"enabled": true})))
                 .await?;
         }
-        if let Some(words) = &args.search {
-            let words: String = form_urlencoded::byte_serialize(words.as_bytes()).collect();
-            let found = self.get(&format!("{path}/history?search={words}")).await?;
+        if let Some(search) = &args.search {
+            let encoded: String = form_urlencoded::byte_serialize(search.as_bytes()).collect();
+            let found = self
+                .get(&format!("{path}/history?search={encoded}"))
+                .await?;
             for line in list(&found["lines"]) {
-                tell(&format!("{}  {}", word(&line["at"]), word(&line["text"])));
+                print(&format!(
+                    "{}  {}",
+                    display_text(&line["at"]),
+                    display_text(&line["text"])
+                ));
             }
             return Ok(());
         }
@@ -180,9 +186,17 @@ impl Operator {
             }
             show(output["text"].as_str().unwrap_or_default())?;
             let next = self
-                .get(&format!("{path}/output?cursor={}", word(&output["cursor"])))
+                .get(&format!(
+                    "{path}/output?cursor={}",
+                    display_text(&output["cursor"])
+                ))
                 .await;
-            tokio::time::sleep(if next.is_ok() { GATHER } else { PAUSE }).await;
+            tokio::time::sleep(if next.is_ok() {
+                READ_INTERVAL
+            } else {
+                RETRY_DELAY
+            })
+            .await;
             last.replace(next.unwrap_or_else(
                 |error| json!({"cursor": output["cursor"], "problem": error.to_string()}),
             ));

@@ -1,10 +1,10 @@
 //! `baton corrections`: lists the machines that power sync does not correct, and resumes or accepts
 //! them.
 
-use super::args::{AdminArgs, FormArgs};
+use super::args::{AdminArgs, FormatArgs};
 use super::screen::confirm;
-use super::status::{columns, word};
-use super::{ClientError, Operator, list};
+use super::status::{columns, display_text};
+use super::{AdminClient, ClientError, list};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
@@ -19,7 +19,7 @@ pub enum CorrectionsCommand {
         admin: AdminArgs,
         /// As text or JSON.
         #[command(flatten)]
-        form: FormArgs,
+        form: FormatArgs,
     },
     /// Stop all power corrections in the cluster, ahead of planned work. Power states are still
     /// read and recorded.
@@ -108,7 +108,7 @@ impl CorrectionsCommand {
     }
 }
 
-impl Operator {
+impl AdminClient {
     async fn decide(
         &self,
         decision: &Decision,
@@ -128,13 +128,13 @@ impl Operator {
             response = self.post(&path, body(false)).await?;
         }
         for node in list(&response["skipped"]) {
-            let (name, why) = (word(&node["name"]), word(&node["why"]));
+            let (name, why) = (display_text(&node["name"]), display_text(&node["why"]));
             warn(&format!("skipped {name}: {why}"));
         }
         let names = list(&response["names"]);
         let mut lines = Vec::new();
         if args.dry_run {
-            lines.extend(names.iter().map(word));
+            lines.extend(names.iter().map(display_text));
             lines.push(format!("{} machines; nothing was changed", names.len()));
         } else {
             lines.extend((response["ends_hold"] == true).then(|| "the hold has ended".to_owned()));
@@ -150,7 +150,7 @@ impl Operator {
 
 /// Describes the operator's hold, if there is one.
 fn held(hold: &Value) -> Option<String> {
-    let (reason, since) = (hold["reason"].as_str()?, word(&hold["since"]));
+    let (reason, since) = (hold["reason"].as_str()?, display_text(&hold["since"]));
     let until = hold["until"].as_str();
     let until = until.unwrap_or("`baton corrections resume`");
     Some(format!(
@@ -180,18 +180,18 @@ fn table(report: &Value) -> String {
     }
     let nodes = list(&report["nodes"]);
     if !nodes.is_empty() {
-        let power = |state: &Value| word(state).replace("power ", "");
+        let power = |state: &Value| display_text(state).replace("power ", "");
         let mut rows =
             vec![["NAME", "RACK", "POWER", "EXPECTED", "HELD", "SINCE", ""].map(str::to_owned)];
         rows.extend(nodes.iter().map(|node| {
             let held = &node["held"];
             [
-                word(&node["name"]),
-                word(&node["rack"]),
+                display_text(&node["name"]),
+                display_text(&node["rack"]),
                 power(&node["power_state"]),
                 power(&held["expected"]),
-                word(&held["reason"]),
-                word(&held["since"]),
+                display_text(&held["reason"]),
+                display_text(&held["since"]),
                 held["fault"].as_str().unwrap_or_default().to_owned(),
             ]
         }));

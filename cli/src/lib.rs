@@ -12,11 +12,11 @@ mod import;
 mod nodes;
 mod power;
 mod racks;
+mod render;
 mod screen;
 mod sensors;
 mod status;
 mod support;
-mod words;
 
 pub use baseline::BaselineArgs;
 pub use command::{FleetCommand, MembersCommand};
@@ -46,22 +46,22 @@ const NEEDS_LOGIN: &str = " Run `baton` on the host of this conductor, with its 
 
 /// How long polling tolerates failed requests. Work continues while the polled conductor restarts,
 /// and a restart takes less than this.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+const OUTAGE_MAX: Duration = Duration::from_secs(60);
 
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A client of the admin endpoint of one conductor or, for an import, of Ironic's API.
-struct Operator {
+struct AdminClient {
     client: Client,
     /// The error message for a server that does not respond.
-    silent: String,
+    unreachable_message: String,
     /// Advice that is appended to the error for a 401 response.
-    needs_login: &'static str,
+    login_advice: &'static str,
     /// How long a request is retried while its node is locked.
     lock_wait: Duration,
 }
 
-impl Operator {
+impl AdminClient {
     /// Creates a client for the conductor of this configuration, or for the admin endpoint at
     /// `other`.
     fn new(config: &Config, other: Option<&str>) -> Result<Self, ClientError> {
@@ -120,8 +120,8 @@ impl Operator {
         );
         Ok(Self {
             client,
-            silent,
-            needs_login: NEEDS_LOGIN,
+            unreachable_message: silent,
+            login_advice: NEEDS_LOGIN,
             lock_wait: Duration::ZERO,
         })
     }
@@ -133,7 +133,7 @@ impl Operator {
         body: Option<Value>,
     ) -> Result<(u16, Value), ClientError> {
         let response = self.client.send(method, path, body).await;
-        response.map_err(ClientError::because(self.silent.clone()))
+        response.map_err(ClientError::because(self.unreachable_message.clone()))
     }
 
     /// Returns the body of a successful response, or the text of an error response as the error.
@@ -147,11 +147,11 @@ impl Operator {
             let text = format!("{error} The conductor may run an older version than this program.");
             return Err(ClientError::new(text));
         }
-        let advice = if status == 401 { self.needs_login } else { "" };
+        let advice = if status == 401 { self.login_advice } else { "" };
         Err(ClientError::new(format!("{error}{advice}")))
     }
 
-    async fn ask(
+    async fn request(
         &self,
         method: Method,
         path: &str,
@@ -165,18 +165,18 @@ impl Operator {
             if !is_locked || Instant::now() >= deadline {
                 return self.checked(status, response);
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     async fn post(&self, path: &str, body: Value) -> Result<Value, ClientError> {
-        self.ask(Method::POST, path, Some(body)).await
+        self.request(Method::POST, path, Some(body)).await
     }
 
     /// Formats the status of the cluster and its members.
     async fn status(&self, json: bool) -> Result<String, ClientError> {
-        let mut cluster = self.ask(Method::GET, "/admin/v1/cluster", None).await?;
-        let members = self.ask(Method::GET, "/admin/v1/members", None).await?;
+        let mut cluster = self.request(Method::GET, "/admin/v1/cluster", None).await?;
+        let members = self.request(Method::GET, "/admin/v1/members", None).await?;
         cluster["members"] = members["members"].clone();
         for name in ["nodes_without_conductor", "unowned_nodes", "feature_level"] {
             cluster[name] = members[name].clone();
@@ -189,28 +189,28 @@ impl Operator {
     }
 
     async fn get(&self, path: &str) -> Result<Value, ClientError> {
-        self.ask(Method::GET, path, None).await
+        self.request(Method::GET, path, None).await
     }
 
     /// Polls `path` until `is_done` accepts the response, for at most `limit`.
-    async fn until(
+    async fn poll_until(
         &self,
         path: &str,
         limit: Duration,
-        rests: impl Fn(&Value) -> bool,
+        is_done: impl Fn(&Value) -> bool,
     ) -> Result<Value, ClientError> {
         let deadline = Instant::now() + limit;
-        let mut answered = Instant::now();
+        let mut last_success = Instant::now();
         while Instant::now() < deadline {
             // The record reflects a request as soon as it is accepted, so the first poll cannot see
             // the earlier state.
             match self.get(path).await {
-                Ok(shown) if rests(&shown) => return Ok(shown),
-                Ok(_) => answered = Instant::now(),
-                Err(error) if answered.elapsed() > SILENCE_MAX => return Err(error),
+                Ok(shown) if is_done(&shown) => return Ok(shown),
+                Ok(_) => last_success = Instant::now(),
+                Err(error) if last_success.elapsed() > OUTAGE_MAX => return Err(error),
                 Err(_) => {}
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         let minutes = limit.as_secs() / 60;
         let text = format!("timed out after {minutes} minutes");
@@ -220,18 +220,18 @@ impl Operator {
     /// Fetches the fleet summary, the members and the problems that need attention. The requests
     /// run concurrently, because each takes a noticeable time with 100,000 nodes.
     async fn parts(&self) -> Result<[Value; 3], ClientError> {
-        let told = try_join!(
+        let responses = try_join!(
             self.get("/admin/v1/summary"),
             self.get("/admin/v1/members"),
             self.get("/admin/v1/attention")
         )?;
-        Ok(told.into())
+        Ok(responses.into())
     }
 
     /// Formats the fleet summary and the problems that need attention.
     async fn fleet(&self) -> Result<String, ClientError> {
         let [summary, members, attention] = self.parts().await?;
-        Ok(words::fleet(&summary, &members, &attention))
+        Ok(render::fleet(&summary, &members, &attention))
     }
 
     /// Like `fleet`, but as JSON.
@@ -243,7 +243,7 @@ impl Operator {
     }
 
     /// Formats the fleet status and the running work, for `baton top`.
-    async fn glance(&self) -> Result<String, ClientError> {
+    async fn overview(&self) -> Result<String, ClientError> {
         let (fleet, locks) = (self.fleet().await?, self.locks(false).await?);
         Ok(format!("{fleet}\n\nrunning operations\n{locks}"))
     }
@@ -254,12 +254,12 @@ impl Operator {
         Ok(if json {
             format!("{found:#}")
         } else {
-            let told = self.sensors(node).await;
-            words::node(
+            let readings = self.sensors(node).await;
+            render::node(
                 &found,
                 &[
-                    ("sensors", sensors::lines(&told)),
-                    ("events", sensors::events(&told)),
+                    ("sensors", sensors::lines(&readings)),
+                    ("events", sensors::events(&readings)),
                 ],
             )
         })
@@ -271,7 +271,7 @@ impl Operator {
         Ok(if json {
             format!("{locks:#}")
         } else {
-            words::locks(&locks)
+            render::locks(&locks)
         })
     }
 
@@ -292,8 +292,8 @@ impl Operator {
 
     /// Makes the conductor leave the cluster, and waits until it stops responding.
     async fn leave(&self) -> Result<String, ClientError> {
-        let answer = self.post("/admin/v1/cluster/leave", json!({})).await?;
-        let leaving = &answer["leaving"];
+        let response = self.post("/admin/v1/cluster/leave", json!({})).await?;
+        let leaving = &response["leaving"];
         let deadline = Instant::now() + LEAVE_LIMIT;
         while Instant::now() < deadline {
             let path = "/admin/v1/cluster";
@@ -302,7 +302,7 @@ impl Operator {
                     "conductor {leaving} is leaving the cluster and will exit; its log shows where its data directory was moved"
                 ));
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Err(ClientError::new(format!(
             "conductor {leaving} still responds after {} s; see its log",
@@ -313,8 +313,8 @@ impl Operator {
     /// Removes a member permanently.
     async fn remove(&self, conductor: &str, force: bool) -> Result<String, ClientError> {
         let body = json!({"conductor": conductor, "force": force});
-        let answer = self.post("/admin/v1/cluster/remove", body).await?;
-        let removed = &answer["removed"];
+        let response = self.post("/admin/v1/cluster/remove", body).await?;
+        let removed = &response["removed"];
         Ok(format!("removed conductor {removed} from the cluster"))
     }
 
@@ -330,8 +330,11 @@ impl Operator {
             Some(conductor) => json!({"conductor": conductor}),
             None => json!({}),
         };
-        let answer = self.post("/admin/v1/cluster/transfer-leader", body).await?;
-        Ok(format!("conductor {} is the leader now", answer["leader"]))
+        let response = self.post("/admin/v1/cluster/transfer-leader", body).await?;
+        Ok(format!(
+            "conductor {} is the leader now",
+            response["leader"]
+        ))
     }
 
     /// Writes the replicated state to a new file. With `stale`, uses the conductor's local copy,
@@ -369,11 +372,11 @@ mod tests {
 
     /// Returns a client of a test server that sends these responses in order. Status 0 closes the
     /// connection instead.
-    fn answered(answers: &'static [(u16, &str)]) -> Operator {
+    fn client_with_responses(responses: &'static [(u16, &str)]) -> AdminClient {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         std::thread::spawn(move || {
-            for (status, text) in answers {
+            for (status, text) in responses {
                 let (mut stream, _) = listener.accept().unwrap();
                 if *status == 0 {
                     continue;
@@ -390,14 +393,17 @@ mod tests {
                 .unwrap();
             }
         });
-        Operator::new(&Config::default(), Some(&address)).unwrap()
+        AdminClient::new(&Config::default(), Some(&address)).unwrap()
     }
 
     #[tokio::test]
     async fn a_wait_outlasts_a_conductor_that_restarts() {
-        let operator = answered(&[(0, ""), (503, "later"), (200, "done")]);
+        let operator = client_with_responses(&[(0, ""), (503, "later"), (200, "done")]);
         assert_eq!(
-            operator.until("/", SILENCE_MAX, |_| true).await.unwrap(),
+            operator
+                .poll_until("/", OUTAGE_MAX, |_| true)
+                .await
+                .unwrap(),
             "done"
         );
     }
@@ -405,8 +411,9 @@ mod tests {
     #[tokio::test]
     async fn an_import_waits_for_a_lock_and_for_no_other_conflict() {
         const LOCKED: (u16, &str) = (409, "Node 1 is locked by host a");
-        let operator = answered(&[LOCKED, (409, "it exists"), LOCKED, (200, "done")]);
-        let refusal = async |operator: &Operator| operator.get("/").await.unwrap_err().to_string();
+        let operator = client_with_responses(&[LOCKED, (409, "it exists"), LOCKED, (200, "done")]);
+        let refusal =
+            async |operator: &AdminClient| operator.get("/").await.unwrap_err().to_string();
         assert!(refusal(&operator).await.contains("locked"));
         let operator = operator.waiting_for_locks();
         assert!(refusal(&operator).await.contains("exists"));

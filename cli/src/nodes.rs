@@ -1,7 +1,7 @@
 //! `baton nodes`: lists nodes. Also resolves selectors for other commands.
 
 use super::status::columns;
-use super::{ClientError, Operator, list};
+use super::{AdminClient, ClientError, list};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -20,20 +20,20 @@ pub(super) struct Node {
 /// column-oriented, and its cells are indexes into string tables.
 pub(super) fn read(fleet: &Value) -> Vec<Node> {
     let cell = |key: &str, row: usize| fleet[key].get(row).and_then(Value::as_u64).unwrap_or(0);
-    let word = |words: &str, key: &str, row: usize| {
-        let place = usize::try_from(cell(key, row)).unwrap_or(usize::MAX);
-        let word = fleet[words].get(place).and_then(Value::as_str);
+    let word = |strings: &str, key: &str, row: usize| {
+        let index = usize::try_from(cell(key, row)).unwrap_or(usize::MAX);
+        let word = fleet[strings].get(index).and_then(Value::as_str);
         word.filter(|word| !word.is_empty())
             .unwrap_or("-")
             .to_owned()
     };
-    let places = |key: &str| -> BTreeSet<usize> {
+    let row_set = |key: &str| -> BTreeSet<usize> {
         let places = list(&fleet[key]).iter().filter_map(Value::as_u64);
         places
             .filter_map(|place| usize::try_from(place).ok())
             .collect()
     };
-    let (in_maintenance, protected) = (places("in_maintenance"), places("protected"));
+    let (in_maintenance, protected) = (row_set("in_maintenance"), row_set("protected"));
     let names = list(&fleet["name"]).iter().filter_map(Value::as_str);
     let node = |(row, name): (usize, &str)| Node {
         name: name.to_owned(),
@@ -80,7 +80,7 @@ pub(super) fn select_query(select: &str) -> String {
         .finish()
 }
 
-impl Operator {
+impl AdminClient {
     /// Returns the nodes that match the selector, or all nodes if it is empty.
     pub(super) async fn selected(
         &self,

@@ -3,11 +3,11 @@
 
 mod legacy;
 
-use super::batch::{Outcome, Pace};
+use super::batch::{BatchLimits, Outcome};
 use super::nodes::{Node, select_query};
 use super::screen::confirm;
-use super::status::word;
-use super::{ClientError, Operator, is_unknown_path, list};
+use super::status::display_text;
+use super::{AdminClient, ClientError, is_unknown_path, list};
 use baton_model::node::power::PowerRequest;
 use clap::ValueEnum as _;
 use hyper::Method;
@@ -47,10 +47,10 @@ pub(super) struct Plan {
     /// The node selector.
     pub(super) select: String,
     pub(super) is_emergency: bool,
-    pub(super) is_trial: bool,
+    pub(super) is_dry_run: bool,
     /// Skip the confirmation prompt.
-    pub(super) is_sure: bool,
-    pub(super) pace: Pace,
+    pub(super) skips_confirmation: bool,
+    pub(super) limits: BatchLimits,
 }
 
 impl Plan {
@@ -66,7 +66,7 @@ impl Plan {
     fn review(
         &self,
         preview: &Value,
-        tell: &dyn Fn(&str),
+        print: &dyn Fn(&str),
         warn: &dyn Fn(&str),
     ) -> Result<bool, ClientError> {
         if let Some(warning) = preview["warning"].as_str() {
@@ -78,21 +78,21 @@ impl Plan {
                 preview["skipped"]
             ));
         }
-        let names: Vec<String> = list(&preview["names"]).iter().map(word).collect();
+        let names: Vec<String> = list(&preview["names"]).iter().map(display_text).collect();
         if names.is_empty() {
             return Err(ClientError::new(format!(
                 "no node matches `{}`",
                 self.select
             )));
         }
-        if self.is_trial {
-            tell(&names.join("\n"));
-            tell(&format!("{} machines; nothing was changed", names.len()));
+        if self.is_dry_run {
+            print(&names.join("\n"));
+            print(&format!("{} machines; nothing was changed", names.len()));
             return Ok(false);
         }
         let emergency = if self.is_emergency { "emergency " } else { "" };
         let what = format!("{emergency}{}", self.action.request());
-        if names.len() > 1 && !self.is_sure && !confirm(&question_of(&what, preview)) {
+        if names.len() > 1 && !self.skips_confirmation && !confirm(&question_of(&what, preview)) {
             return Err(ClientError::new("nothing was changed"));
         }
         Ok(true)
@@ -130,12 +130,12 @@ fn question_of(what: &str, preview: &Value) -> String {
     format!("{what}: {count} machines{special}?")
 }
 
-impl Operator {
+impl AdminClient {
     /// Carries out a plan, and prints each failure and the result.
     pub(super) async fn power(
         &self,
         plan: Plan,
-        tell: &dyn Fn(&str),
+        print: &dyn Fn(&str),
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
         if plan.is_emergency && plan.action != PowerAction::Off {
@@ -150,20 +150,21 @@ impl Operator {
         let query = format!("{path}?{}", select_query(&plan.select));
         let (status, preview) = self.send(Method::GET, &query, None).await?;
         if is_unknown_path(status, &preview) {
-            return self.power_by_node(&plan, tell, warn).await;
+            return self.power_by_node(&plan, print, warn).await;
         }
         let preview = self.checked(status, preview)?;
-        if !plan.review(&preview, tell, warn)? {
+        if !plan.review(&preview, print, warn)? {
             return Ok(());
         }
         // Send the digest only if a person confirmed the list, so that exactly those machines are
         // switched. An emergency must not fail because the list changed.
-        let is_confirmed = !plan.is_sure && !plan.is_emergency && std::io::stdin().is_terminal();
+        let is_confirmed =
+            !plan.skips_confirmation && !plan.is_emergency && std::io::stdin().is_terminal();
         let body = json!({
             "select": plan.select,
             "digest": is_confirmed.then_some(&preview["digest"]),
-            "at_once": plan.pace.at_once,
-            "failures": plan.pace.failures_max,
+            "at_once": plan.limits.at_once,
+            "failures": plan.limits.failures_max,
         });
         let (mut reported, mut outcome) = (0, None);
         let on_line = |line: Value| {
@@ -173,7 +174,7 @@ impl Operator {
             };
             reported += 1;
             if let Some(error) = line["error"].as_str() {
-                tell(&format!("{node}: {error}"));
+                print(&format!("{node}: {error}"));
             }
         };
         let response = self.client.post_for_lines(&path, &body, on_line).await;
@@ -183,7 +184,7 @@ impl Operator {
         );
         let (status, refusal) = response.map_err(ClientError::because(lost.clone()))?;
         self.checked(status, refusal)?;
-        outcome.ok_or_else(|| ClientError::new(lost))?.report(tell)
+        outcome.ok_or_else(|| ClientError::new(lost))?.report(print)
     }
 }
 

@@ -1,7 +1,7 @@
 //! `baton rack`: lists the racks, and assigns nodes to them.
 
-use super::args::{AdminArgs, FormArgs};
-use super::status::{columns, word};
+use super::args::{AdminArgs, FormatArgs};
+use super::status::{columns, display_text};
 use super::{ClientError, list};
 use clap::Subcommand;
 use serde_json::json;
@@ -18,7 +18,7 @@ pub enum RackCommand {
         admin: AdminArgs,
         /// As text or JSON.
         #[command(flatten)]
-        form: FormArgs,
+        form: FormatArgs,
     },
     /// Assign the selected nodes to a rack.
     Set {
@@ -53,7 +53,7 @@ impl RackCommand {
                 }
                 let mut rows = vec![COLUMNS.map(str::to_uppercase)];
                 let racks = list(&racks["racks"]).iter();
-                rows.extend(racks.map(|rack| COLUMNS.map(|key| word(&rack[key]))));
+                rows.extend(racks.map(|rack| COLUMNS.map(|key| display_text(&rack[key]))));
                 return Ok(columns(&rows));
             }
             Self::Set {

@@ -17,22 +17,22 @@ const CLEAR: &str = "\x1b[H\x1b[2J";
 /// # Errors
 /// The first call of `fetch` failed, for example because of a wrong address.
 pub(super) async fn repeat(
-    look: impl AsyncFn() -> Result<String, ClientError>,
-    tell: &dyn Fn(&str),
+    fetch: impl AsyncFn() -> Result<String, ClientError>,
+    print: &dyn Fn(&str),
 ) -> Result<(), ClientError> {
-    let mut text = look().await?;
+    let mut text = fetch().await?;
     while io::stdout().is_terminal() {
         // Written directly, because `print` would escape the control sequence. A write error is
         // reported by the following `print`.
         drop(write!(io::stdout(), "{CLEAR}"));
-        tell(&cut_to_screen(&for_terminal(&text)));
+        print(&cut_to_screen(&for_terminal(&text)));
         tokio::time::sleep(EVERY).await;
-        text = match look().await {
+        text = match fetch().await {
             Ok(text) => text,
             Err(error) => with_causes(&error),
         };
     }
-    tell(&text);
+    print(&text);
     Ok(())
 }
 

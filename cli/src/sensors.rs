@@ -1,44 +1,45 @@
 //! Formats the sensors and the event log of a machine for `baton node`.
 
-use super::status::word;
-use super::{LOOK_EVERY, Operator, list};
+use super::status::display_text;
+use super::{AdminClient, POLL_INTERVAL, list};
 use serde_json::Value;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long to wait for new readings. It is short, so that a dead BMC does not delay the rest of
 /// the output.
-const PATIENCE: Duration = Duration::from_secs(2);
+const READING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Number of the newest log entries that are shown regardless of severity. It is small, so that the
 /// output fits on one screen.
 const NEWEST_MAX: usize = 5;
 
-impl Operator {
+impl AdminClient {
     /// Fetches the sensor readings of a node. Returns null on failure, as with a conductor of a
     /// version without sensors.
     pub(super) async fn sensors(&self, node: &str) -> Value {
         let path = format!("/admin/v1/nodes/{node}/sensors");
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + READING_TIMEOUT;
         loop {
-            let told = self.get(&path).await.unwrap_or_default();
-            if told["reading"] != true || Instant::now() >= deadline {
-                return told;
+            let response = self.get(&path).await.unwrap_or_default();
+            if response["reading"] != true || Instant::now() >= deadline {
+                return response;
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
 /// Formats the highest values, each sensor that is not OK, and the reason for missing readings.
-pub(super) fn lines(told: &Value) -> Vec<String> {
-    let amount =
-        |of: &Value, unit: &Value| Some(format!("{} {}", of["value"].as_f64()?, word(unit)));
-    let (all, mut lines) = (list(&told["sensors"]), Vec::new());
-    if let Some(at) = told["read_at"].as_str() {
+pub(super) fn lines(response: &Value) -> Vec<String> {
+    let amount = |of: &Value, unit: &Value| {
+        Some(format!("{} {}", of["value"].as_f64()?, display_text(unit)))
+    };
+    let (all, mut lines) = (list(&response["sensors"]), Vec::new());
+    if let Some(at) = response["read_at"].as_str() {
         lines.push(format!("{}, read at {at}", all.len()));
     }
-    let highest = list(&told["highest"]).iter();
+    let highest = list(&response["highest"]).iter();
     let highest: Vec<String> = highest
         .filter_map(|one| amount(list(&one["points"]).last()?, &one["unit"]))
         .collect();
@@ -48,21 +49,21 @@ pub(super) fn lines(told: &Value) -> Vec<String> {
             let value = amount(sensor, &sensor["unit"]).map(|text| format!(", {text}"));
             lines.push(format!(
                 "{health}: {}{}",
-                word(&sensor["name"]),
+                display_text(&sensor["name"]),
                 value.unwrap_or_default()
             ));
         }
     }
-    lines.extend(told["problem"].as_str().map(str::to_owned));
-    if told["reading"] == true {
+    lines.extend(response["problem"].as_str().map(str::to_owned));
+    if response["reading"] == true {
         lines.push("reading; try again in a moment".to_owned());
     }
     lines
 }
 
 /// Formats the newest entries of the event log, and older ones that are critical.
-pub(super) fn events(told: &Value) -> Vec<String> {
-    let log = &told["log"];
+pub(super) fn events(response: &Value) -> Vec<String> {
+    let log = &response["log"];
     let mut lines = Vec::from_iter(
         log["total"]
             .as_u64()
@@ -71,7 +72,7 @@ pub(super) fn events(told: &Value) -> Vec<String> {
     for (row, entry) in list(&log["entries"]).iter().enumerate() {
         if row < NEWEST_MAX || entry["severity"] == "Critical" {
             let [at, severity, message] =
-                ["at", "severity", "message"].map(|key| word(&entry[key]));
+                ["at", "severity", "message"].map(|key| display_text(&entry[key]));
             lines.push(format!("{at}  {severity}: {message}"));
         }
     }

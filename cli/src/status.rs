@@ -13,24 +13,24 @@ pub(super) fn table(status: &Value) -> String {
     let mut rows = vec![HEADERS.map(str::to_owned)];
     rows.extend(members.iter().map(|member| {
         [
-            word(&member["id"]),
-            word(&member["host"]),
-            word(&member["address"]),
-            word(&member["version"]),
-            word(&member["feature_level"]),
-            word(&member["role"]),
-            word(&member["status"]),
-            word(&member["behind"]),
+            display_text(&member["id"]),
+            display_text(&member["host"]),
+            display_text(&member["address"]),
+            display_text(&member["version"]),
+            display_text(&member["feature_level"]),
+            display_text(&member["role"]),
+            display_text(&member["status"]),
+            display_text(&member["behind"]),
             match member["heard_ms"].as_u64() {
                 Some(ms) => format!("{ms} ms"),
                 None => "-".to_owned(),
             },
-            word(&member["nodes"]),
+            display_text(&member["nodes"]),
         ]
     }));
     let mut text = String::new();
     let leader = match members.iter().find(|member| member["leader"] == true) {
-        Some(leader) => format!("{} ({})", word(&leader["host"]), leader["id"]),
+        Some(leader) => format!("{} ({})", display_text(&leader["host"]), leader["id"]),
         None => "none; the cluster cannot accept changes until a majority of the voting conductors is running"
             .to_owned(),
     };
@@ -38,7 +38,7 @@ pub(super) fn table(status: &Value) -> String {
         text.push_str(line.trim_end());
         text.push('\n');
     };
-    line(format!("cluster   {}", word(&status["cluster"])));
+    line(format!("cluster   {}", display_text(&status["cluster"])));
     // Conductors before version 0.3.0 do not report it.
     if let Some(level) = status["feature_level"].as_u64() {
         line(format!("features  level {level}"));
@@ -48,7 +48,7 @@ pub(super) fn table(status: &Value) -> String {
         "log       {} written, {} applied, snapshot up to {}",
         status["last_log"],
         status["applied"],
-        word(&status["snapshot"])
+        display_text(&status["snapshot"])
     ));
     line(format!(
         "disk      {} KiB on conductor {}",
@@ -83,7 +83,7 @@ pub(super) fn columns<const N: usize>(rows: &[[String; N]]) -> String {
     text
 }
 
-pub(super) fn word(value: &Value) -> String {
+pub(super) fn display_text(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) => text.replace('\n', " "),

@@ -1,7 +1,7 @@
 //! `baton support-bundle`: writes diagnostic data about a conductor, its cluster and the nodes with
 //! problems to one file.
 
-use super::{ClientError, Operator, doctor, list};
+use super::{AdminClient, ClientError, doctor, list};
 use baton_config::Config;
 use baton_model::causes::with_causes;
 use serde_json::{Value, json};
@@ -36,7 +36,7 @@ const NODES_EACH: usize = 3;
 /// Fetches all reports and writes them to a new file. A failed request is recorded in place of its
 /// report.
 pub(super) async fn write(
-    operator: &Operator,
+    operator: &AdminClient,
     config: &Config,
     file: &Path,
 ) -> Result<String, ClientError> {
@@ -50,7 +50,7 @@ pub(super) async fn write(
         "doctor": doctor::lines(config).await,
     });
     for report in REPORTS {
-        all[*report] = ask(operator, report).await;
+        all[*report] = fetch_report(operator, report).await;
     }
     let problems = list(&all["/admin/v1/attention"]).iter();
     let problems = problems.filter(|problem| problem["select"].is_string());
@@ -60,8 +60,8 @@ pub(super) async fn write(
         .take(NODES_MAX)
         .collect();
     for node in nodes {
-        let told = ask(operator, &format!("/admin/v1/nodes/{node}")).await;
-        all["nodes"][node] = told;
+        let details = fetch_report(operator, &format!("/admin/v1/nodes/{node}")).await;
+        all["nodes"][node] = details;
     }
     writeln!(out, "{all:#}").map_err(cannot())?;
     Ok(format!(
@@ -69,7 +69,7 @@ pub(super) async fn write(
     ))
 }
 
-async fn ask(operator: &Operator, path: &str) -> Value {
+async fn fetch_report(operator: &AdminClient, path: &str) -> Value {
     operator
         .get(path)
         .await

@@ -1,7 +1,6 @@
 //! Assembles a member: storage, peer connections, the Raft instance, the peer server, and their
 //! background tasks.
 
-use crate::answers::{Answers, Confirmed};
 use crate::codec::peer::Process;
 use crate::error::ClusterError;
 use crate::handle::{Cluster, Inner};
@@ -9,10 +8,11 @@ use crate::kv::writer::FatalSender;
 use crate::lease::LeaderLease;
 use crate::options::{Compaction, Options, Timing};
 use crate::peer::Local;
-use crate::peer::incarnations::{Known, Lives};
+use crate::peer::incarnations::{PeerProcesses, PeerRequirements};
 use crate::peer::link::Dialer;
 use crate::peer::server::Server;
 use crate::peer::transport::Listener;
+use crate::peer_service::{AppliedGuard, PeerService};
 use crate::raft::core::Raft;
 use crate::raft::log_store::LogStore;
 use crate::raft::network::{INSTALL_LIMIT, Peers};
@@ -81,13 +81,16 @@ fn raft_config(
 
 /// Returns a function that gives, for a peer, the minimum that its data must contain according to
 /// this member.
-fn memory(raft: Raft, view: StateView) -> impl Fn(RaftId) -> Known + Send + Sync {
+fn peer_requirements(
+    raft: Raft,
+    view: StateView,
+) -> impl Fn(RaftId) -> PeerRequirements + Send + Sync {
     move |id| {
         let metrics = raft.metrics();
         let metrics = metrics.borrow();
         let confirmed = metrics.replication.as_ref().and_then(|all| all.get(&id));
         let state = view.read();
-        Known {
+        PeerRequirements {
             level: state.level(),
             starts: state
                 .conductor(ConductorId(id))
@@ -120,7 +123,7 @@ pub(crate) async fn assemble(
         timing,
         compaction,
         sessions,
-        patience,
+        request_timeout: patience,
         voter_lost_after: _,
         keys: _,
     } = options;
@@ -141,18 +144,18 @@ pub(crate) async fn assemble(
         id: identity.conductor.0,
         process: Process {
             starts: identity.starts,
-            life: env.entropy.next_u64(),
+            nonce: env.entropy.next_u64(),
             log_end,
             level: LEVEL,
         },
     };
-    let lives = Arc::new(Lives::default());
+    let processes = Arc::new(PeerProcesses::default());
     let dialer = Arc::new(Dialer {
         transport: transport.clone(),
         local,
         host: host_name.clone(),
-        lives: lives.clone(),
-        known: OnceLock::new(),
+        processes: processes.clone(),
+        member_lookup: OnceLock::new(),
         retirement: Some(retirement.clone()),
         tasks: tasks.clone(),
         stop: stop.clone(),
@@ -169,21 +172,21 @@ pub(crate) async fn assemble(
         view.clone(),
         applied.clone(),
     );
-    let answers = Arc::new(Answers::new(
+    let answers = Arc::new(PeerService::new(
         (local, host_name.clone()),
         identity.founders.clone(),
         peers.clone(),
         Arc::new(book),
         lease,
-        lives.clone(),
-        Confirmed {
+        processes.clone(),
+        AppliedGuard {
             before: applied_before,
             retirement: retirement.clone(),
         },
     ));
     let server = Server {
         transport,
-        answer: answers.clone(),
+        handler: answers.clone(),
         tasks: tasks.clone(),
         stop: stop.clone(),
         refused: Mutex::default(),
@@ -211,8 +214,8 @@ pub(crate) async fn assemble(
         let metrics = metrics.borrow();
         metrics.membership_config.get_node(&id).cloned()
     };
-    dialer.known.set(Box::new(known)).ok();
-    lives.remember(memory(raft.clone(), view.clone()));
+    dialer.member_lookup.set(Box::new(known)).ok();
+    processes.set_requirements(peer_requirements(raft.clone(), view.clone()));
     let failed = fatal.clone();
     let vitals = Vitals::new(move |what| failed.report(what));
     let serving = async move { drop(server.run(listener).await) };
@@ -225,14 +228,14 @@ pub(crate) async fn assemble(
             member,
             view,
             applied,
-            answers,
+            service: answers,
             peers,
             store,
             fatal,
             tasks,
             stop,
             env,
-            patience,
+            request_timeout: patience,
             window: Default::default(),
             readers,
             proposals,
@@ -245,7 +248,7 @@ pub(crate) async fn assemble(
     );
     let founders = identity.founders.into_iter();
     let founders = founders.map(|(id, founder)| (id, founder.member)).collect();
-    if let Err(error) = cluster.found(founders).await {
+    if let Err(error) = cluster.initialize_membership(founders).await {
         cluster.shutdown().await;
         return Err(error);
     }
@@ -255,7 +258,10 @@ pub(crate) async fn assemble(
 impl Cluster {
     /// If `founders` is not empty, writes the initial membership unless it exists. Then starts an
     /// election at once if this member is the only voter.
-    async fn found(&self, founders: BTreeMap<RaftId, Member>) -> Result<(), ClusterError> {
+    async fn initialize_membership(
+        &self,
+        founders: BTreeMap<RaftId, Member>,
+    ) -> Result<(), ClusterError> {
         let raft = self.raft();
         let core = |attempt: &'static str, detail: String| ClusterError::Core { attempt, detail };
         if !founders.is_empty() {

@@ -21,7 +21,7 @@ use crate::keys::Keys;
 use crate::options::{FOUNDING_ID_MAX, Options};
 use crate::raft::snapshot::Snapshot;
 use crate::raft::types::{LogId, Member, RaftId};
-use crate::storage::{Base, Newcomer, Vault, blocking};
+use crate::storage::{Base, LockedStorage, NewIdentity, blocking};
 use baton_model::apply::leave_backup;
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, LogIndex};
@@ -79,7 +79,7 @@ pub struct Backup {
 
 /// The associated data for encrypting records in a backup. In the store, the key of each record has
 /// this role.
-const PLACE: &[u8] = b"backup";
+const BACKUP_AAD: &[u8] = b"backup";
 
 impl Backup {
     fn new(snapshot: Snapshot, cluster: Uuid, host: String, env: &Env, keys: Keys) -> Self {
@@ -119,7 +119,7 @@ impl Backup {
         while bytes < PART_BYTES
             && let Some(record) = self.records.next()
         {
-            let record = self.keys.seal(PLACE, encode_stored(&record)?)?;
+            let record = self.keys.seal(BACKUP_AAD, encode_stored(&record)?)?;
             self.crc.update(&record);
             bytes += record.len();
             part.push(Blob::from(record));
@@ -233,7 +233,7 @@ fn read(mut from: impl Read, keys: &Keys) -> Result<Content, BackupError> {
                 parts += 1;
                 for record in part {
                     crc.update(&record.0);
-                    records.push(decode_stored(&keys.open(PLACE, &record.0)?)?);
+                    records.push(decode_stored(&keys.open(BACKUP_AAD, &record.0)?)?);
                 }
             }
             BackupRec::End {
@@ -282,13 +282,13 @@ impl Cluster {
         env: Env,
         from: impl Read + Send + 'static,
     ) -> Result<Restored, ClusterError> {
-        let vault = Vault::lock(&options).await?;
+        let vault = LockedStorage::lock(&options).await?;
         vault.check_empty()?;
         let member = options.member()?;
         let keys = vault.keys().clone();
         let found = blocking(move || Ok(read(from, &keys)?)).await?;
         let conductor = ConductorId(found.last_applied.index + FOUNDING_ID_MAX + 1);
-        let newcomer = Newcomer {
+        let newcomer = NewIdentity {
             cluster: crate::lineage::successor(found.of, env.entropy.next_u64()),
             conductor,
             founders: BTreeMap::new(),

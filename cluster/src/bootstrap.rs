@@ -5,15 +5,15 @@
 //! joins under a new id.
 
 use crate::codec::peer::{
-    Card, Founder, Hello, Process, Purpose, Refusal, Request, Response, Welcome,
+    Founder, FounderInfo, Hello, HelloResponse, Process, Purpose, Refusal, Request, Response,
 };
 use crate::error::ClusterError;
-use crate::join::{JoinClient, Seen};
+use crate::join::{Discovered, JoinClient};
 use crate::options::{FOUNDING_ID_MAX, FirstMembers};
-use crate::peer::server::{Answer, Caller, Server};
+use crate::peer::server::{Caller, RequestHandler, Server};
 use crate::peer::transport::{Listener, Transport};
 use crate::raft::types::{Member, RaftId};
-use crate::storage::Newcomer;
+use crate::storage::NewIdentity;
 use baton_model::port::BoxFuture;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
@@ -36,13 +36,13 @@ const NAMESPACE: Uuid = Uuid::from_u128(0x6261_746f_6e00_4000_8000_636c_7573_746
 
 /// The result of polling all founders: the cluster is founded, or it already exists without this
 /// conductor.
-enum Verdict {
+enum BootstrapOutcome {
     Founded(Uuid, BTreeMap<RaftId, Founder>),
-    Stands,
+    AlreadyExists,
 }
 
 /// Derives the cluster id from the ids and `seat` numbers of the founders.
-pub(crate) fn named_by(founders: &BTreeMap<RaftId, Founder>) -> Uuid {
+pub(crate) fn cluster_id_of(founders: &BTreeMap<RaftId, Founder>) -> Uuid {
     let names: Vec<String> = founders
         .iter()
         .map(|(id, founder)| format!("{id}:{:016x}", founder.seat))
@@ -52,18 +52,18 @@ pub(crate) fn named_by(founders: &BTreeMap<RaftId, Founder>) -> Uuid {
 
 /// Handles peer requests before the cluster exists: responds to `Request::Look` with this founder's
 /// `FounderInfo`.
-struct Porch(Card);
+struct BootstrapService(FounderInfo);
 
-impl Answer for Porch {
-    fn greet<'a>(&'a self, hello: &'a Hello) -> BoxFuture<'a, Welcome> {
+impl RequestHandler for BootstrapService {
+    fn greet<'a>(&'a self, hello: &'a Hello) -> BoxFuture<'a, HelloResponse> {
         let welcome = if hello.purpose == Purpose::Join {
-            Welcome::Accepted {
+            HelloResponse::Accepted {
                 conductor: 0,
                 process: Process::non_member(),
                 host: self.0.founder.member.host.clone(),
             }
         } else {
-            Welcome::Refused {
+            HelloResponse::Refused {
                 reason: "this conductor is a member of no cluster yet".to_owned(),
                 refusal: Refusal::Now,
             }
@@ -71,7 +71,7 @@ impl Answer for Porch {
         Box::pin(async move { welcome })
     }
 
-    fn answer(&self, _: Caller, request: Request) -> BoxFuture<'_, Response> {
+    fn handle(&self, _: Caller, request: Request) -> BoxFuture<'_, Response> {
         Box::pin(async move {
             if let Request::Look(_) = request {
                 Response::Card(self.0.clone())
@@ -91,14 +91,14 @@ pub(crate) async fn agree(
     seat: u64,
     join_client: &JoinClient,
     listener: Box<dyn Listener>,
-) -> Result<(Option<Newcomer>, Box<dyn Listener>), ClusterError> {
+) -> Result<(Option<NewIdentity>, Box<dyn Listener>), ClusterError> {
     check(first, me)?;
     let list: Vec<String> = first
         .addresses
         .iter()
         .map(|(id, address)| format!("{id}@{address}"))
         .collect();
-    let card = Card {
+    let card = FounderInfo {
         conductor: first.conductor.0,
         founder: Founder {
             member: me.clone(),
@@ -109,13 +109,13 @@ pub(crate) async fn agree(
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     let server = Server {
         transport,
-        answer: Arc::new(Porch(card.clone())),
+        handler: Arc::new(BootstrapService(card.clone())),
         tasks: tasks.clone(),
         stop: stop.clone(),
         refused: Mutex::default(),
     };
     // The server keeps the listener; it gives it back when it is stopped.
-    let porch = tasks.spawn(server.run(listener));
+    let serving = tasks.spawn(server.run(listener));
     let mut rounds = 0_u32;
     let verdict = loop {
         match round(first, &card, join_client).await {
@@ -133,19 +133,19 @@ pub(crate) async fn agree(
         tokio::time::sleep(FOUNDERS_PAUSE).await;
     };
     stop.cancel();
-    let listener = porch.await.map_err(|error| ClusterError::Core {
+    let listener = serving.await.map_err(|error| ClusterError::Core {
         attempt: "answer its fellow founders",
         detail: error.to_string(),
     })?;
     tasks.close();
     tasks.wait().await;
     let founded = match verdict {
-        Verdict::Founded(cluster, founders) => Some(Newcomer {
+        BootstrapOutcome::Founded(cluster, founders) => Some(NewIdentity {
             cluster,
             conductor: first.conductor,
             founders,
         }),
-        Verdict::Stands => None,
+        BootstrapOutcome::AlreadyExists => None,
     };
     Ok((founded, listener))
 }
@@ -153,39 +153,39 @@ pub(crate) async fn agree(
 /// Polls every other founder once. The error lists the founders that are missing, with the reasons.
 async fn round(
     first: &FirstMembers,
-    card: &Card,
+    card: &FounderInfo,
     join_client: &JoinClient,
-) -> Result<Verdict, String> {
+) -> Result<BootstrapOutcome, String> {
     let others = first
         .addresses
         .iter()
         .filter(|(id, _)| **id != first.conductor);
     let looks =
-        others.map(async |(id, address)| (id.0, join_client.look(address, Some(card)).await));
+        others.map(async |(id, address)| (id.0, join_client.discover(address, Some(card)).await));
     let mut founders = BTreeMap::from([(card.conductor, card.founder.clone())]);
     let mut missing = Vec::new();
-    let mut stands = false;
+    let mut exists = false;
     for (id, seen) in join_all(looks).await {
         match seen {
-            Ok(Seen::Member(standing)) => {
+            Ok(Discovered::Member(standing)) => {
                 if standing.founders.get(&card.conductor) == Some(&card.founder) {
-                    return Ok(Verdict::Founded(standing.cluster, standing.founders));
+                    return Ok(BootstrapOutcome::Founded(standing.cluster, standing.founders));
                 }
                 tracing::info!(
                     cluster = %standing.cluster, conductor = standing.conductor,
                     "the cluster already exists and does not contain this data directory; joining it as a new member"
                 );
-                stands = true;
+                exists = true;
             }
-            Ok(Seen::Founder(other)) if other.conductor != id => missing.push(format!(
+            Ok(Discovered::Founder(other)) if other.conductor != id => missing.push(format!(
                 "conductor {id}: the conductor at this address has the host name {}",
                 other.conductor
             )),
-            Ok(Seen::Founder(other)) if other.list != card.list => missing.push(format!(
+            Ok(Discovered::Founder(other)) if other.list != card.list => missing.push(format!(
                 "conductor {id} ({}) has a different `cluster.peers`; set the same value on all conductors",
                 other.founder.member.host
             )),
-            Ok(Seen::Founder(other)) => {
+            Ok(Discovered::Founder(other)) => {
                 let same = founders
                     .values()
                     .find(|one| one.member.host == other.founder.member.host);
@@ -200,11 +200,14 @@ async fn round(
             Err(reason) => missing.push(format!("conductor {id}: {reason}")),
         }
     }
-    if stands {
-        return Ok(Verdict::Stands);
+    if exists {
+        return Ok(BootstrapOutcome::AlreadyExists);
     }
     if missing.is_empty() {
-        return Ok(Verdict::Founded(named_by(&founders), founders));
+        return Ok(BootstrapOutcome::Founded(
+            cluster_id_of(&founders),
+            founders,
+        ));
     }
     Err(missing.join("; "))
 }

@@ -1,16 +1,14 @@
 //! Implements [`Peers`]: requests between conductors over the cluster's connections.
 
-use crate::codec::peer::{
-    PeerQuestion, Purpose, Request, Response, decode_message, encode_message,
-};
+use crate::codec::peer::{PeerCall, Purpose, Request, Response, decode_message, encode_message};
 use crate::handle::Cluster;
 use crate::peer::link::LinkError;
 use crate::raft::core::address_of;
 use baton_model::ids::ConductorId;
 use baton_model::port::BoxFuture;
-use baton_model::port::node::{NodeAnswer, NodeError};
-use baton_model::port::peer::{CallError, Forwarded, PeerAnswers, Peers};
-use baton_model::port::power::Told;
+use baton_model::port::node::{NodeError, NodeResponse};
+use baton_model::port::peer::{Forwarded, PeerCallError, PeerHandler, Peers};
+use baton_model::port::power::PowerReportResult;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,18 +17,18 @@ impl Cluster {
     async fn call<A: DeserializeOwned>(
         &self,
         to: ConductorId,
-        question: PeerQuestion,
+        call: PeerCall,
         limit: Duration,
-    ) -> Result<A, CallError> {
-        let not_sent = |reason: String| CallError::NotSent { reason };
-        let unknown = |reason: String| CallError::Unknown { reason };
+    ) -> Result<A, PeerCallError> {
+        let not_sent = |reason: String| PeerCallError::NotSent { reason };
+        let unknown = |reason: String| PeerCallError::Unknown { reason };
         let address = address_of(self.raft(), to.0)
             .ok_or_else(|| not_sent(format!("conductor {to} is no member of the cluster")))?;
-        let question = encode_message(&question).map_err(|error| not_sent(error.to_string()))?;
+        let body = encode_message(&call).map_err(|error| not_sent(error.to_string()))?;
         let link = self.inner().peers.link(to.0, &address, Purpose::Call);
-        match link.ask(&Request::Call(question.into()), limit).await {
-            Ok(Response::Called(answer)) => {
-                decode_message(&answer.0).map_err(|error| unknown(error.to_string()))
+        match link.request(&Request::Call(body.into()), limit).await {
+            Ok(Response::Called(encoded)) => {
+                decode_message(&encoded.0).map_err(|error| unknown(error.to_string()))
             }
             Ok(Response::Failed(reason)) => Err(not_sent(reason)),
             Ok(other) => Err(unknown(format!(
@@ -48,8 +46,8 @@ impl Peers for Cluster {
         to: ConductorId,
         request: Forwarded,
         limit: Duration,
-    ) -> BoxFuture<'_, Result<Result<NodeAnswer, NodeError>, CallError>> {
-        Box::pin(self.call(to, PeerQuestion::Node(request), limit))
+    ) -> BoxFuture<'_, Result<Result<NodeResponse, NodeError>, PeerCallError>> {
+        Box::pin(self.call(to, PeerCall::Node(request), limit))
     }
 
     fn power_report(
@@ -57,12 +55,12 @@ impl Peers for Cluster {
         of: ConductorId,
         worst: u32,
         limit: Duration,
-    ) -> BoxFuture<'_, Result<Told, CallError>> {
-        Box::pin(self.call(of, PeerQuestion::Power { worst }, limit))
+    ) -> BoxFuture<'_, Result<PowerReportResult, PeerCallError>> {
+        Box::pin(self.call(of, PeerCall::Power { worst }, limit))
     }
 
-    fn answer_with(&self, answers: Arc<dyn PeerAnswers>) {
+    fn set_handler(&self, answers: Arc<dyn PeerHandler>) {
         // Set once, when the conductor is assembled.
-        self.inner().answers.handler.set(answers).ok();
+        self.inner().service.handler.set(answers).ok();
     }
 }

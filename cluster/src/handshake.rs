@@ -2,12 +2,12 @@
 //! A non-member may only join. Of two processes of one conductor, only the established process is
 //! accepted.
 
-use crate::answers::Answers;
-use crate::codec::peer::{Hello, Purpose, Refusal, Request, Response, Welcome};
+use crate::codec::peer::{Hello, HelloResponse, Purpose, Refusal, Request, Response};
 use crate::join::JoinClient;
 use crate::lineage::replaces;
-use crate::peer::incarnations::{Denied, Found, Handshake};
-use crate::peer::server::{Answer, Caller};
+use crate::peer::incarnations::{AddressProbe, Denied, Handshake};
+use crate::peer::server::{Caller, RequestHandler};
+use crate::peer_service::PeerService;
 use crate::raft::core::address_of;
 use crate::raft::types::RaftId;
 use baton_model::port::BoxFuture;
@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-impl Answers {
+impl PeerService {
     /// Checks the caller's id and host name against the membership known to this member.
     fn check_member(&self, hello: &Hello) -> Result<(), String> {
         let Some(raft) = self.raft.get() else {
@@ -41,26 +41,29 @@ impl Answers {
     }
 
     /// Returns the reason to refuse this caller, or `None` to accept it.
-    async fn objection(&self, hello: &Hello) -> Option<Denied> {
-        let never = |reason: String| {
+    async fn check_hello(&self, hello: &Hello) -> Option<Denied> {
+        let refuse = |reason: String| {
             Some(Denied {
                 reason,
                 refusal: Refusal::Now,
             })
         };
-        if let Err(denied) = self.lives.check_version(hello.process) {
+        if let Err(denied) = self.processes.check_version(hello.process) {
             return Some(denied);
         }
         if hello.purpose == Purpose::Join {
             return if hello.cluster != Uuid::nil() || hello.from != 0 {
-                never("a member of a cluster cannot join one".to_owned())
+                refuse("a member of a cluster cannot join one".to_owned())
             } else {
                 None
             };
         }
         if hello.cluster != self.local.cluster {
             let caller = (hello.cluster, hello.host.clone(), Instant::now());
-            *self.intruder.lock().unwrap_or_else(PoisonError::into_inner) = Some(caller);
+            *self
+                .foreign_caller
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner) = Some(caller);
             if replaces(self.local.cluster, hello.cluster) {
                 let reason = format!(
                     "{host} is in cluster {}, which was restored from a backup of this one and manages its machines. Move the data \
@@ -73,56 +76,56 @@ impl Answers {
                     refusal: Refusal::Replaced(self.local.cluster),
                 });
             }
-            return never(format!(
+            return refuse(format!(
                 "this is cluster {}, the caller belongs to {}",
                 self.local.cluster, hello.cluster
             ));
         }
         if hello.to != self.local.id {
-            return never(format!(
+            return refuse(format!(
                 "this is conductor {}, the caller wants {}",
                 self.local.id, hello.to
             ));
         }
         if hello.from == self.local.id || hello.from == 0 {
-            return never(format!(
+            return refuse(format!(
                 "the caller says that it is conductor {}; two processes have one identity",
                 hello.from
             ));
         }
         if let Err(reason) = self.check_member(hello) {
-            return never(reason);
+            return refuse(reason);
         }
         // A host that called from another cluster earlier has now joined this cluster.
-        self.intruder
+        self.foreign_caller
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .take_if(|(_, host, _)| *host == hello.host);
-        match self.lives.greet(hello.from, hello.process) {
-            Handshake::Heard => None,
+        match self.processes.greet(hello.from, hello.process) {
+            Handshake::Accepted => None,
             Handshake::Refused(denied) => {
                 // If the established process is still running, restarting the caller does not help,
                 // so prefer `Twin`.
-                let found = self.at_its_address(hello.from).await;
-                let judged = found.judge(hello.from, hello.process.life, Duration::ZERO);
+                let found = self.probe_address(hello.from).await;
+                let judged = found.judge(hello.from, hello.process.nonce, Duration::ZERO);
                 let twin = judged.err().filter(|one| one.refusal == Refusal::Twin);
                 Some(twin.unwrap_or(denied))
             }
             Handshake::Unsure { silent } => {
-                let found = self.at_its_address(hello.from).await;
-                let judged = found.judge(hello.from, hello.process.life, silent);
-                let answered = || self.lives.answered(hello.from, hello.process);
+                let found = self.probe_address(hello.from).await;
+                let judged = found.judge(hello.from, hello.process.nonce, silent);
+                let answered = || self.processes.confirm(hello.from, hello.process);
                 judged.and_then(|()| answered()).err()
             }
         }
     }
 
     /// Probes the registered address of conductor `id` to find out which process runs there.
-    async fn at_its_address(&self, id: RaftId) -> Found {
+    async fn probe_address(&self, id: RaftId) -> AddressProbe {
         let address = self.raft.get().and_then(|raft| address_of(raft, id));
         let Some(address) = address else {
             // The conductor is not a member yet, or not in the local membership.
-            return Found::Nothing;
+            return AddressProbe::Unreachable;
         };
         let join_client = JoinClient::new(self.peers.transport(), &self.host);
         let found = join_client.find(&address, self.local.cluster, id).await;
@@ -132,7 +135,7 @@ impl Answers {
 
     /// Whether this member may decide which process of conductor `id` is the legitimate process: it
     /// is the leader, or `id` is its leader.
-    fn can_tell(&self, id: RaftId) -> bool {
+    fn is_authoritative_for(&self, id: RaftId) -> bool {
         self.raft.get().is_some_and(|raft| {
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -141,18 +144,19 @@ impl Answers {
     }
 }
 
-impl Answer for Answers {
-    fn greet<'a>(&'a self, hello: &'a Hello) -> BoxFuture<'a, Welcome> {
+impl RequestHandler for PeerService {
+    fn greet<'a>(&'a self, hello: &'a Hello) -> BoxFuture<'a, HelloResponse> {
         Box::pin(async move {
-            match self.objection(hello).await {
-                None => Welcome::Accepted {
+            match self.check_hello(hello).await {
+                None => HelloResponse::Accepted {
                     conductor: self.local.id,
                     process: self.local.process,
                     host: self.host.clone(),
                 },
-                Some(Denied { reason, refusal }) => Welcome::Refused {
+                Some(Denied { reason, refusal }) => HelloResponse::Refused {
                     reason,
-                    refusal: if matches!(refusal, Refusal::Replaced(_)) || self.can_tell(hello.from)
+                    refusal: if matches!(refusal, Refusal::Replaced(_))
+                        || self.is_authoritative_for(hello.from)
                     {
                         refusal
                     } else {
@@ -163,7 +167,7 @@ impl Answer for Answers {
         })
     }
 
-    fn answer(&self, caller: Caller, request: Request) -> BoxFuture<'_, Response> {
+    fn handle(&self, caller: Caller, request: Request) -> BoxFuture<'_, Response> {
         Box::pin(self.respond(caller, request))
     }
 }

@@ -268,11 +268,11 @@ impl DataDir {
     ///
     /// # Errors
     /// [`IdentityError`].
-    pub fn seat(&self, draw: impl FnOnce() -> u64) -> Result<u64, IdentityError> {
+    pub fn seat(&self, generate: impl FnOnce() -> u64) -> Result<u64, IdentityError> {
         if let Some(seat) = self.read_json(SEAT_FILE, "read seat.json")? {
             return Ok(seat);
         }
-        let seat = draw();
+        let seat = generate();
         self.write_json(SEAT_FILE, "write seat.json", &seat)?;
         Ok(seat)
     }
@@ -335,18 +335,18 @@ impl DataDir {
     ///
     /// # Errors
     /// [`IdentityError::Io`].
-    pub fn set_aside(&self, word: &str, now: WallMs) -> Result<PathBuf, IdentityError> {
+    pub fn set_aside(&self, prefix: &str, now: WallMs) -> Result<PathBuf, IdentityError> {
         let aside = (0_u32..)
             .map(|n| match n {
-                0 => self.dir.join(format!("{word}-{now}")),
-                n => self.dir.join(format!("{word}-{now}-{n}")),
+                0 => self.dir.join(format!("{prefix}-{now}")),
+                n => self.dir.join(format!("{prefix}-{now}-{n}")),
             })
             .find(|path| !path.exists())
-            .unwrap_or_else(|| self.dir.join(word));
+            .unwrap_or_else(|| self.dir.join(prefix));
         fs::create_dir(&aside).map_err(self.io("create a directory"))?;
         // After damage, the peer addresses are needed to rejoin. A conductor that has left does not
         // need them.
-        let also = (word == LEFT).then_some(PEERS_FILE);
+        let also = (prefix == LEFT).then_some(PEERS_FILE);
         // The copy first: a new member must never start with it.
         for name in [COPY_DIR, IDENTITY_FILE, STORE_DIR, SEAT_FILE]
             .into_iter()

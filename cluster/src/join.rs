@@ -1,10 +1,12 @@
 //! The client side of joining: discovers members, reserves an id and requests admission, as a
 //! non-member. `start.rs` decides when to join, and `membership/admit.rs` is the leader's side.
 
-use crate::codec::peer::{Card, NotDone, Process, Purpose, Request, Response, Standing};
+use crate::codec::peer::{
+    ClusterInfo, FounderInfo, LeaderError, Process, Purpose, Request, Response,
+};
 use crate::error::ClusterError;
 use crate::peer::Local;
-use crate::peer::incarnations::{Found, Lives};
+use crate::peer::incarnations::{AddressProbe, PeerProcesses};
 use crate::peer::link::{Dialer, Link, LinkError};
 use crate::peer::transport::Transport;
 use crate::raft::types::{Member, RaftId};
@@ -18,10 +20,10 @@ use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
 /// Timeout of a discovery request (`Request::Look`).
-const LOOK_LIMIT: Duration = Duration::from_secs(2);
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Timeout for opening a TCP connection: enough for a round trip and one lost packet.
-const KNOCK_LIMIT: Duration = Duration::from_millis(1500);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// How long one member may take to admit a newcomer: the leader writes one or two entries for it.
 const ADMIT_LIMIT: Duration = Duration::from_secs(15);
@@ -45,8 +47,8 @@ impl JoinClient {
                     process: Process::non_member(),
                 },
                 host: host.to_owned(),
-                lives: Arc::new(Lives::default()),
-                known: OnceLock::new(),
+                processes: Arc::new(PeerProcesses::default()),
+                member_lookup: OnceLock::new(),
                 retirement: None,
                 tasks: TaskTracker::new(),
                 stop: CancellationToken::new(),
@@ -60,46 +62,53 @@ impl JoinClient {
         self.dialer.tasks.wait().await;
     }
 
-    async fn ask(
+    async fn send_request(
         &self,
         address: &str,
         request: &Request,
         limit: Duration,
     ) -> Result<Response, LinkError> {
         let link = Link::new(self.dialer.clone(), 0, address.to_owned(), Purpose::Join);
-        link.ask(request, limit).await
+        link.request(request, limit).await
     }
 
     /// Asks the conductor at `address` to identify itself. A founder passes its own `FounderInfo`
     /// as `card`.
-    pub(crate) async fn look(&self, address: &str, card: Option<&Card>) -> Result<Seen, String> {
+    pub(crate) async fn discover(
+        &self,
+        address: &str,
+        card: Option<&FounderInfo>,
+    ) -> Result<Discovered, String> {
         let request = Request::Look(card.cloned());
-        match self.ask(address, &request, LOOK_LIMIT).await {
-            Ok(Response::Card(card)) => Ok(Seen::Founder(card)),
-            Ok(Response::Standing(standing)) => Ok(Seen::Member(standing)),
+        match self
+            .send_request(address, &request, DISCOVERY_TIMEOUT)
+            .await
+        {
+            Ok(Response::Card(card)) => Ok(Discovered::Founder(card)),
+            Ok(Response::Standing(standing)) => Ok(Discovered::Member(standing)),
             Ok(other) => Err(format!("{address}: {other:?}")),
             Err(error) => Err(error.to_string()),
         }
     }
 
     /// Probes which process of conductor `id` of `cluster`, if any, runs at `address`.
-    pub(crate) async fn find(&self, address: &str, cluster: Uuid, id: RaftId) -> Found {
-        let knock = self.dialer.transport.knock(address);
-        match tokio::time::timeout(KNOCK_LIMIT, knock).await {
+    pub(crate) async fn find(&self, address: &str, cluster: Uuid, id: RaftId) -> AddressProbe {
+        let knock = self.dialer.transport.check_reachable(address);
+        match tokio::time::timeout(CONNECT_TIMEOUT, knock).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                return Found::Nobody;
+                return AddressProbe::NotRunning;
             }
-            Ok(Err(_)) | Err(_) => return Found::Nothing,
+            Ok(Err(_)) | Err(_) => return AddressProbe::Unreachable,
         }
-        match self.look(address, None).await {
-            Ok(Seen::Member(standing))
+        match self.discover(address, None).await {
+            Ok(Discovered::Member(standing))
                 if (standing.cluster, standing.conductor) == (cluster, id) =>
             {
-                Found::Process(standing.life)
+                AddressProbe::Process(standing.life)
             }
-            Ok(Seen::Member(_) | Seen::Founder(_)) => Found::Nobody,
-            Err(_) => Found::Mute,
+            Ok(Discovered::Member(_) | Discovered::Founder(_)) => AddressProbe::NotRunning,
+            Err(_) => AddressProbe::Unresponsive,
         }
     }
 
@@ -108,10 +117,10 @@ impl JoinClient {
         &self,
         member: &Member,
         via: &[String],
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<(Uuid, ConductorId), ClusterError> {
         let request = Request::Reserve(member.clone());
-        self.admission(&request, via, patience).await
+        self.admission(&request, via, timeout).await
     }
 
     /// Asks to be admitted under an id that was reserved.
@@ -120,33 +129,33 @@ impl JoinClient {
         id: RaftId,
         member: &Member,
         via: &[String],
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<(Uuid, ConductorId), ClusterError> {
         let request = Request::Join {
             id,
             member: member.clone(),
         };
-        self.admission(&request, via, patience).await
+        self.admission(&request, via, timeout).await
     }
 
     async fn admission(
         &self,
         request: &Request,
         via: &[String],
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<(Uuid, ConductorId), ClusterError> {
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         let mut waits = None;
         let mut last = "no address was given".to_owned();
-        let mut told = None;
+        let mut last_logged = None;
         loop {
             for address in via {
-                match self.ask(address, request, ADMIT_LIMIT).await {
+                match self.send_request(address, request, ADMIT_LIMIT).await {
                     Ok(Response::Joined { cluster, id }) => return Ok((cluster, ConductorId(id))),
-                    Ok(Response::NotDone(NotDone::Refused(detail))) => {
+                    Ok(Response::NotDone(LeaderError::Refused(detail))) => {
                         return Err(ClusterError::Refused { detail });
                     }
-                    Ok(Response::NotDone(NotDone::Wait(detail))) => waits = Some(detail),
+                    Ok(Response::NotDone(LeaderError::Wait(detail))) => waits = Some(detail),
                     Ok(other) => last = format!("{address}: {other:?}"),
                     Err(error) => last = error.to_string(),
                 }
@@ -158,9 +167,9 @@ impl JoinClient {
                 });
             }
             let reason = waits.as_ref().unwrap_or(&last);
-            if told.as_ref() != Some(reason) {
+            if last_logged.as_ref() != Some(reason) {
                 tracing::warn!(reason, "not admitted to the cluster yet; retrying");
-                told = Some(reason.clone());
+                last_logged = Some(reason.clone());
             }
             tokio::time::sleep(ROUND_PAUSE).await;
         }
@@ -168,7 +177,7 @@ impl JoinClient {
 }
 
 /// The response to a discovery request: from a founder before the cluster exists, or from a member.
-pub(crate) enum Seen {
-    Founder(Card),
-    Member(Standing),
+pub(crate) enum Discovered {
+    Founder(FounderInfo),
+    Member(ClusterInfo),
 }

@@ -61,14 +61,14 @@ pub enum KeyError {
     Changed,
 }
 
-struct One {
+struct CipherKey {
     id: [u8; ID_LEN],
     cipher: XChaCha20Poly1305,
 }
 
 /// The keys of a conductor; without any, nothing is encrypted. Cheap to clone.
 #[derive(Clone, Default)]
-pub struct Keys(Arc<[One]>);
+pub struct Keys(Arc<[CipherKey]>);
 
 impl fmt::Debug for Keys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -120,7 +120,7 @@ impl Keys {
             let mark = cipher.encrypt(&XNonce::from([0; NONCE_LEN]), &b"id"[..]);
             let mut id = [0; ID_LEN];
             id.copy_from_slice(&mark.map_err(|_| KeyError::Changed)?[..ID_LEN]);
-            keys.push(One { id, cipher });
+            keys.push(CipherKey { id, cipher });
         }
         if keys.is_empty() {
             return Err(KeyError::Empty);
@@ -130,18 +130,14 @@ impl Keys {
 
     /// Encrypts `value` with the associated data `aad`, which is its storage key. Without keys,
     /// returns it unchanged.
-    pub(crate) fn seal(&self, place: &[u8], value: Vec<u8>) -> Result<Vec<u8>, KeyError> {
+    pub(crate) fn seal(&self, aad: &[u8], value: Vec<u8>) -> Result<Vec<u8>, KeyError> {
         let Some(key) = self.0.first() else {
             return Ok(value);
         };
         let nonce = rand::random::<[u8; NONCE_LEN]>();
-        let sealed = key.cipher.encrypt(
-            &XNonce::from(nonce),
-            Payload {
-                msg: &value,
-                aad: place,
-            },
-        );
+        let sealed = key
+            .cipher
+            .encrypt(&XNonce::from(nonce), Payload { msg: &value, aad });
         let sealed = sealed.map_err(|_| KeyError::Changed)?;
         let head = MAGIC.len() + ID_LEN + NONCE_LEN;
         let mut bytes = Vec::with_capacity(head + sealed.len() + SPARE);
@@ -154,11 +150,7 @@ impl Keys {
 
     /// Decrypts a value from [`Keys::seal`] with the key that it names. An unencrypted value is
     /// returned unchanged.
-    pub(crate) fn open<'a>(
-        &self,
-        place: &[u8],
-        bytes: &'a [u8],
-    ) -> Result<Cow<'a, [u8]>, KeyError> {
+    pub(crate) fn open<'a>(&self, aad: &[u8], bytes: &'a [u8]) -> Result<Cow<'a, [u8]>, KeyError> {
         let Some(sealed) = bytes.strip_prefix(&MAGIC) else {
             return Ok(bytes.into());
         };
@@ -170,10 +162,7 @@ impl Keys {
         let key = key.ok_or_else(|| KeyError::Missing {
             id: HEXLOWER.encode(id),
         })?;
-        let payload = Payload {
-            msg: sealed,
-            aad: place,
-        };
+        let payload = Payload { msg: sealed, aad };
         let opened = key.cipher.decrypt(&XNonce::from(*nonce), payload);
         opened.map(Into::into).map_err(|_| KeyError::Changed)
     }

@@ -5,7 +5,6 @@
 //! The central invariant: a proposal is acknowledged only after a majority has written and fsynced
 //! it.
 
-mod answers;
 mod assemble;
 pub mod backup;
 mod bootstrap;
@@ -24,6 +23,7 @@ mod membership;
 mod operate;
 pub mod options;
 pub mod peer;
+mod peer_service;
 pub mod raft;
 mod sessions;
 mod snapshot_receiver;

@@ -8,13 +8,16 @@ use uuid::Uuid;
 const GENERATIONS_MAX: u64 = 1000;
 
 /// Returns the id for a cluster that is restored from a backup of `previous`.
-pub(crate) fn successor(former: Uuid, chance: u64) -> Uuid {
-    Uuid::from_u64_pair(former.as_u64_pair().0.wrapping_add(1), chance)
+pub(crate) fn successor(previous: Uuid, random: u64) -> Uuid {
+    Uuid::from_u64_pair(previous.as_u64_pair().0.wrapping_add(1), random)
 }
 
 /// Whether `cluster` was restored from a backup of `previous`, directly or through several
 /// restores.
-pub(crate) fn replaces(cluster: Uuid, former: Uuid) -> bool {
-    let generations = cluster.as_u64_pair().0.wrapping_sub(former.as_u64_pair().0);
+pub(crate) fn replaces(cluster: Uuid, previous: Uuid) -> bool {
+    let generations = cluster
+        .as_u64_pair()
+        .0
+        .wrapping_sub(previous.as_u64_pair().0);
     (1..=GENERATIONS_MAX).contains(&generations)
 }

@@ -84,7 +84,7 @@ impl Cluster {
         }
         let deadline = Instant::now() + TRANSFER_LIMIT;
         let before = self.leader();
-        self.ask_leader(TRANSFER_LIMIT, &Request::HandOver(0))
+        self.call_leader(TRANSFER_LIMIT, &Request::HandOver(0))
             .await
             .map_err(ClusterError::from)?;
         let mut metrics = self.raft().metrics();
@@ -129,7 +129,7 @@ impl Cluster {
                 tracing::info!(%error, "leaving as the leader without a successor");
             }
             let request = Request::Membership(MembershipChange::Remove(self.conductor().0));
-            let removed = self.ask_leader(LEAVE_LIMIT, &request).await;
+            let removed = self.call_leader(LEAVE_LIMIT, &request).await;
             self.shutdown().await;
             removed?;
             let inner = self.inner();

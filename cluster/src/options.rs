@@ -24,11 +24,11 @@ use std::time::Duration;
 pub const FOUNDING_ID_MAX: u64 = 16;
 
 /// Timeout of a proposal or read barrier: enough for an election and the commit.
-pub const PATIENCE: Duration = Duration::from_secs(5);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a new member retries joining. The session of a previous process with the same host name
 /// expires within seconds.
-const ENTRY_PATIENCE: Duration = Duration::from_secs(30);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Where log, state and identity are kept.
 #[derive(Clone)]
@@ -67,12 +67,12 @@ pub struct Entry {
     pub via: Vec<String>,
     /// How long to retry joining. A dead member with the same host name blocks the join until its
     /// session has expired.
-    pub patience: Duration,
+    pub join_timeout: Duration,
 }
 
 impl Entry {
     /// Returns all addresses through which this conductor can join, except its own address `own`.
-    pub(crate) fn ways(&self, own: &str, known: Option<&KnownPeers>) -> Vec<String> {
+    pub(crate) fn join_addresses(&self, own: &str, known: Option<&KnownPeers>) -> Vec<String> {
         let founders = self.first.iter().flat_map(|first| first.addresses.values());
         let known = known.into_iter().flat_map(|peers| &peers.addresses);
         let all = self.via.iter().chain(founders).chain(known);
@@ -160,7 +160,7 @@ pub struct Options {
     /// How long a conductor's session lasts after a renewal; the same on every member.
     pub sessions: SessionPeriods,
     /// How long a proposal or a read barrier is tried before it fails.
-    pub patience: Duration,
+    pub request_timeout: Duration,
     /// A voter that is unreachable for this long is replaced by a learner. `None`, for tests,
     /// disables the maintenance of the membership, including the removal of the records of
     /// non-members.
@@ -225,7 +225,7 @@ impl Options {
             entry: Entry {
                 first,
                 via,
-                patience: ENTRY_PATIENCE,
+                join_timeout: JOIN_TIMEOUT,
             },
             timing: Timing {
                 heartbeat: *heartbeat_interval_ms,
@@ -237,7 +237,7 @@ impl Options {
                 keep: *snapshot_logs_kept,
             },
             sessions: config.session_periods(),
-            patience: PATIENCE,
+            request_timeout: REQUEST_TIMEOUT,
             voter_lost_after: Some(*voter_lost_after_ms),
         })
     }

@@ -4,7 +4,7 @@
 //! leader that has not noticed it renews nothing, and the new leader can calculate how long
 //! existing sessions may still be valid (`model::session`).
 
-use crate::codec::peer::{NotDone, Response};
+use crate::codec::peer::{LeaderError, Response};
 use crate::lease::LeaderLease;
 use crate::raft::core::{Raft, read_index, term_of};
 use crate::raft::types::RaftId;
@@ -21,7 +21,7 @@ use std::time::Duration;
 /// Maximum of sessions that one process may start; their incarnation numbers share the upper bits.
 /// At two attempts a second, this lasts for nine hours in which the cluster refuses all of them;
 /// then the process must be restarted.
-const LIVES_PER_PROCESS: u64 = 1 << 16;
+const SESSIONS_PER_PROCESS: u64 = 1 << 16;
 
 /// Allocates this process's incarnation numbers and, on the leader, tracks the sessions of all
 /// conductors.
@@ -31,15 +31,15 @@ pub(crate) struct SessionBook {
     env: Env,
     view: StateView,
     applied: watch::Receiver<u64>,
-    office: Mutex<Option<Office>>,
-    lives: AtomicU64,
+    leadership: Mutex<Option<Leadership>>,
+    sessions_started: AtomicU64,
 }
 
 /// The session tracking state for one term in which this member is the leader.
-struct Office {
+struct Leadership {
     term: u64,
     tracker: SessionTracker,
-    looked: Mono,
+    last_check: Mono,
 }
 
 impl SessionBook {
@@ -56,17 +56,17 @@ impl SessionBook {
             env,
             view,
             applied,
-            office: Mutex::new(None),
-            lives: AtomicU64::new(0),
+            leadership: Mutex::new(None),
+            sessions_started: AtomicU64::new(0),
         }
     }
 
     /// The number of this process's next session; `None` once it has used them all.
     pub(crate) fn next_incarnation(&self, starts: StartCount) -> Option<Incarnation> {
-        let life = self.lives.fetch_add(1, Ordering::Relaxed);
+        let number = self.sessions_started.fetch_add(1, Ordering::Relaxed);
         // The start count is durable, so incarnation numbers also increase across restarts.
-        let first = starts.0.saturating_mul(LIVES_PER_PROCESS);
-        (life < LIVES_PER_PROCESS).then(|| Incarnation(first.saturating_add(life)))
+        let first = starts.0.saturating_mul(SESSIONS_PER_PROCESS);
+        (number < SESSIONS_PER_PROCESS).then(|| Incarnation(first.saturating_add(number)))
     }
 
     /// How long sessions last.
@@ -84,8 +84,8 @@ impl SessionBook {
     /// at which it sent the request.
     pub(crate) async fn renew(&self, raft: &Raft, session: Session) -> Response {
         let arrived = self.env.clock.now();
-        if let Some(office) = &mut *self.office() {
-            office.tracker.heard(session, arrived);
+        if let Some(leadership) = &mut *self.leadership() {
+            leadership.tracker.record_renewal(session, arrived);
         }
         let index = match read_index(raft).await {
             Ok(index) => index,
@@ -94,17 +94,17 @@ impl SessionBook {
         // A previous leader may have ended the session in an entry that is not applied here yet.
         let mut applied = self.applied.clone();
         if applied.wait_for(|applied| *applied >= index).await.is_err() {
-            return Response::NotDone(NotDone::NotLeader(None));
+            return Response::NotDone(LeaderError::NotLeader(None));
         }
         if !self.view.read().is_live(session) {
             return Response::SessionOver;
         }
         let term = term_of(raft);
-        match &mut *self.office() {
+        match &mut *self.leadership() {
             // Record the renewal again, because it may have arrived before this term's tracker
             // existed.
-            Some(office) if office.term == term => {
-                if office.tracker.grant(session, arrived) {
+            Some(leadership) if leadership.term == term => {
+                if leadership.tracker.grant(session, arrived) {
                     Response::Renewed
                 } else {
                     // The session has expired, and the `ConductorDown` entry is pending.
@@ -113,7 +113,7 @@ impl SessionBook {
             }
             // The session watch has not yet noticed that this member is the leader; a retry will
             // succeed.
-            Some(_) | None => Response::NotDone(NotDone::NotLeader(None)),
+            Some(_) | None => Response::NotDone(LeaderError::NotLeader(None)),
         }
     }
 
@@ -132,66 +132,68 @@ impl SessionBook {
     }
 
     /// Whether session tracking was started for `term`.
-    pub(crate) fn is_in_office(&self, term: u64) -> bool {
-        self.office()
+    pub(crate) fn is_leading_in(&self, term: u64) -> bool {
+        self.leadership()
             .as_ref()
             .is_some_and(|office| office.term == term)
     }
 
     /// Starts session tracking as the leader of a new term. `previous` is the previous leader, if
     /// that was another member.
-    pub(crate) fn take_office(&self, term: u64, former: Option<RaftId>) {
+    pub(crate) fn start_leading(&self, term: u64, previous: Option<RaftId>) {
         let now = self.env.clock.now();
         let mut tracker = SessionTracker::new(self.periods);
         // If the lease was kept, the voters that elected this member had no contact with the
         // previous leader for a whole lease period. That leader could not confirm its leadership
         // without at least one of them, so its own last renewal is at least that old.
-        let former = former.filter(|_| self.lease.kept());
+        let previous = previous.filter(|_| self.lease.kept());
         for session in self.live() {
-            if Some(session.conductor.0) == former {
-                tracker.heard(session, now - self.lease.period());
+            if Some(session.conductor.0) == previous {
+                tracker.record_renewal(session, now - self.lease.period());
             }
         }
-        *self.office() = Some(Office {
+        *self.leadership() = Some(Leadership {
             term,
             tracker,
-            looked: now,
+            last_check: now,
         });
     }
 
     /// On the leader, returns the expired sessions and the delay until the next check.
-    pub(crate) fn look(&self) -> (Vec<Session>, Duration) {
+    pub(crate) fn check_expiry(&self) -> (Vec<Session>, Duration) {
         let now = self.env.clock.now();
         let tick = self.periods.margin() / 4;
         let live = self.live();
-        let mut office = self.office();
-        let Some(office) = &mut *office else {
+        let mut leadership = self.leadership();
+        let Some(leadership) = &mut *leadership else {
             return (Vec::new(), tick);
         };
         // If this check is late, the process was stalled and could not receive renewals either, so
         // extend the sessions by the delay.
-        let deaf = now.since(office.looked).saturating_sub(tick * 2);
-        if !deaf.is_zero() {
-            office.tracker.forgive(deaf, now);
+        let stalled = now.since(leadership.last_check).saturating_sub(tick * 2);
+        if !stalled.is_zero() {
+            leadership.tracker.extend_all(stalled, now);
         }
-        office.looked = now;
-        let (over, next) = office.tracker.expired(live, now);
+        leadership.last_check = now;
+        let (over, next) = leadership.tracker.expired(live, now);
         let pause = next.map_or(tick, |at| {
             at.since(now).clamp(Duration::from_millis(1), tick)
         });
         (over, pause)
     }
 
-    pub(crate) fn leave_office(&self) {
-        *self.office() = None;
+    pub(crate) fn stop_leading(&self) {
+        *self.leadership() = None;
     }
 
-    fn office(&self) -> MutexGuard<'_, Option<Office>> {
-        self.office.lock().unwrap_or_else(PoisonError::into_inner)
+    fn leadership(&self) -> MutexGuard<'_, Option<Leadership>> {
+        self.leadership
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Returns the start count of the process that allocated this incarnation number.
 pub(crate) const fn starts_of(session: Incarnation) -> StartCount {
-    StartCount(session.0 / LIVES_PER_PROCESS)
+    StartCount(session.0 / SESSIONS_PER_PROCESS)
 }

@@ -3,7 +3,7 @@
 use crate::codec::blob::Blob;
 use crate::codec::peer::SnapshotHead;
 use crate::raft::network::PART_LIMIT;
-use crate::raft::snapshot::{Arriving, Snapshot};
+use crate::raft::snapshot::{IncomingSnapshot, Snapshot};
 use crate::raft::types::RaftId;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -23,8 +23,8 @@ const UNKNOWN: &str = "that snapshot is not being sent; begin again";
 pub(crate) struct SnapshotReceiver(Mutex<BTreeMap<RaftId, Arrival>>);
 
 struct Arrival {
-    snapshot: Arriving,
-    heard: Instant,
+    snapshot: IncomingSnapshot,
+    last_part_at: Instant,
 }
 
 impl SnapshotReceiver {
@@ -35,8 +35,8 @@ impl SnapshotReceiver {
     /// Starts receiving a snapshot, and drops any earlier snapshot from the same sender.
     pub(crate) fn begin(&self, from: RaftId, head: SnapshotHead) {
         let arrival = Arrival {
-            snapshot: Arriving::new(head),
-            heard: Instant::now(),
+            snapshot: IncomingSnapshot::new(head),
+            last_part_at: Instant::now(),
         };
         self.lock().insert(from, arrival);
     }
@@ -54,7 +54,7 @@ impl SnapshotReceiver {
             .get_mut(&from)
             .filter(|arrival| arrival.snapshot.transfer() == transfer)
             .ok_or(UNKNOWN)?;
-        arrival.heard = Instant::now();
+        arrival.last_part_at = Instant::now();
         let taken = arrival.snapshot.part(number, records);
         if taken.is_err() {
             snapshots.remove(&from);
@@ -81,7 +81,7 @@ impl SnapshotReceiver {
     /// Drops the snapshots that have received no part for `STALLED_AFTER`.
     pub(crate) fn drop_stalled(&self, now: Instant) {
         self.lock()
-            .retain(|_, arrival| now.duration_since(arrival.heard) < STALLED_AFTER);
+            .retain(|_, arrival| now.duration_since(arrival.last_part_at) < STALLED_AFTER);
     }
 }
 

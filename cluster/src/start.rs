@@ -2,15 +2,15 @@
 //! cluster.
 
 use crate::assemble::assemble;
-use crate::bootstrap::{agree, named_by};
+use crate::bootstrap::{agree, cluster_id_of};
 use crate::codec::peer::Founder;
 use crate::error::ClusterError;
 use crate::handle::Cluster;
 use crate::identity::{Identity, KnownPeers};
-use crate::join::{JoinClient, Seen};
+use crate::join::{Discovered, JoinClient};
 use crate::options::Options;
 use crate::raft::types::Member;
-use crate::storage::{Newcomer, Opened, Vault};
+use crate::storage::{LockedStorage, NewIdentity, Opened};
 use baton_model::env::Env;
 use baton_model::ids::ConductorId;
 use baton_model::planted::planted;
@@ -24,19 +24,19 @@ use std::time::Duration;
 use uuid::Uuid;
 
 /// Obtains a member id from an existing cluster, and checks an existing identity.
-struct Seeker {
+struct Joiner {
     join_client: JoinClient,
     member: Member,
     /// The addresses of members through which to join.
     via: Vec<String>,
     /// The cluster that the storage belonged to.
     known: Option<KnownPeers>,
-    patience: Duration,
+    join_timeout: Duration,
 }
 
-impl Seeker {
+impl Joiner {
     /// Reserves an id for a conductor that has no usable identity.
-    async fn seek(&self, storage: &Path) -> Result<Newcomer, ClusterError> {
+    async fn reserve_id(&self, storage: &Path) -> Result<NewIdentity, ClusterError> {
         if self.via.is_empty() {
             return Err(match &self.known {
                 Some(known) => ClusterError::Lost {
@@ -51,7 +51,10 @@ impl Seeker {
             host = member.host,
             "this conductor has no identity yet; requesting one from the cluster"
         );
-        let reserved = self.join_client.reserve(member, via, self.patience).await?;
+        let reserved = self
+            .join_client
+            .reserve(member, via, self.join_timeout)
+            .await?;
         let (cluster, conductor) = reserved;
         if let Some(known) = &self.known
             && known.cluster != cluster
@@ -62,7 +65,7 @@ impl Seeker {
             });
         }
         tracing::info!(%cluster, %conductor, "joining the cluster as a new member");
-        Ok(Newcomer {
+        Ok(NewIdentity {
             cluster,
             conductor,
             founders: BTreeMap::new(),
@@ -80,7 +83,7 @@ impl Seeker {
             });
         }
         let own = (identity.cluster, identity.conductor.0);
-        if let Ok(Seen::Member(standing)) = self.join_client.look(address, None).await
+        if let Ok(Discovered::Member(standing)) = self.join_client.discover(address, None).await
             && (standing.cluster, standing.conductor) == own
         {
             return Err(ClusterError::Twice {
@@ -95,28 +98,28 @@ impl Seeker {
     /// members have granted a new id.
     async fn reopen(
         &self,
-        vault: Vault,
+        vault: LockedStorage,
         options: &Options,
         env: &Env,
     ) -> Result<Opened, ClusterError> {
         let host = &options.host_name;
         match vault.open(None, host.clone(), env.clone()).await {
             Err(error) if planted("give-up-stores") => {
-                let vault = Vault::lock(options).await?;
+                let vault = LockedStorage::lock(options).await?;
                 vault.set_aside("damaged", env)?;
                 Err(error)
             }
             Err(unusable @ ClusterError::Unusable { .. }) => {
                 tracing::error!(error = %unusable, "requesting a new identity and current data from the other conductors");
                 // Only a majority without this member can grant an id. Until then nothing is moved.
-                let newcomer = match self.seek(options.storage.path()).await {
+                let newcomer = match self.reserve_id(options.storage.path()).await {
                     Ok(newcomer) => newcomer,
                     Err(error) => {
                         tracing::error!(%error, "the other conductors cannot replace the data of this one now");
                         return Err(unusable);
                     }
                 };
-                let vault = Vault::lock(options).await?;
+                let vault = LockedStorage::lock(options).await?;
                 let moved_to = vault.set_aside("damaged", env)?;
                 tracing::warn!(moved_to = %moved_to.display(), "moved the unusable store aside");
                 vault.open(Some(newcomer), host.clone(), env.clone()).await
@@ -139,18 +142,20 @@ impl Cluster {
     ) -> BoxFuture<'static, Result<Self, ClusterError>> {
         Box::pin(async move {
             let member = options.member()?;
-            let vault = Vault::lock(&options).await?;
+            let vault = LockedStorage::lock(&options).await?;
             let (identity, known) = (vault.identity()?, vault.peers()?);
-            let seeker = Seeker {
+            let joiner = Joiner {
                 join_client: JoinClient::new(options.transport.clone(), &options.host_name),
-                via: options.entry.ways(&member.address, known.as_ref()),
+                via: options
+                    .entry
+                    .join_addresses(&member.address, known.as_ref()),
                 member,
                 known,
-                patience: options.entry.patience,
+                join_timeout: options.entry.join_timeout,
             };
             // Check before listening, because otherwise the probe would reach this process itself.
             if let Some(identity) = &identity {
-                seeker.check(identity).await?;
+                joiner.check(identity).await?;
             }
             let listening = options.transport.listen(&options.listen).await;
             let mut listener = listening.map_err(|source| ClusterError::Listen {
@@ -158,41 +163,41 @@ impl Cluster {
                 source,
             })?;
             let opened = if identity.is_some() {
-                seeker.reopen(vault, &options, &env).await?
+                joiner.reopen(vault, &options, &env).await?
             } else {
                 let mut newcomer = None;
                 // A conductor that was once a member must not found a new cluster.
-                if let (Some(first), None) = (&options.entry.first, &seeker.known) {
+                if let (Some(first), None) = (&options.entry.first, &joiner.known) {
                     let seat = vault.seat(&env)?;
                     let transport = options.transport.clone();
-                    let (me, join_client) = (&seeker.member, &seeker.join_client);
+                    let (me, join_client) = (&joiner.member, &joiner.join_client);
                     (newcomer, listener) =
                         agree(transport, first, me, seat, join_client, listener).await?;
                 }
                 let newcomer = match newcomer {
                     Some(founder) => founder,
-                    None => seeker.seek(options.storage.path()).await?,
+                    None => joiner.reserve_id(options.storage.path()).await?,
                 };
                 let host = options.host_name.clone();
                 vault.open(Some(newcomer), host, env.clone()).await?
             };
             let voter_lost_after = options.voter_lost_after;
             let cluster = assemble(options, env, sinks, listener, opened).await?;
-            let admitted = cluster.be_admitted(&seeker).await;
-            seeker.join_client.close().await;
+            let admitted = cluster.ensure_admitted(&joiner).await;
+            joiner.join_client.close().await;
             if let Err(error) = admitted {
                 cluster.shutdown().await;
                 return Err(error);
             }
             if let Some(lost_after) = voter_lost_after {
-                cluster.keep_members(lost_after);
+                cluster.start_upkeep(lost_after);
             }
             Ok(cluster)
         })
     }
 
     /// Requests admission if the local membership is still empty. Idempotent.
-    async fn be_admitted(&self, seeker: &Seeker) -> Result<(), ClusterError> {
+    async fn ensure_admitted(&self, joiner: &Joiner) -> Result<(), ClusterError> {
         let alone = {
             let metrics = self.raft().metrics();
             let metrics = metrics.borrow_watched();
@@ -200,8 +205,10 @@ impl Cluster {
         };
         if alone {
             let id = self.conductor().0;
-            let Seeker { member, via, .. } = seeker;
-            let admission = seeker.join_client.join(id, member, via, seeker.patience);
+            let Joiner { member, via, .. } = joiner;
+            let admission = joiner
+                .join_client
+                .join(id, member, via, joiner.join_timeout);
             admission.await?;
         }
         Ok(())
@@ -217,13 +224,13 @@ impl Cluster {
         env: Env,
     ) -> BoxFuture<'static, Result<(Uuid, ConductorId), ClusterError>> {
         Box::pin(async move {
-            let vault = Vault::lock(&options).await?;
+            let vault = LockedStorage::lock(&options).await?;
             vault.check_empty()?;
             let member = options.member()?;
-            let via = options.entry.ways(&member.address, None);
+            let via = options.entry.join_addresses(&member.address, None);
             let join_client = JoinClient::new(options.transport.clone(), &options.host_name);
             let reserved = join_client
-                .reserve(&member, &via, options.entry.patience)
+                .reserve(&member, &via, options.entry.join_timeout)
                 .await;
             join_client.close().await;
             let (cluster, conductor) = reserved?;
@@ -231,12 +238,12 @@ impl Cluster {
                 cluster,
                 addresses: via,
             })?;
-            let newcomer = Newcomer {
+            let newcomer = NewIdentity {
                 cluster,
                 conductor,
                 founders: BTreeMap::new(),
             };
-            write_down(vault, newcomer, options.host_name, env).await
+            create_storage(vault, newcomer, options.host_name, env).await
         })
     }
 
@@ -250,31 +257,31 @@ impl Cluster {
         env: Env,
     ) -> BoxFuture<'static, Result<(Uuid, ConductorId), ClusterError>> {
         Box::pin(async move {
-            let vault = Vault::lock(&options).await?;
+            let vault = LockedStorage::lock(&options).await?;
             vault.check_empty()?;
             let member = options.member()?;
             let seat = vault.seat(&env)?;
             let conductor = ConductorId(1);
             let founders = BTreeMap::from([(conductor.0, Founder { member, seat })]);
-            let newcomer = Newcomer {
-                cluster: named_by(&founders),
+            let newcomer = NewIdentity {
+                cluster: cluster_id_of(&founders),
                 conductor,
                 founders,
             };
-            write_down(vault, newcomer, options.host_name, env).await
+            create_storage(vault, newcomer, options.host_name, env).await
         })
     }
 }
 
 /// Creates the storage and identity of a member, without starting it.
-async fn write_down(
-    vault: Vault,
-    newcomer: Newcomer,
+async fn create_storage(
+    vault: LockedStorage,
+    newcomer: NewIdentity,
     host_name: String,
     env: Env,
 ) -> Result<(Uuid, ConductorId), ClusterError> {
-    let who = (newcomer.cluster, newcomer.conductor);
+    let ids = (newcomer.cluster, newcomer.conductor);
     let opened = vault.open(Some(newcomer), host_name, env).await?;
     opened.close().await?;
-    Ok(who)
+    Ok(ids)
 }

@@ -20,7 +20,7 @@ const INTRUDER_KEPT: Duration = Duration::from_secs(60);
 
 impl Cluster {
     fn intruder(&self) -> Option<Intruder> {
-        let called = &self.inner().answers.intruder;
+        let called = &self.inner().service.foreign_caller;
         let called = called.lock().unwrap_or_else(PoisonError::into_inner);
         let (cluster, host, at) = called.as_ref()?;
         let ago = at.elapsed();
@@ -37,7 +37,7 @@ impl ClusterStatus for Cluster {
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
-        let heard = |id: RaftId| {
+        let since_contact = |id: RaftId| {
             if id == metrics.id {
                 return None;
             }
@@ -45,9 +45,10 @@ impl ClusterStatus for Cluster {
             let answered = heartbeat
                 .and_then(|all| all.get(&id).copied().flatten())
                 .map(|heard| heard.elapsed());
-            answered.or_else(|| self.inner().answers.lives.silence(id))
+            answered.or_else(|| self.inner().service.processes.silence(id))
         };
-        let here = |id: RaftId| id == metrics.id || heard(id).is_some_and(|ago| ago < STALE);
+        let here =
+            |id: RaftId| id == metrics.id || since_contact(id).is_some_and(|ago| ago < STALE);
         // openraft keeps reporting the last leader, even on that leader itself, after all contact
         // is lost.
         let leads = |id: &RaftId| {
@@ -82,9 +83,10 @@ impl ClusterStatus for Cluster {
         };
         // Followers do not contact each other while there is a leader, so their silence must not be
         // shown as a problem.
-        let tells = |id: RaftId| leader.is_none_or(|leader| leader == metrics.id || leader == id);
+        let expects_contact =
+            |id: RaftId| leader.is_none_or(|leader| leader == metrics.id || leader == id);
         let heard_ms = |id: RaftId| {
-            let heard = heard(id).filter(|_| tells(id))?;
+            let heard = since_contact(id).filter(|_| expects_contact(id))?;
             u64::try_from(heard.as_millis()).ok()
         };
         ClusterReport {
@@ -108,7 +110,11 @@ impl ClusterStatus for Cluster {
                         Some(LEVEL)
                     } else {
                         // A follower's information about another follower may predate an upgrade.
-                        self.inner().answers.lives.level(*id).filter(|_| tells(*id))
+                        self.inner()
+                            .service
+                            .processes
+                            .level(*id)
+                            .filter(|_| expects_contact(*id))
                     },
                 })
                 .collect(),

@@ -30,7 +30,7 @@ pub(crate) struct Base {
 
 /// The identity to give to a storage that has none.
 #[derive(Clone, Debug)]
-pub(crate) struct Newcomer {
+pub(crate) struct NewIdentity {
     pub(crate) cluster: Uuid,
     pub(crate) conductor: ConductorId,
     /// See [`Identity::founders`].
@@ -40,12 +40,12 @@ pub(crate) struct Newcomer {
 type Loaded = (Opening, log_store::LoadedLog, state_machine::LoadedState);
 
 /// A storage that this process has locked exclusively until the value is dropped.
-pub(crate) struct Vault {
-    place: Place,
+pub(crate) struct LockedStorage {
+    backend: StorageBackend,
     keys: Keys,
 }
 
-enum Place {
+enum StorageBackend {
     Directory(DataDir),
     Memory(MemDisk),
 }
@@ -56,20 +56,23 @@ pub(crate) struct Opened {
     pub(crate) log: log_store::LoadedLog,
     pub(crate) state: state_machine::LoadedState,
     opening: Opening,
-    pub(crate) vault: Arc<Vault>,
+    pub(crate) vault: Arc<LockedStorage>,
 }
 
-impl Vault {
+impl LockedStorage {
     pub(crate) async fn lock(options: &Options) -> Result<Self, ClusterError> {
         let place = match options.storage.clone() {
             Storage::Directory(dir) => {
                 let data = blocking(move || DataDir::lock(&dir).map_err(Into::into)).await?;
-                Place::Directory(data)
+                StorageBackend::Directory(data)
             }
-            Storage::Memory(disk) => Place::Memory(disk),
+            Storage::Memory(disk) => StorageBackend::Memory(disk),
         };
         let keys = options.keys.clone();
-        Ok(Self { place, keys })
+        Ok(Self {
+            backend: place,
+            keys,
+        })
     }
 
     /// Returns the keys that encrypt the storage.
@@ -79,15 +82,15 @@ impl Vault {
 
     /// Whether the storage is in memory, so that writes do not block.
     pub(crate) const fn is_in_memory(&self) -> bool {
-        matches!(self.place, Place::Memory(_))
+        matches!(self.backend, StorageBackend::Memory(_))
     }
 
     /// Moves the store and the identity aside, because the conductor rejoins as a new member or has
     /// left.
-    pub(crate) fn set_aside(&self, word: &str, env: &Env) -> Result<PathBuf, IdentityError> {
-        match &self.place {
-            Place::Directory(data) => data.set_aside(word, env.clock.wall()),
-            Place::Memory(disk) => {
+    pub(crate) fn set_aside(&self, prefix: &str, env: &Env) -> Result<PathBuf, IdentityError> {
+        match &self.backend {
+            StorageBackend::Directory(data) => data.set_aside(prefix, env.clock.wall()),
+            StorageBackend::Memory(disk) => {
                 disk.clear();
                 Ok(self.dir())
             }
@@ -106,31 +109,31 @@ impl Vault {
     }
 
     pub(crate) fn identity(&self) -> Result<Option<Identity>, IdentityError> {
-        match &self.place {
-            Place::Directory(data) => data.read(),
-            Place::Memory(disk) => Ok(disk.identity()),
+        match &self.backend {
+            StorageBackend::Directory(data) => data.read(),
+            StorageBackend::Memory(disk) => Ok(disk.identity()),
         }
     }
 
     /// See [`DataDir::seat`].
     pub(crate) fn seat(&self, env: &Env) -> Result<u64, IdentityError> {
-        match &self.place {
-            Place::Directory(data) => data.seat(|| env.entropy.next_u64()),
-            Place::Memory(disk) => Ok(disk.seat(|| env.entropy.next_u64())),
+        match &self.backend {
+            StorageBackend::Directory(data) => data.seat(|| env.entropy.next_u64()),
+            StorageBackend::Memory(disk) => Ok(disk.seat(|| env.entropy.next_u64())),
         }
     }
 
     pub(crate) fn peers(&self) -> Result<Option<KnownPeers>, IdentityError> {
-        match &self.place {
-            Place::Directory(data) => data.peers(),
-            Place::Memory(_) => Ok(None),
+        match &self.backend {
+            StorageBackend::Directory(data) => data.peers(),
+            StorageBackend::Memory(_) => Ok(None),
         }
     }
 
     pub(crate) fn set_peers(&self, peers: &KnownPeers) -> Result<(), IdentityError> {
-        match &self.place {
-            Place::Directory(data) => data.set_peers(peers),
-            Place::Memory(_) => Ok(()),
+        match &self.backend {
+            StorageBackend::Directory(data) => data.set_peers(peers),
+            StorageBackend::Memory(_) => Ok(()),
         }
     }
 
@@ -147,9 +150,9 @@ impl Vault {
     }
 
     fn set_identity(&self, identity: &Identity) -> Result<(), IdentityError> {
-        match &self.place {
-            Place::Directory(data) => data.write(identity),
-            Place::Memory(disk) => {
+        match &self.backend {
+            StorageBackend::Directory(data) => data.write(identity),
+            StorageBackend::Memory(disk) => {
                 disk.set_identity(identity.clone());
                 Ok(())
             }
@@ -159,7 +162,7 @@ impl Vault {
     /// Creates a store with the content `base`, for a member that has not started yet.
     pub(crate) async fn make(
         self,
-        newcomer: Newcomer,
+        newcomer: NewIdentity,
         base: Base,
         host_name: String,
         env: Env,
@@ -189,11 +192,11 @@ impl Vault {
     /// identity `newcomer`.
     pub(crate) async fn open(
         self,
-        newcomer: Option<Newcomer>,
+        newcomer: Option<NewIdentity>,
         host_name: String,
         env: Env,
     ) -> Result<Opened, ClusterError> {
-        if matches!(self.place, Place::Memory(_)) {
+        if matches!(self.backend, StorageBackend::Memory(_)) {
             self.open_now(newcomer, &host_name, &env)
         } else {
             blocking(move || self.open_now(newcomer, &host_name, &env)).await
@@ -202,12 +205,12 @@ impl Vault {
 
     fn open_now(
         self,
-        newcomer: Option<Newcomer>,
+        newcomer: Option<NewIdentity>,
         host_name: &str,
         env: &Env,
     ) -> Result<Opened, ClusterError> {
         let known = self.identity()?;
-        if let (None, Place::Directory(data)) = (&known, &self.place)
+        if let (None, StorageBackend::Directory(data)) = (&known, &self.backend)
             && data.has_store()?
         {
             let moved_to = data.set_aside("unfinished", env.clock.wall())?;
@@ -240,12 +243,12 @@ impl Vault {
     /// Reads the store. After a failure, restores the safety copy and tries once more, so that a
     /// transient fault does no harm and damage is reported only if the same bytes fail twice.
     fn read(&self, known: Option<&Identity>) -> Result<Loaded, KvError> {
-        let Place::Directory(data) = &self.place else {
+        let StorageBackend::Directory(data) = &self.backend else {
             return self.read_once(known);
         };
-        let mut looks = 0;
+        let mut attempts = 0;
         loop {
-            looks += 1;
+            attempts += 1;
             let copy = SafetyCopy::make(&data.store())?;
             match self.read_once(known) {
                 Ok(loaded) => {
@@ -254,7 +257,7 @@ impl Vault {
                 }
                 Err(error) => {
                     copy.put_back()?;
-                    if looks == 2 {
+                    if attempts == 2 {
                         return Err(error);
                     }
                     tracing::warn!(%error, "could not read the store; retrying once");
@@ -264,8 +267,8 @@ impl Vault {
     }
 
     fn read_once(&self, known: Option<&Identity>) -> Result<Loaded, KvError> {
-        let engine: Box<dyn Engine> = match &self.place {
-            Place::Directory(data) => {
+        let engine: Box<dyn Engine> = match &self.backend {
+            StorageBackend::Directory(data) => {
                 let found = data.store().try_exists().map_err(|source| KvError::Io {
                     attempt: "be looked for",
                     source,
@@ -277,12 +280,12 @@ impl Vault {
                 }
                 Box::new(SledEngine::open(&data.store())?)
             }
-            Place::Memory(disk) => Box::new(disk.attach()),
+            StorageBackend::Memory(disk) => Box::new(disk.attach()),
         };
         let mut opening = Opening::new(engine, self.keys.clone());
         let log = log_store::load(&mut opening)?;
         let state = state_machine::load(&mut opening)?;
-        opening.renew()?;
+        opening.reencrypt()?;
         if let Some(identity) = known
             && log.anchor != Some(identity.anchor)
         {
@@ -301,7 +304,7 @@ impl Vault {
     fn identify(
         self,
         known: Option<Identity>,
-        newcomer: Option<Newcomer>,
+        newcomer: Option<NewIdentity>,
         host_name: &str,
         env: &Env,
         mut opening: Opening,
@@ -333,9 +336,9 @@ impl Vault {
     }
 
     fn dir(&self) -> PathBuf {
-        match &self.place {
-            Place::Directory(data) => data.store(),
-            Place::Memory(_) => PathBuf::from("memory"),
+        match &self.backend {
+            StorageBackend::Directory(data) => data.store(),
+            StorageBackend::Memory(_) => PathBuf::from("memory"),
         }
     }
 
@@ -407,18 +410,18 @@ type Started = (
     Store,
     log_store::LoadedLog,
     state_machine::LoadedState,
-    Arc<Vault>,
+    Arc<LockedStorage>,
 );
 
 /// Stops this member, and ensures that no later start votes or leads with the same data.
 #[derive(Clone)]
 pub(crate) struct Retirement {
-    vault: Weak<Vault>,
+    vault: Weak<LockedStorage>,
     fatal: FatalSender,
 }
 
 impl Retirement {
-    pub(crate) fn new(vault: &Arc<Vault>, fatal: FatalSender) -> Self {
+    pub(crate) fn new(vault: &Arc<LockedStorage>, fatal: FatalSender) -> Self {
         Self {
             vault: Arc::downgrade(vault),
             fatal,
@@ -436,8 +439,8 @@ impl Retirement {
     pub(crate) fn retire(&self, retired: Retired, reason: String, for_good: bool) {
         // The storage is gone if this member is shutting down; the next start is then refused
         // again.
-        let noted = self.vault.upgrade().map(|vault| vault.retire(retired));
-        if let Some(Err(error)) = noted {
+        let stored = self.vault.upgrade().map(|vault| vault.retire(retired));
+        if let Some(Err(error)) = stored {
             tracing::error!(%error, "could not record that this conductor must not use its data again");
         }
         if for_good {

@@ -151,7 +151,7 @@ impl<T> Receiver<T> {
     pub async fn changed(&mut self) -> Result<(), RecvError> {
         loop {
             // This future receives every notification from now on, even before it is polled.
-            let told = self.shared.waiting.notified();
+            let notified = self.shared.waiting.notified();
             let version = self.shared.version();
             if version != self.seen {
                 self.seen = version;
@@ -160,7 +160,7 @@ impl<T> Receiver<T> {
             if self.shared.is_closed() {
                 return Err(RecvError(()));
             }
-            told.await;
+            notified.await;
         }
     }
 

@@ -68,11 +68,11 @@ impl Method {
     pub(crate) fn body(&self) -> Vec<u8> {
         let mut identity = self.identity.clone();
         let (path, secret) = &self.secret;
-        let mut place = &mut identity;
-        for step in *path {
-            place = &mut place[*step];
+        let mut target = &mut identity;
+        for key in *path {
+            target = &mut target[*key];
         }
-        *place = Value::String(secret.expose().clone());
+        *target = Value::String(secret.expose().clone());
         let mut auth = Map::new();
         auth.insert(
             "identity".to_owned(),

@@ -45,12 +45,12 @@ impl CinderClient {
 
     async fn attach_one(
         &self,
-        wish: &Attachments,
+        request: &Attachments,
         id: &str,
         tenant: &Tenant,
     ) -> Result<(), AgentFailure> {
         let missing =
-            || AgentFailure::never(format!("Cinder has no volume {id} that this node may use"));
+            || AgentFailure::permanent(format!("Cinder has no volume {id} that this node may use"));
         let volume = self
             .0
             .find(&format!("volumes/{}", escaped(id)), "volume")
@@ -58,7 +58,8 @@ impl CinderClient {
         let volume = volume.ok_or_else(missing)?;
         let mut users = volume["attachments"].as_array().into_iter().flatten();
         if users.any(|one| {
-            wish.instance
+            request
+                .instance
                 .is_some_and(|id| one["server_id"] == id.to_string())
         }) {
             return Ok(());
@@ -69,29 +70,29 @@ impl CinderClient {
             return Err(missing());
         }
         if let status @ ("creating" | "downloading" | "detaching") = text(&volume["status"]) {
-            return Err(AgentFailure::later(format!(
+            return Err(AgentFailure::transient(format!(
                 "volume {id} is still {status} in Cinder"
             )));
         }
-        let asked = json!({"attachment": {
-            "volume_uuid": id, "instance_uuid": wish.node.to_string(), "connector": wish.connector.to_map(),
+        let body = json!({"attachment": {
+            "volume_uuid": id, "instance_uuid": request.node.to_string(), "connector": request.connector.to_map(),
         }});
         let made = self
             .0
-            .ask("POST", "attachments", asked, "attachment")
+            .call("POST", "attachments", body, "attachment")
             .await?;
         let path = format!("attachments/{}/action", text(&made["id"]));
         self.0
-            .tell("POST", &path, json!({"os-complete": null}))
+            .call_if_exists("POST", &path, json!({"os-complete": null}))
             .await
     }
 }
 
 impl Volumes for CinderClient {
-    fn attach(&self, wish: Attachments) -> BoxFuture<'_, Result<(), AgentFailure>> {
+    fn attach(&self, request: Attachments) -> BoxFuture<'_, Result<(), AgentFailure>> {
         Box::pin(async move {
-            let mut missing = wish.volumes.clone();
-            for one in self.attachments(wish.node).await? {
+            let mut missing = request.volumes.clone();
+            for one in self.attachments(request.node).await? {
                 let wanted = missing.iter().position(|(id, _)| one["volume_id"] == **id);
                 // An attachment that a previous conductor left incomplete is deleted and created
                 // again.
@@ -99,11 +100,11 @@ impl Volumes for CinderClient {
                     missing.remove(at);
                 } else {
                     let path = format!("attachments/{}", text(&one["id"]));
-                    self.0.tell("DELETE", &path, Value::Null).await?;
+                    self.0.call_if_exists("DELETE", &path, Value::Null).await?;
                 }
             }
             for (id, tenant) in &missing {
-                self.attach_one(&wish, id, tenant).await?;
+                self.attach_one(&request, id, tenant).await?;
             }
             Ok(())
         })

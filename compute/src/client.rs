@@ -1,11 +1,11 @@
 //! The Nova client: sends batches of power events, and reads the power states that Nova has
 //! recorded for servers.
 
-use crate::answer;
 use crate::catalog;
-use crate::http::HttpAnswer;
+use crate::http::HttpResponse;
 use crate::identity::Token;
 use crate::login::ServiceLogin;
+use crate::nova_response;
 use crate::options::{ComputeOptions, OptionsError};
 use baton_model::env::Entropy;
 use baton_model::node::power::PowerState;
@@ -54,13 +54,13 @@ impl NovaClient {
 
     /// Sends a request. `may_send` is checked after a token was obtained, immediately before
     /// sending.
-    async fn ask(
+    async fn send(
         &self,
         method: &str,
         path: &str,
         body: &Bytes,
         may_send: MaySend<'_>,
-    ) -> Result<HttpAnswer, ComputeError> {
+    ) -> Result<HttpResponse, ComputeError> {
         let make = |token: Option<&Token>| {
             let request = self.request(method, path, body.clone(), token)?;
             may_send().then_some(request).ok_or(ComputeError::Withheld)
@@ -127,8 +127,8 @@ impl Compute for NovaClient {
     ) -> BoxFuture<'a, Result<Vec<ItemResult>, ComputeError>> {
         Box::pin(async move {
             let path = "/os-server-external-events";
-            let answer = self.ask("POST", path, &body(batch), may_send).await?;
-            answer::events(batch, &answer)
+            let reply = self.send("POST", path, &body(batch), may_send).await?;
+            nova_response::events(batch, &reply)
         })
     }
 
@@ -139,8 +139,8 @@ impl Compute for NovaClient {
         Box::pin(async move {
             let one = |server: &'a Uuid| async move {
                 let path = format!("/servers/{server}");
-                let answer = self.ask("GET", &path, &Bytes::new(), &|| true).await?;
-                answer::server(&answer)
+                let reply = self.send("GET", &path, &Bytes::new(), &|| true).await?;
+                nova_response::server(&reply)
             };
             try_join_all(servers.iter().map(one)).await
         })

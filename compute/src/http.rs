@@ -2,7 +2,7 @@
 
 use crate::options::{ComputeOptions, OptionsError};
 use baton_model::causes::with_causes;
-use baton_model::port::compute::Trouble;
+use baton_model::port::compute::UnavailableCause;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::{HeaderMap, Request};
@@ -14,13 +14,13 @@ use std::time::Duration;
 
 /// Maximum size of a response. The response to a thousand events has 150 KB; the catalog of a large
 /// cloud has 100 KB.
-const ANSWER_BYTES_MAX: usize = 4 << 20;
+const RESPONSE_BYTES_MAX: usize = 4 << 20;
 /// Idle connections are closed before servers and load balancers do it (Apache's default is 5 s,
 /// HAProxy's 10 s and more).
 const IDLE_MAX: Duration = Duration::from_secs(4);
 
 /// An HTTP response with any status.
-pub(crate) struct HttpAnswer {
+pub(crate) struct HttpResponse {
     pub(crate) status: u16,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
@@ -28,8 +28,8 @@ pub(crate) struct HttpAnswer {
 
 /// A failure to get a complete response.
 #[derive(Debug)]
-pub(crate) struct NoAnswer {
-    pub(crate) trouble: Trouble,
+pub(crate) struct NoResponse {
+    pub(crate) cause: UnavailableCause,
     pub(crate) reason: String,
 }
 
@@ -64,24 +64,24 @@ impl Http {
     pub(crate) async fn exchange(
         &self,
         request: Request<Full<Bytes>>,
-    ) -> Result<HttpAnswer, NoAnswer> {
+    ) -> Result<HttpResponse, NoResponse> {
         let whole = async {
-            let answer = self.client.request(request).await.map_err(|error| {
-                let trouble = if error.is_connect() {
-                    Trouble::Unreachable
+            let response = self.client.request(request).await.map_err(|error| {
+                let cause = if error.is_connect() {
+                    UnavailableCause::Unreachable
                 } else {
-                    Trouble::Reset
+                    UnavailableCause::Reset
                 };
                 let reason = with_causes(&error);
-                NoAnswer { trouble, reason }
+                NoResponse { cause, reason }
             })?;
-            let (head, body) = answer.into_parts();
-            let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
-            let body = body.map_err(|error| NoAnswer {
-                trouble: Trouble::Reset,
+            let (head, body) = response.into_parts();
+            let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
+            let body = body.map_err(|error| NoResponse {
+                cause: UnavailableCause::Reset,
                 reason: format!("the answer broke off: {error}"),
             })?;
-            Ok(HttpAnswer {
+            Ok(HttpResponse {
                 status: head.status.as_u16(),
                 headers: head.headers,
                 body: body.to_bytes(),
@@ -89,8 +89,8 @@ impl Http {
         };
         match tokio::time::timeout(self.timeout, whole).await {
             Ok(result) => result,
-            Err(_) => Err(NoAnswer {
-                trouble: Trouble::Timeout,
+            Err(_) => Err(NoResponse {
+                cause: UnavailableCause::Timeout,
                 reason: format!("no answer within {} s", self.timeout.as_secs_f32()),
             }),
         }

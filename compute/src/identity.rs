@@ -6,9 +6,9 @@
 
 use crate::auth::Method;
 use crate::catalog::{self, Service};
-use crate::http::{Http, NoAnswer};
+use crate::http::{Http, NoResponse};
 use crate::options::ComputeOptions;
-use baton_model::port::compute::{ComputeError, Trouble};
+use baton_model::port::compute::{ComputeError, UnavailableCause};
 use baton_model::secret::Secret;
 use bytes::Bytes;
 use http_body_util::Full;
@@ -22,7 +22,7 @@ use tokio::time::Instant;
 /// How long before its expiry a token is renewed; a quarter of its lifetime if that is shorter.
 const RENEW_BEFORE: Duration = Duration::from_secs(300);
 /// The lifetime assumed for a token without valid timestamps; Keystone's default.
-const LIFE_DEFAULT: Duration = Duration::from_secs(3600);
+const LIFETIME_DEFAULT: Duration = Duration::from_secs(3600);
 
 /// A token, and the endpoint of the service that it is for.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ struct Project {
 pub(crate) struct Identity {
     url: String,
     method: Method,
-    kept: Mutex<Option<Arc<Token>>>,
+    cached: Mutex<Option<Arc<Token>>>,
 }
 
 impl Identity {
@@ -75,7 +75,7 @@ impl Identity {
         Self {
             url: format!("{base}/v3/auth/tokens"),
             method,
-            kept: Mutex::new(None),
+            cached: Mutex::new(None),
         }
     }
 
@@ -86,19 +86,19 @@ impl Identity {
         http: &Http,
         options: &ComputeOptions,
     ) -> Result<Arc<Token>, ComputeError> {
-        let mut kept = self.kept.lock().await;
+        let mut cached = self.cached.lock().await;
         let now = Instant::now();
-        if let Some(token) = kept.as_ref().filter(|token| now < token.renew_at) {
+        if let Some(token) = cached.as_ref().filter(|token| now < token.renew_at) {
             return Ok(token.clone());
         }
         match self.issue(http, options).await {
             Ok(token) => {
                 let token = Arc::new(token);
-                *kept = Some(token.clone());
+                *cached = Some(token.clone());
                 Ok(token)
             }
             // The old token remains usable until it expires.
-            Err(error) => match kept.as_ref().filter(|token| now < token.ends_at) {
+            Err(error) => match cached.as_ref().filter(|token| now < token.ends_at) {
                 Some(token) => {
                     tracing::warn!(%error, "could not renew the token for a service; retrying before it expires");
                     Ok(token.clone())
@@ -109,42 +109,45 @@ impl Identity {
     }
 
     /// Drops a token that the service refused from the cache, unless a newer token has replaced it.
-    pub(crate) async fn forget(&self, refused: &Secret<String>) {
-        let mut kept = self.kept.lock().await;
-        if kept.as_ref().is_some_and(|token| token.secret == *refused) {
-            *kept = None;
+    pub(crate) async fn invalidate(&self, refused: &Secret<String>) {
+        let mut cached = self.cached.lock().await;
+        if cached
+            .as_ref()
+            .is_some_and(|token| token.secret == *refused)
+        {
+            *cached = None;
         }
     }
 
     async fn issue(&self, http: &Http, options: &ComputeOptions) -> Result<Token, ComputeError> {
-        let asked = Instant::now();
+        let requested_at = Instant::now();
         let request = Request::post(&self.url)
             .header("content-type", "application/json")
             .header("accept", "application/json")
             .body(Full::new(Bytes::from(self.method.body())))
             .map_err(|error| refused(0, format!("auth_url {}: {error}", self.url)))?;
-        let answer = http
+        let reply = http
             .exchange(request)
             .await
-            .map_err(|NoAnswer { reason, .. }| unavailable(&self.url, &reason))?;
-        match answer.status {
+            .map_err(|NoResponse { reason, .. }| unavailable(&self.url, &reason))?;
+        match reply.status {
             200..=299 => {}
             status @ (401 | 403 | 400 | 404) => {
-                let words = crate::answer::words(&answer.body);
-                let text = format!("no token from {}: HTTP {status} {words}", self.url);
+                let message = crate::nova_response::error_message(&reply.body);
+                let text = format!("no token from {}: HTTP {status} {message}", self.url);
                 return Err(refused(status, text));
             }
             status => {
-                let words = crate::answer::words(&answer.body);
-                return Err(unavailable(&self.url, &format!("HTTP {status} {words}")));
+                let message = crate::nova_response::error_message(&reply.body);
+                return Err(unavailable(&self.url, &format!("HTTP {status} {message}")));
             }
         }
-        let secret = answer
+        let secret = reply
             .headers
             .get("x-subject-token")
             .and_then(|value| value.to_str().ok())
             .ok_or_else(|| unavailable(&self.url, "the answer has no X-Subject-Token"))?;
-        let body: Body = serde_json::from_slice(&answer.body)
+        let body: Body = serde_json::from_slice(&reply.body)
             .map_err(|error| unavailable(&self.url, &format!("the answer is no token: {error}")))?;
         let endpoint = match &options.endpoint {
             Some(endpoint) => endpoint.clone(),
@@ -152,26 +155,26 @@ impl Identity {
                 catalog::endpoint(&body.token.catalog, options).map_err(|text| refused(0, text))?
             }
         };
-        let life = life(&body.token);
+        let valid_for = lifetime(&body.token);
         Ok(Token {
             secret: Secret::new(secret.to_owned()),
             endpoint,
             project: body.token.project.map(|project| project.id),
             lacks_compute: catalog::lacks_compute(&body.token.catalog, options),
-            renew_at: asked + life.saturating_sub(RENEW_BEFORE.min(life / 4)),
-            ends_at: asked + life,
+            renew_at: requested_at + valid_for.saturating_sub(RENEW_BEFORE.min(valid_for / 4)),
+            ends_at: requested_at + valid_for,
         })
     }
 }
 
-fn life(token: &Fields) -> Duration {
+fn lifetime(token: &Fields) -> Duration {
     let at = |text: &Option<String>| text.as_ref()?.parse::<jiff::Timestamp>().ok();
     let seconds = at(&token.expires_at)
         .zip(at(&token.issued_at))
         .map(|(end, start)| end.as_second().saturating_sub(start.as_second()));
     seconds
         .and_then(|seconds| u64::try_from(seconds).ok())
-        .map_or(LIFE_DEFAULT, Duration::from_secs)
+        .map_or(LIFETIME_DEFAULT, Duration::from_secs)
 }
 
 fn refused(code: u16, reason: String) -> ComputeError {
@@ -181,7 +184,7 @@ fn refused(code: u16, reason: String) -> ComputeError {
 
 fn unavailable(url: &str, reason: &str) -> ComputeError {
     ComputeError::Unavailable {
-        trouble: Trouble::Identity,
+        cause: UnavailableCause::Identity,
         reason: format!("no token from {url}: {reason}").into(),
         retry_after: None,
     }

@@ -9,7 +9,6 @@
 //!
 //! The client of RabbitMQ, `model::port::broker::Broker`, is here too.
 
-mod answer;
 mod auth;
 mod catalog;
 mod cinder;
@@ -18,6 +17,7 @@ mod http;
 mod identity;
 mod login;
 mod neutron;
+mod nova_response;
 mod options;
 mod rabbit;
 mod rest;

@@ -1,6 +1,6 @@
 //! [`ServiceLogin`]: a login at Keystone for one service, with its token.
 
-use crate::http::{Http, HttpAnswer, NoAnswer};
+use crate::http::{Http, HttpResponse, NoResponse};
 use crate::identity::{Identity, Token};
 use crate::options::{ComputeOptions, OptionsError};
 use baton_model::port::BoxFuture;
@@ -50,22 +50,26 @@ impl ServiceLogin {
     pub(crate) async fn send(
         &self,
         make: impl Fn(Option<&Token>) -> Result<Request<Full<Bytes>>, ComputeError>,
-    ) -> Result<HttpAnswer, ComputeError> {
+    ) -> Result<HttpResponse, ComputeError> {
         let mut was_refused = false;
         loop {
             let token = self.token().await?;
-            let answer = self.http.exchange(make(token.as_deref())?).await;
-            let answer =
-                answer.map_err(|NoAnswer { trouble, reason }| ComputeError::Unavailable {
-                    trouble,
+            let response = self.http.exchange(make(token.as_deref())?).await;
+            let response = response.map_err(
+                |NoResponse {
+                     cause: trouble,
+                     reason,
+                 }| ComputeError::Unavailable {
+                    cause: trouble,
                     reason: reason.into(),
                     retry_after: None,
-                })?;
-            let (401, false, Some(token)) = (answer.status, was_refused, &token) else {
-                return Ok(answer);
+                },
+            )?;
+            let (401, false, Some(token)) = (response.status, was_refused, &token) else {
+                return Ok(response);
             };
             was_refused = true;
-            self.forget(&token.secret).await;
+            self.invalidate(&token.secret).await;
         }
     }
 
@@ -78,9 +82,9 @@ impl ServiceLogin {
     }
 
     /// Drops a token that the service refused from the cache.
-    async fn forget(&self, refused: &Secret<String>) {
+    async fn invalidate(&self, refused: &Secret<String>) {
         if let Some(identity) = &self.identity {
-            identity.forget(refused).await;
+            identity.invalidate(refused).await;
         }
     }
 }
@@ -89,7 +93,7 @@ impl ServiceLogin {
 /// `ComputeError` mentions Nova.
 pub(crate) fn no_access(error: ComputeError) -> NoAccess {
     NoAccess {
-        is_passing: matches!(error, ComputeError::Unavailable { .. }),
+        is_transient: matches!(error, ComputeError::Unavailable { .. }),
         text: match error {
             ComputeError::Unavailable { reason, .. } | ComputeError::Refused { reason, .. } => {
                 reason
@@ -104,7 +108,7 @@ impl Service for ServiceLogin {
         Box::pin(async move {
             if let Some(refused) = refused.and_then(|access| access.token) {
                 let refused = Secret::new(refused.expose().to_string());
-                self.forget(&refused).await;
+                self.invalidate(&refused).await;
             }
             let token = self.token().await.map_err(no_access)?;
             Ok(Access {

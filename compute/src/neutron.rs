@@ -40,7 +40,7 @@ const SUBPORT: &str = "trunk:subport";
 pub struct NeutronClient(Rest);
 
 /// The attributes that bind `port` to a card of the machine.
-fn binding(wish: &Connection, card: &Card, port: &Value) -> Value {
+fn binding(request: &Connection, card: &Card, port: &Value) -> Value {
     let links: Vec<Value> = card.links.iter().map(|link| link.to_map().into()).collect();
     let mut profile = json!({"local_link_information": links});
     if let Some(group) = &card.group {
@@ -49,11 +49,11 @@ fn binding(wish: &Connection, card: &Card, port: &Value) -> Value {
     if let Some(network) = &card.physical_network {
         profile["physical_network"] = (**network).into();
     }
-    let mut all = json!({"binding:vnic_type": "baremetal", "binding:host_id": wish.node.to_string(), "binding:profile": profile});
+    let mut all = json!({"binding:vnic_type": "baremetal", "binding:host_id": request.node.to_string(), "binding:profile": profile});
     if let Some(address) = &card.address {
         all["mac_address"] = (**address).into();
     }
-    with_options(all, dhcp::changes(port, wish.boot.as_ref()))
+    with_options(all, dhcp::changes(port, request.boot.as_ref()))
 }
 
 fn with_options(mut attributes: Value, options: Vec<Value>) -> Value {
@@ -73,16 +73,16 @@ fn path_of(port: &Value) -> String {
 }
 
 /// Whether a port is bound to a node other than that of `request`.
-fn is_on_other_node(port: &Value, wish: &Connection, is_node: IsNode<'_>) -> bool {
+fn is_on_other_node(port: &Value, request: &Connection, is_node: IsNode<'_>) -> bool {
     let host = text(&port["binding:host_id"]).parse().map(NodeId);
-    host.is_ok_and(|host| host != wish.node && is_node(host))
+    host.is_ok_and(|host| host != request.node && is_node(host))
 }
 
 /// Whether a port with an address of the machine was made for a ramdisk, and no other node uses it.
-fn is_leftover(port: &Value, wish: &Connection, is_node: IsNode<'_>) -> bool {
+fn is_leftover(port: &Value, request: &Connection, is_node: IsNode<'_>) -> bool {
     port["device_owner"] == OWNER
-        && !wish.vifs.iter().any(|vif| port["id"] == *vif.id)
-        && !is_on_other_node(port, wish, is_node)
+        && !request.vifs.iter().any(|vif| port["id"] == *vif.id)
+        && !is_on_other_node(port, request, is_node)
 }
 
 /// The physical networks that a network has segments in.
@@ -100,14 +100,14 @@ fn physical_networks(network: &Value) -> Vec<Box<str>> {
 fn check_active(port: &Value) -> Result<(), AgentFailure> {
     let [id, address, status] = ["id", "mac_address", "status"].map(|key| text(&port[key]));
     if port["binding:vif_type"] == "binding_failed" || status == "ERROR" {
-        Err(AgentFailure::never(format!(
+        Err(AgentFailure::permanent(format!(
             "Neutron could not bind its port {id} to {address}; check local_link_connection and physical_network of the node's \
              port, and the log of Neutron"
         )))
     } else if status == "ACTIVE" || port["admin_state_up"] == false {
         Ok(())
     } else {
-        Err(AgentFailure::later(format!(
+        Err(AgentFailure::transient(format!(
             "Neutron has not set the switch for {address} yet: its port {id} is {status}"
         )))
     }
@@ -129,7 +129,7 @@ impl NeutronClient {
             let mut found = self.0.list(&path, "networks").await?;
             found.retain(|network| tenant.may_use(network["project_id"].as_str()));
             if found.len() > 1 {
-                return Err(AgentFailure::never(format!(
+                return Err(AgentFailure::permanent(format!(
                     "Neutron has {} networks of the name {named}; write the id of the one that is meant",
                     found.len()
                 )));
@@ -143,15 +143,15 @@ impl NeutronClient {
         } else {
             " in the project that has named it"
         };
-        Err(AgentFailure::never(format!(
+        Err(AgentFailure::permanent(format!(
             "Neutron has no network {named}{among}"
         )))
     }
 
     /// Returns the ports whose attribute `key` is the UUID of the node. Filters the result again,
     /// because Neutron may ignore a filter and the caller changes these ports.
-    async fn ports(&self, key: &str, wish: &Connection) -> Result<Vec<Value>, AgentFailure> {
-        let node = wish.node.to_string();
+    async fn ports(&self, key: &str, request: &Connection) -> Result<Vec<Value>, AgentFailure> {
+        let node = request.node.to_string();
         let mut all = self.0.list(&format!("ports?{key}={node}"), "ports").await?;
         all.retain(|port| port[key] == node);
         Ok(all)
@@ -163,7 +163,7 @@ impl NeutronClient {
 
     async fn subnet(&self, id: &str) -> Result<Value, AgentFailure> {
         let path = format!("subnets/{}", escaped(id));
-        self.0.ask("GET", &path, Value::Null, "subnet").await
+        self.0.call("GET", &path, Value::Null, "subnet").await
     }
 
     /// Returns the physical network of a port in a routed network. There, a port works only in the
@@ -182,20 +182,20 @@ impl NeutronClient {
             return Ok(None);
         };
         let path = format!("segments/{}", escaped(segment));
-        let segment = self.0.ask("GET", &path, Value::Null, "segment").await?;
+        let segment = self.0.call("GET", &path, Value::Null, "segment").await?;
         Ok(segment["physical_network"].as_str().map(Into::into))
     }
 
     async fn change(&self, port: &Value, attributes: Value) -> Result<Value, AgentFailure> {
         self.0
-            .ask("PUT", &path_of(port), json!({"port": attributes}), "port")
+            .call("PUT", &path_of(port), json!({"port": attributes}), "port")
             .await
     }
 
     /// Updates only the DHCP options of a port that is already bound correctly. The machine may now
     /// have to boot from another conductor, or from its disk.
-    async fn keep(&self, wish: &Connection, port: Value) -> Result<Value, AgentFailure> {
-        let options = dhcp::changes(&port, wish.boot.as_ref());
+    async fn keep(&self, request: &Connection, port: Value) -> Result<Value, AgentFailure> {
+        let options = dhcp::changes(&port, request.boot.as_ref());
         if options.is_empty() {
             return Ok(port);
         }
@@ -208,22 +208,22 @@ impl NeutronClient {
     fn usable(
         port: Option<Value>,
         id: &str,
-        wish: &Connection,
+        request: &Connection,
         is_node: IsNode<'_>,
     ) -> Result<Value, AgentFailure> {
         let port = port.ok_or_else(|| {
-            AgentFailure::never(format!(
+            AgentFailure::permanent(format!(
                 "Neutron has no port {id} any more; detach it with `baremetal node vif detach`, and attach another one"
             ))
         })?;
         let host = text(&port["binding:host_id"]);
         let is_on_hypervisor = port["binding:vnic_type"] != "baremetal"
             && !host.is_empty()
-            && host != wish.node.to_string();
+            && host != request.node.to_string();
         if port["status"] == "ACTIVE"
-            && (is_on_hypervisor || is_on_other_node(&port, wish, is_node))
+            && (is_on_hypervisor || is_on_other_node(&port, request, is_node))
         {
-            return Err(AgentFailure::never(format!(
+            return Err(AgentFailure::permanent(format!(
                 "port {id} of Neutron is in use on another host"
             )));
         }
@@ -233,23 +233,26 @@ impl NeutronClient {
     /// Binds a port of the instance to the machine.
     async fn bind(
         &self,
-        wish: &Connection,
+        request: &Connection,
         Vif { id, card, .. }: &Vif,
         is_node: IsNode<'_>,
     ) -> Result<Value, AgentFailure> {
-        let port = Self::usable(self.port(id).await?, id, wish, is_node)?;
-        let (host, wanted) = (text(&port["binding:host_id"]), binding(wish, card, &port));
+        let port = Self::usable(self.port(id).await?, id, request, is_node)?;
+        let (host, wanted) = (
+            text(&port["binding:host_id"]),
+            binding(request, card, &port),
+        );
         if wanted["binding:host_id"] == host && (card.address.is_none() || has_address(&port, card))
         {
-            return self.keep(wish, port).await;
+            return self.keep(request, port).await;
         }
-        self.delete_leftovers(wish, card, is_node).await?;
+        self.delete_leftovers(request, card, is_node).await?;
         if !host.is_empty() {
             // Neutron does not change the MAC address of a bound port.
             self.change(&port, json!({"binding:host_id": ""})).await?;
         }
         match self.change(&port, wanted).await {
-            Err(error) => Err(self.explain(error, &port, wish, card, is_node).await),
+            Err(error) => Err(self.explain(error, &port, request, card, is_node).await),
             bound => bound,
         }
     }
@@ -269,15 +272,17 @@ impl NeutronClient {
     /// of a card (Ironic `common/neutron.py`, `rollback_ports`).
     async fn delete_leftovers(
         &self,
-        wish: &Connection,
+        request: &Connection,
         card: &Card,
         is_node: IsNode<'_>,
     ) -> Result<(), AgentFailure> {
         for port in self.holders(card).await? {
-            if is_leftover(&port, wish, is_node) {
-                self.0.tell("DELETE", &path_of(&port), Value::Null).await?;
+            if is_leftover(&port, request, is_node) {
+                self.0
+                    .call_if_exists("DELETE", &path_of(&port), Value::Null)
+                    .await?;
                 let port = text(&port["id"]);
-                tracing::info!(node = %wish.node, port, "deleted a former ramdisk port in Neutron");
+                tracing::info!(node = %request.node, port, "deleted a former ramdisk port in Neutron");
             }
         }
         Ok(())
@@ -289,7 +294,7 @@ impl NeutronClient {
         &self,
         error: AgentFailure,
         port: &Value,
-        wish: &Connection,
+        request: &Connection,
         card: &Card,
         is_node: IsNode<'_>,
     ) -> AgentFailure {
@@ -302,8 +307,10 @@ impl NeutronClient {
         match holders.iter().find(is_rival) {
             // A delayed request has just created the other port, and the next attempt reuses or
             // deletes it.
-            Some(other) if is_leftover(other, wish, is_node) => AgentFailure::later(error.text),
-            Some(other) => AgentFailure::never(format!(
+            Some(other) if is_leftover(other, request, is_node) => {
+                AgentFailure::transient(error.text)
+            }
+            Some(other) => AgentFailure::permanent(format!(
                 "{error} Port {} has that address; delete that port, or give it another one",
                 text(&other["id"])
             )),
@@ -320,29 +327,29 @@ impl NeutronClient {
             json!({"mac_address": null}),
         ] {
             self.0
-                .tell("PUT", &path_of(port), json!({"port": change}))
+                .call_if_exists("PUT", &path_of(port), json!({"port": change}))
                 .await?;
         }
         Ok(())
     }
 
     /// Unbinds the instance ports that should no longer be connected.
-    async fn leave(&self, wish: &Connection, is_node: IsNode<'_>) -> Result<(), AgentFailure> {
-        for vif in wish.vifs.iter().filter(|vif| !vif.is_wanted) {
+    async fn leave(&self, request: &Connection, is_node: IsNode<'_>) -> Result<(), AgentFailure> {
+        for vif in request.vifs.iter().filter(|vif| !vif.is_wanted) {
             let mut port = self.port(&vif.id).await?;
-            if wish.checks_vifs {
-                port = Some(Self::usable(port, &vif.id, wish, is_node)?);
+            if request.checks_vifs {
+                port = Some(Self::usable(port, &vif.id, request, is_node)?);
             }
             if let Some(port) = port
-                && (port["binding:host_id"] == wish.node.to_string()
+                && (port["binding:host_id"] == request.node.to_string()
                     || has_address(&port, &vif.card))
             {
                 self.free(&port).await?;
             }
         }
-        if wish.leaves_all {
-            for port in self.ports("binding:host_id", wish).await? {
-                let mut wanted = wish.vifs.iter().filter(|vif| vif.is_wanted);
+        if request.leaves_all {
+            for port in self.ports("binding:host_id", request).await? {
+                let mut wanted = request.vifs.iter().filter(|vif| vif.is_wanted);
                 if ![OWNER, SUBPORT].contains(&text(&port["device_owner"]))
                     && !wanted.any(|vif| port["id"] == *vif.id)
                 {
@@ -357,25 +364,25 @@ impl NeutronClient {
 impl Networks for NeutronClient {
     fn connect<'a>(
         &'a self,
-        wish: Connection,
+        request: Connection,
         is_node: IsNode<'a>,
     ) -> BoxFuture<'a, Result<(), AgentFailure>> {
         Box::pin(async move {
             // A MAC address must be unique within a network, so unwanted ports are removed first.
-            self.leave(&wish, is_node).await?;
-            let mut ports = self.connect_ramdisk(&wish, is_node).await?;
+            self.leave(&request, is_node).await?;
+            let mut ports = self.connect_ramdisk(&request, is_node).await?;
             // A ramdisk needs only one working card; its network may not exist on the physical
             // networks of the other cards.
             let may_work = |port: &Value| !check_active(port).is_err_and(|error| error.is_final);
             if ports.iter().any(may_work) {
                 ports.retain(may_work);
             }
-            for vif in wish.vifs.iter().filter(|vif| vif.is_wanted) {
-                ports.push(self.bind(&wish, vif, is_node).await?);
+            for vif in request.vifs.iter().filter(|vif| vif.is_wanted) {
+                ports.push(self.bind(&request, vif, is_node).await?);
             }
             ports
                 .iter()
-                .filter(|_| wish.awaits_switch)
+                .filter(|_| request.awaits_switch)
                 .try_for_each(check_active)
         })
     }
@@ -389,10 +396,10 @@ impl Networks for NeutronClient {
             let is_own = |port: &Value| tenant.may_use(port["project_id"].as_str());
             let port = self.port(&vif).await?.filter(is_own);
             let port = port.ok_or_else(|| {
-                AgentFailure::never(format!("Neutron has no port {vif} that this node may use"))
+                AgentFailure::permanent(format!("Neutron has no port {vif} that this node may use"))
             })?;
             if port["device_owner"] == SUBPORT {
-                return Err(AgentFailure::never(format!(
+                return Err(AgentFailure::permanent(format!(
                     "port {vif} is a subport of a trunk; attach the parent port of the trunk"
                 )));
             }

@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::sync::Semaphore;
 
 /// Maximum number of characters of the service's message that are quoted in an error.
-const WORDS_MAX: usize = 300;
+const MESSAGE_MAX: usize = 300;
 
 /// Maximum number of in-flight requests of one conductor: about as many as the service has workers.
 /// When a whole rack is deployed, the requests queue here instead of in the service, where they
@@ -38,7 +38,7 @@ pub(crate) struct Dialect {
 pub(crate) struct Rest {
     dialect: Dialect,
     login: ServiceLogin,
-    room: Semaphore,
+    permits: Semaphore,
 }
 
 /// Percent-encodes a user-supplied name or id for use in a URL.
@@ -54,29 +54,29 @@ pub(crate) fn text(value: &Value) -> &str {
 
 impl Rest {
     pub(crate) fn new(dialect: Dialect, login: ServiceLogin) -> Self {
-        let room = Semaphore::new(REQUESTS_MAX);
+        let permits = Semaphore::new(REQUESTS_MAX);
         Self {
             dialect,
             login,
-            room,
+            permits,
         }
     }
 
     /// Sends a request, and returns the field `key` of the response.
-    pub(crate) async fn ask(
+    pub(crate) async fn call(
         &self,
         method: &str,
         path: &str,
         body: Value,
         key: &str,
     ) -> Result<Value, AgentFailure> {
-        let told = self.exchange(method, path, body, false).await?;
-        self.part(told.unwrap_or_default(), key)
+        let response = self.exchange(method, path, body, false).await?;
+        self.part(response.unwrap_or_default(), key)
     }
 
     /// Sends a `GET`, and returns the array in the field `key` of the response.
     pub(crate) async fn list(&self, path: &str, key: &str) -> Result<Vec<Value>, AgentFailure> {
-        match self.ask("GET", path, Value::Null, key).await? {
+        match self.call("GET", path, Value::Null, key).await? {
             Value::Array(all) => Ok(all),
             _ => Err(self.incomplete(key)),
         }
@@ -85,12 +85,12 @@ impl Rest {
     /// Sends a `GET`, and returns the field `key` of the response; `None` if the resource does not
     /// exist.
     pub(crate) async fn find(&self, path: &str, key: &str) -> Result<Option<Value>, AgentFailure> {
-        let told = self.exchange("GET", path, Value::Null, true).await?;
-        told.map(|told| self.part(told, key)).transpose()
+        let response = self.exchange("GET", path, Value::Null, true).await?;
+        response.map(|told| self.part(told, key)).transpose()
     }
 
     /// Changes or deletes a resource. A resource that no longer exists is not an error.
-    pub(crate) async fn tell(
+    pub(crate) async fn call_if_exists(
         &self,
         method: &str,
         path: &str,
@@ -99,8 +99,9 @@ impl Rest {
         self.exchange(method, path, body, true).await.map(drop)
     }
 
-    fn part(&self, mut told: Value, key: &str) -> Result<Value, AgentFailure> {
-        told.get_mut(key)
+    fn part(&self, mut response: Value, key: &str) -> Result<Value, AgentFailure> {
+        response
+            .get_mut(key)
             .map(Value::take)
             .ok_or_else(|| self.incomplete(key))
     }
@@ -108,7 +109,7 @@ impl Rest {
     /// Returns a retryable error, so that a truncated document or a proxy's page is not mistaken
     /// for an empty result.
     fn incomplete(&self, key: &str) -> AgentFailure {
-        AgentFailure::later(format!(
+        AgentFailure::transient(format!(
             "{} sent an incomplete answer, without `{key}`",
             self.dialect.name
         ))
@@ -163,25 +164,25 @@ impl Rest {
                     reason: error.to_string().into(),
                 })
         };
-        let _turn = self.room.acquire().await;
-        let answer = self.login.send(make).await.map_err(no_access);
-        let answer = answer.map_err(|no| AgentFailure {
+        let _permit = self.permits.acquire().await;
+        let response = self.login.send(make).await.map_err(no_access);
+        let response = response.map_err(|no| AgentFailure {
             text: format!("{name}: {no}").into(),
-            is_final: !no.is_passing,
+            is_final: !no.is_transient,
         })?;
-        let told: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-        match answer.status {
-            200..=299 => Ok(Some(told)),
+        let document: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        match response.status {
+            200..=299 => Ok(Some(document)),
             // A 404 without JSON is from a proxy that cannot find the service.
-            404 if may_lack && told.is_object() => Ok(None),
+            404 if may_lack && document.is_object() => Ok(None),
             status => {
                 // Both services put the message under a single key, which names the kind of error.
-                let error = told.as_object().and_then(|all| all.values().next());
-                let why = error.map_or("", |error| text(error.get("message").unwrap_or(error)));
-                let why: String = why.chars().take(WORDS_MAX).collect();
+                let error = document.as_object().and_then(|all| all.values().next());
+                let message = error.map_or("", |error| text(error.get("message").unwrap_or(error)));
+                let message: String = message.chars().take(MESSAGE_MAX).collect();
                 let kind = error.map_or("", |error| text(&error["type"]));
                 Err(AgentFailure {
-                    text: format!("{name} refused {method} {path} with HTTP {status}: {why}")
+                    text: format!("{name} refused {method} {path} with HTTP {status}: {message}")
                         .into(),
                     is_final: match status {
                         409 => !transient_conflicts.contains(&kind),

@@ -4,12 +4,12 @@ use crate::machine;
 use crate::option::kinds::TransportUrl;
 use crate::option::raw::Raw;
 use crate::option::spec::{Section, Spec};
-use crate::problem::Place;
+use crate::problem::ConfigLocation;
 use crate::sections::*;
 use std::collections::BTreeMap;
 
 /// Where each explicitly configured option was set, by `(section, key)`.
-pub(crate) type Origins = BTreeMap<(&'static str, &'static str), Place>;
+pub(crate) type Origins = BTreeMap<(&'static str, &'static str), ConfigLocation>;
 
 macro_rules! sections {
     ($($(#[$doc:meta])* $field:ident: $Section:ty;)+) => {

@@ -2,7 +2,7 @@
 
 use crate::config::Config;
 use crate::option::kinds::AMQP_NAME_MAX;
-use crate::problem::{Place, Problem};
+use crate::problem::{ConfigLocation, Problem};
 use crate::sections::{AuthStrategy, LogsBackend};
 use std::collections::BTreeSet;
 
@@ -402,22 +402,23 @@ const RULES: &[Contradiction] = &[
 ];
 
 /// Returns all contradictions. Skips rules that read an option in `invalid`.
-pub(crate) fn find(config: &Config, misfits: &BTreeSet<Key>) -> Vec<Problem> {
-    let fits = |keys: &[Key]| keys.iter().all(|key| !misfits.contains(key));
+pub(crate) fn find(config: &Config, invalid: &BTreeSet<Key>) -> Vec<Problem> {
+    let fits = |keys: &[Key]| keys.iter().all(|key| !invalid.contains(key));
     let rules = RULES.iter().filter(|rule| fits(rule.keys));
-    let broken = rules.filter_map(|rule| Some(complaint(config, rule.keys, (rule.find)(config)?)));
-    broken.chain(hardware(config, misfits)).collect()
+    let broken =
+        rules.filter_map(|rule| Some(contradiction(config, rule.keys, (rule.find)(config)?)));
+    broken.chain(hardware(config, invalid)).collect()
 }
 
 /// Errors that `model` finds in the enabled hardware types and interfaces, and defaults that are
 /// not enabled.
-fn hardware(config: &Config, misfits: &BTreeSet<Key>) -> Vec<Problem> {
+fn hardware(config: &Config, invalid: &BTreeSet<Key>) -> Vec<Problem> {
     let keys: Vec<Key> = config
         .specs()
         .map(|spec| (spec.section, spec.key))
         .filter(|(section, key)| *section == "DEFAULT" && is_about_hardware(key))
         .collect();
-    if keys.iter().any(|key| misfits.contains(key)) {
+    if keys.iter().any(|key| invalid.contains(key)) {
         return Vec::new();
     }
     let enabled = config.enabled();
@@ -438,7 +439,7 @@ fn hardware(config: &Config, misfits: &BTreeSet<Key>) -> Vec<Problem> {
                 .copied()
                 .collect();
             let reason = format!("`DEFAULT.{option}` = \"{name}\" is not in `DEFAULT.{list}`");
-            complaint(config, &both, reason)
+            contradiction(config, &both, reason)
         })
         .collect();
     if problems.is_empty() {
@@ -452,7 +453,7 @@ fn hardware(config: &Config, misfits: &BTreeSet<Key>) -> Vec<Problem> {
                 .chain(own)
                 .copied()
                 .collect();
-            complaint(config, &own, format!("`DEFAULT.{option}` {mistake}"))
+            contradiction(config, &own, format!("`DEFAULT.{option}` {mistake}"))
         }));
     }
     problems
@@ -462,11 +463,11 @@ fn is_about_hardware(key: &str) -> bool {
     key.starts_with("enabled_") || (key.starts_with("default_") && key.ends_with("_interface"))
 }
 
-fn complaint(config: &Config, keys: &[Key], reason: String) -> Problem {
+fn contradiction(config: &Config, keys: &[Key], reason: String) -> Problem {
     let set = keys
         .iter()
         .rev()
         .find_map(|key| config.origins.get(key).cloned());
-    let place = set.unwrap_or_else(|| Place::File("defaults".to_owned()));
+    let place = set.unwrap_or_else(|| ConfigLocation::File("defaults".to_owned()));
     Problem::Contradiction { place, reason }
 }

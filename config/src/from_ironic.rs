@@ -53,7 +53,7 @@ fn convert(files: &[(String, String)]) -> Result<FromIronic, ConfigErrors> {
     let mut sections: Vec<(String, Vec<Row>)> = Vec::new();
     let (mut taken, mut left) = (0, 0);
     for line in files.options() {
-        let present = Renamed::default().present(&line.section, &line.key);
+        let present = Renamed::default().current_name(&line.section, &line.key);
         let (section, key) = present.unwrap_or((&line.section, &line.key));
         let row = row(&mut config, &files, line, section, key);
         if row.assignment.is_some() {
@@ -89,15 +89,15 @@ fn convert(files: &[(String, String)]) -> Result<FromIronic, ConfigErrors> {
 }
 
 fn row(config: &mut Config, files: &Files, line: &Line, section: &str, key: &str) -> Row {
-    let left = |why: &str| Row {
+    let left = |reason: &str| Row {
         assignment: None,
-        note: Some(format!("{}: {why}", line.key)),
+        note: Some(format!("{}: {reason}", line.key)),
     };
     let mut specs = config.specs();
     let spec = specs.find(|spec| (spec.section, spec.key) == (section, key) && !spec.is_ours());
     let Some(spec) = spec else {
-        let why = ironic::instead_of(section, key);
-        return left(why.unwrap_or("neither baton nor Ironic 39 has this option"));
+        let reason = ironic::instead_of(section, key);
+        return left(reason.unwrap_or("neither baton nor Ironic 39 has this option"));
     };
     let text = match files.expand(line) {
         Ok(text) => text,

@@ -43,7 +43,7 @@ pub use option::kinds::{
 pub use option::raw::Raw;
 pub use option::spec::{Rule, Section, Spec};
 pub use option::{Kind, Misfit};
-pub use problem::{ConfigErrors, Place, Problem};
+pub use problem::{ConfigErrors, ConfigLocation, Problem};
 pub use renamed::renamed;
 pub use source::env::Environment;
 pub use suggest::nearest;

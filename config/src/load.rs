@@ -5,10 +5,10 @@ use crate::contradictions;
 use crate::ironic;
 use crate::option::raw::Raw;
 use crate::option::spec::Section;
-use crate::problem::{ConfigErrors, Place, Problem};
+use crate::problem::{ConfigErrors, ConfigLocation, Problem};
 use crate::renamed::Renamed;
 use crate::source::env::Environment;
-use crate::source::{Given, Value, file};
+use crate::source::{OptionAssignment, Value, file};
 use crate::suggest::nearest;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -19,7 +19,7 @@ struct Loading {
     config: Config,
     renamed: Renamed,
     problems: Vec<Problem>,
-    misfits: BTreeSet<(&'static str, &'static str)>,
+    invalid: BTreeSet<(&'static str, &'static str)>,
     unknown_sections: BTreeSet<String>,
 }
 
@@ -64,7 +64,7 @@ impl Loading {
         for mut source in [in_file, env.given().collect()] {
             // If an option is set under both its old and its current name, the current name is
             // sorted last and wins.
-            source.sort_by_key(|given| self.present_name(given).is_none());
+            source.sort_by_key(|given| self.current_name(given).is_none());
             for given in source {
                 self.take(given);
             }
@@ -73,26 +73,26 @@ impl Loading {
     }
 
     /// Returns the current section and key of an option that is set under an old name.
-    fn present_name(&self, given: &Given) -> Option<(&'static str, &'static str)> {
-        self.renamed.present(&given.section, &given.key)
+    fn current_name(&self, given: &OptionAssignment) -> Option<(&'static str, &'static str)> {
+        self.renamed.current_name(&given.section, &given.key)
     }
 
-    fn take(&mut self, mut given: Given) {
-        if let Some((section, key)) = self.present_name(&given) {
-            let former = dotted(&given.section, &given.key);
-            let warning = format!("`{former}` is now called `{section}.{key}`");
+    fn take(&mut self, mut given: OptionAssignment) {
+        if let Some((section, key)) = self.current_name(&given) {
+            let old_name = dotted(&given.section, &given.key);
+            let warning = format!("`{old_name}` is now called `{section}.{key}`");
             self.config.former_names.push(warning);
             given.section = section.to_owned();
             given.key = key.to_owned();
         }
-        let Given {
+        let OptionAssignment {
             section: section_name,
             key,
             value,
             place,
         } = given;
         let Some(section) = self.config.section_mut(&section_name) else {
-            let in_file = matches!(place, Place::Line { .. });
+            let in_file = matches!(place, ConfigLocation::Line { .. });
             // One error for an unknown section of the file, at its first option.
             if !in_file || self.unknown_sections.insert(section_name.clone()) {
                 let problem = self.unknown_section(&section_name, &key, place);
@@ -117,7 +117,7 @@ impl Loading {
                 self.config.origins.insert((spec.section, spec.key), place);
             }
             Err(misfit) => {
-                self.misfits.insert((spec.section, spec.key));
+                self.invalid.insert((spec.section, spec.key));
                 self.problems.push(Problem::Misfit {
                     place,
                     name: spec.name(),
@@ -128,7 +128,7 @@ impl Loading {
         }
     }
 
-    fn unknown_section(&self, section: &str, key: &str, place: Place) -> Problem {
+    fn unknown_section(&self, section: &str, key: &str, place: ConfigLocation) -> Problem {
         if let Some(instead) = ironic::instead_of(section, key) {
             return Problem::IronicOnly {
                 place,
@@ -147,7 +147,7 @@ impl Loading {
         }
     }
 
-    fn unknown_key(&self, section: &str, key: &str, place: Place) -> Problem {
+    fn unknown_key(&self, section: &str, key: &str, place: ConfigLocation) -> Problem {
         if let Some(instead) = ironic::instead_of(section, key) {
             return Problem::IronicOnly {
                 place,
@@ -174,7 +174,7 @@ impl Loading {
     }
 
     fn finish(mut self) -> Result<Config, ConfigErrors> {
-        let contradictions = contradictions::find(&self.config, &self.misfits);
+        let contradictions = contradictions::find(&self.config, &self.invalid);
         self.problems.extend(contradictions);
         if self.problems.is_empty() {
             Ok(self.config)

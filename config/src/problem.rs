@@ -6,7 +6,7 @@ use std::fmt;
 
 /// Where a value came from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum ConfigLocation {
     /// A line of a file, counted from 1.
     Line {
         /// The file, as the operator named it.
@@ -20,7 +20,7 @@ pub enum Place {
     File(String),
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for ConfigLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Line { file, line } => write!(f, "{file}:{line}"),
@@ -37,7 +37,7 @@ pub enum Problem {
     #[error("{place}: cannot be read: {reason}")]
     Unreadable {
         /// The file.
-        place: Place,
+        place: ConfigLocation,
         /// The message of the operating system.
         reason: String,
     },
@@ -45,7 +45,7 @@ pub enum Problem {
     #[error("{place}: not valid TOML: {reason}")]
     Syntax {
         /// Where parsing stopped.
-        place: Place,
+        place: ConfigLocation,
         /// The message of the parser.
         reason: String,
     },
@@ -53,7 +53,7 @@ pub enum Problem {
     #[error("{place}: unknown {what}{hint}")]
     Unknown {
         /// Where it was given.
-        place: Place,
+        place: ConfigLocation,
         /// ``section `x` `` or ``option `x.y` ``.
         what: String,
         /// `: did you mean …?`, or empty.
@@ -63,7 +63,7 @@ pub enum Problem {
     #[error("{place}: `{name}` exists in Ironic but not in baton: {instead}")]
     IronicOnly {
         /// Where it was given.
-        place: Place,
+        place: ConfigLocation,
         /// `section.key` or `[section]`.
         name: String,
         /// Why baton refuses it, and what to use instead.
@@ -73,7 +73,7 @@ pub enum Problem {
     #[error("{place}: `{name}` = {value} {reason}")]
     Misfit {
         /// Where it was given.
-        place: Place,
+        place: ConfigLocation,
         /// `section.key`.
         name: String,
         /// The value as given, `***` for a credential.
@@ -85,7 +85,7 @@ pub enum Problem {
     #[error("{place}: {reason}")]
     Contradiction {
         /// Where the last of the options was set.
-        place: Place,
+        place: ConfigLocation,
         /// A message that names the options and the condition that they must meet.
         reason: String,
     },

@@ -16,10 +16,14 @@ impl Default for Renamed {
 
 impl Renamed {
     /// Returns the current section and key of a renamed option.
-    pub(crate) fn present(self, section: &str, key: &str) -> Option<(&'static str, &'static str)> {
+    pub(crate) fn current_name(
+        self,
+        section: &str,
+        key: &str,
+    ) -> Option<(&'static str, &'static str)> {
         let name = format!("{section}.{key}");
-        let (_, present) = self.0.iter().find(|(former, _)| *former == name)?;
-        present.split_once('.')
+        let (_, current) = self.0.iter().find(|(old, _)| *old == name)?;
+        current.split_once('.')
     }
 }
 

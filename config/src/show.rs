@@ -2,7 +2,7 @@
 
 use crate::config::Config;
 use crate::option::raw::Raw;
-use crate::problem::Place;
+use crate::problem::ConfigLocation;
 use std::fmt::Write as _;
 
 impl Config {
@@ -43,9 +43,9 @@ impl Config {
     fn origin(&self, section: &'static str, key: &'static str) -> String {
         match self.origins.get(&(section, key)) {
             None => "default".to_owned(),
-            Some(Place::Line { line, .. }) => format!("file, line {line}"),
-            Some(Place::Variable(name)) => format!("environment, {name}"),
-            Some(Place::File(file)) => file.clone(),
+            Some(ConfigLocation::Line { line, .. }) => format!("file, line {line}"),
+            Some(ConfigLocation::Variable(name)) => format!("environment, {name}"),
+            Some(ConfigLocation::File(file)) => file.clone(),
         }
     }
 }

@@ -11,19 +11,19 @@ mod steps;
 mod volumes;
 
 use crate::agent::{Agent, AgentClient, AgentOptions, Command, CommandReport, CommandState};
-use crate::boot::{BootFile, Boots, LoaderPaths, Loaders};
+use crate::boot::{BootFile, BootPreparer, LoaderPaths, Loaders};
 use crate::drive_keeper;
-use crate::image::{Glance, Image, ImageRules, ImageWish, Images, Registries};
+use crate::image::{Glance, Image, ImageRequest, ImageRules, Images, Registries};
 use crate::logs::Logs;
-use crate::objects::Trusted;
+use crate::objects::ServiceLogin;
 use crate::serve::{Fetch, Files, HttpLoader, Item, Served};
 use crate::store::{Store, StoreOptions};
 use crate::switch::Switches;
-use crate::web::{Reach, Web, WebOptions};
+use crate::web::{HostPolicy, Web, WebOptions};
 use baton_config::Config;
 use baton_model::env::Env;
 use baton_model::ids::{NodeId, RequestId};
-use baton_model::machine::{AgentCall, AgentFailure, Answer};
+use baton_model::machine::{AgentCall, AgentFailure, CallResponse};
 use baton_model::node::ramdisk::{HASHED_PASSWORD, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
@@ -59,9 +59,9 @@ pub struct Deployments(Arc<Inner>);
 /// Authenticated clients of the configured OpenStack services.
 pub struct Services {
     /// For images.
-    pub glance: Option<Trusted>,
+    pub glance: Option<ServiceLogin>,
     /// For the logs of agents.
-    pub swift: Option<Trusted>,
+    pub swift: Option<ServiceLogin>,
     /// The network service.
     pub neutron: Option<Arc<dyn Networks>>,
     /// The block storage service.
@@ -130,7 +130,7 @@ impl Deployments {
             ..ImageRules::default()
         };
         let options = WebOptions {
-            reach: Reach {
+            reach: HostPolicy {
                 // A conductor that listens on loopback is a test setup, so its image servers may be
                 // on loopback too.
                 loopback: listen.ip().is_loopback(),
@@ -142,7 +142,7 @@ impl Deployments {
         let drives = drive_keeper::client(config, options.clone())?;
         let registries = Registries::new(&config.oci, options.clone())?;
         let glance = services.glance.map(|(service, tls)| {
-            let reach = Reach {
+            let reach = HostPolicy {
                 // The operator configures the address of Glance, so it is trusted.
                 loopback: true,
                 ..options.reach
@@ -168,7 +168,7 @@ impl Deployments {
             isolinux: None,
             bootloader: config.conductor.bootloader.clone(),
         })?;
-        let boots = Boots::new(web.clone(), images.clone(), store, loaders, allowed);
+        let boots = BootPreparer::new(web.clone(), images.clone(), store, loaders, allowed);
         let file = |key: &str, value: &Option<String>| {
             let file = value.as_deref().map(BootFile::parse).transpose();
             file.map_err(|reason| format!("[conductor]{key}: {reason}"))
@@ -239,7 +239,7 @@ impl Agents for Deployments {
         &self,
         node: Arc<NodeRecord>,
         call: AgentCall,
-    ) -> BoxFuture<'static, Result<Answer, AgentFailure>> {
+    ) -> BoxFuture<'static, Result<CallResponse, AgentFailure>> {
         let inner = Arc::clone(&self.0);
         let work = self
             .0
@@ -247,7 +247,7 @@ impl Agents for Deployments {
             .spawn(async move { inner.call(&node, call).await });
         Box::pin(async move {
             work.await.unwrap_or_else(|error| {
-                Err(AgentFailure::later(format!(
+                Err(AgentFailure::transient(format!(
                     "Internal error: {error}; see the log of the conductor"
                 )))
             })
@@ -257,7 +257,7 @@ impl Agents for Deployments {
 
 impl From<crate::agent::AgentError> for AgentFailure {
     fn from(error: crate::agent::AgentError) -> Self {
-        use crate::agent::AgentTrouble::{Refused, TokenRefused};
+        use crate::agent::AgentErrorKind::{Refused, TokenRefused};
         let is_final = matches!(error.trouble, TokenRefused | Refused { .. });
         Self {
             text: error.to_string().into(),
@@ -267,30 +267,30 @@ impl From<crate::agent::AgentError> for AgentFailure {
 }
 
 impl Inner {
-    async fn call(&self, node: &NodeRecord, call: AgentCall) -> Result<Answer, AgentFailure> {
+    async fn call(&self, node: &NodeRecord, call: AgentCall) -> Result<CallResponse, AgentFailure> {
         match call {
             AgentCall::PrepareImage => {
                 self.image(node).await?;
                 let drive = self
                     .records
                     .attempt(node)
-                    .map_err(AgentFailure::never)?
+                    .map_err(AgentFailure::permanent)?
                     .config_drive;
                 let stored = drive_keeper::check_stored(&self.drives, node.id, drive);
-                stored.await.map_err(AgentFailure::never)?;
-                Ok(Answer::Done)
+                stored.await.map_err(AgentFailure::permanent)?;
+                Ok(CallResponse::Done)
             }
             AgentCall::ReadInventory => {
                 let command = Command::GetHardwareInfo;
-                let report = self.done(node, &command).await?;
+                let report = self.run_command(node, &command).await?;
                 let found = report
                     .inventory()
-                    .ok_or_else(|| AgentFailure::later("the deploy agent sent no inventory"))?;
-                Ok(Answer::Inventory(Box::new(found)))
+                    .ok_or_else(|| AgentFailure::transient("the deploy agent sent no inventory"))?;
+                Ok(CallResponse::Inventory(Box::new(found)))
             }
             AgentCall::CallWeb(call) => match self.web.call(&call).await {
-                Ok(()) => Ok(Answer::Done),
-                Err(reason) => Err(AgentFailure::never(format!(
+                Ok(()) => Ok(CallResponse::Done),
+                Err(reason) => Err(AgentFailure::permanent(format!(
                     "api-call of an inspection rule: {reason}"
                 ))),
             },
@@ -298,21 +298,21 @@ impl Inner {
                 let info = node.instance_info.to_map();
                 let hash = info.get(HASHED_PASSWORD).and_then(Value::as_str);
                 let hash =
-                    hash.ok_or_else(|| AgentFailure::never("the node has no rescue password"))?;
+                    hash.ok_or_else(|| AgentFailure::permanent("the node has no rescue password"))?;
                 let command = Command::FinalizeRescue {
                     hashed_password: Secret::new(hash.into()),
                 };
-                self.done(node, &command).await?;
-                Ok(Answer::Done)
+                self.run_command(node, &command).await?;
+                Ok(CallResponse::Done)
             }
             AgentCall::LockDown => {
                 // It may be locked down already, and the reboot that follows ends it in any case.
-                if let Err(error) = self.done(node, &Command::Lockdown).await {
+                if let Err(error) = self.run_command(node, &Command::Lockdown).await {
                     tracing::warn!(node = %node.id, %error, "could not lock the deploy agent down");
                 }
-                Ok(Answer::Done)
+                Ok(CallResponse::Done)
             }
-            AgentCall::ListSteps(flow) => self.list(node, flow).await.map(Answer::Steps),
+            AgentCall::ListSteps(flow) => self.list(node, flow).await.map(CallResponse::Steps),
             AgentCall::RunStep {
                 flow,
                 number,
@@ -323,48 +323,48 @@ impl Inner {
                 .files
                 .prepare_firmware(&source)
                 .await
-                .map(Answer::FirmwareFile),
+                .map(CallResponse::FirmwareFile),
             AgentCall::FinishDisk => self.finish_disk(node).await,
             AgentCall::Connect(network) => {
                 self.connect(node, network).await?;
-                Ok(Answer::Done)
+                Ok(CallResponse::Done)
             }
-            AgentCall::FindVif(asked) => {
-                let (vif, tenant) = *asked;
+            AgentCall::FindVif(query) => {
+                let (vif, tenant) = *query;
                 let neutron = self.neutron.as_ref();
                 let neutron = neutron.ok_or_else(|| {
-                    AgentFailure::never("the conductor of this node has no [neutron]")
+                    AgentFailure::permanent("the conductor of this node has no [neutron]")
                 })?;
                 let found = neutron.service.find_vif(vif, tenant).await;
-                found.map(Answer::PhysicalNetworks)
+                found.map(CallResponse::PhysicalNetworks)
             }
         }
     }
 
     /// Runs a command in the agent, and treats a failed command as a permanent failure.
-    async fn done(
+    async fn run_command(
         &self,
         node: &NodeRecord,
         command: &Command,
     ) -> Result<CommandReport, AgentFailure> {
         let report = self.client.run(&agent(node)?, command).await?;
         match &report.state {
-            CommandState::Failed(failure) => Err(AgentFailure::never(format!(
+            CommandState::Failed(failure) => Err(AgentFailure::permanent(format!(
                 "the deploy agent could not do {command}: {failure}"
             ))),
             _ => Ok(report),
         }
     }
 
-    fn wish(&self, node: &NodeRecord) -> Result<ImageWish, AgentFailure> {
-        let wish = ImageWish::read(node.id, &node.instance_info, &self.records.options.rules);
-        wish.map_err(|error| AgentFailure::never(error.to_string()))
+    fn image_request(&self, node: &NodeRecord) -> Result<ImageRequest, AgentFailure> {
+        let request = ImageRequest::read(node.id, &node.instance_info, &self.records.options.rules);
+        request.map_err(|error| AgentFailure::permanent(error.to_string()))
     }
 
     async fn image(&self, node: &NodeRecord) -> Result<Image, AgentFailure> {
         let image = self.images.prepare(node).await;
         image.map_err(|error| AgentFailure {
-            is_final: !error.is_passing(),
+            is_final: !error.is_transient(),
             text: error.to_string().into(),
         })
     }
@@ -372,11 +372,11 @@ impl Inner {
 
 fn agent(node: &NodeRecord) -> Result<Agent, AgentFailure> {
     let ramdisk = Ramdisk::of(node);
-    let ramdisk = ramdisk.ok_or_else(|| AgentFailure::never("the node has no ramdisk"))?;
+    let ramdisk = ramdisk.ok_or_else(|| AgentFailure::permanent("the node has no ramdisk"))?;
     let url = ramdisk.url.clone();
     Ok(Agent {
         node: node.id,
-        url: url.ok_or_else(|| AgentFailure::later("the deploy agent has not called yet"))?,
+        url: url.ok_or_else(|| AgentFailure::transient("the deploy agent has not called yet"))?,
         certificate: ramdisk.certificate.clone(),
         token: Secret::new(ramdisk.token().into()),
     })
@@ -385,23 +385,23 @@ fn agent(node: &NodeRecord) -> Result<Agent, AgentFailure> {
 /// Returns a rate-limited callback that reports the progress of a machine's downloads to the owner
 /// of its node.
 fn reporter(nodes: Arc<dyn NodeGateway>, runtime: Handle) -> impl Fn(Fetch) + Send + Sync {
-    let told = Mutex::new(BTreeMap::<(NodeId, Item), Instant>::new());
+    let reported = Mutex::new(BTreeMap::<(NodeId, Item), Instant>::new());
     move |fetch| {
         let now = Instant::now();
-        let place = fetch.start + fetch.sent;
-        let is_complete = fetch.is_over && place >= fetch.bytes;
+        let position = fetch.start + fetch.sent;
+        let is_complete = fetch.is_over && position >= fetch.bytes;
         {
-            let mut told = told.lock().unwrap_or_else(PoisonError::into_inner);
-            let last = told.get(&(fetch.node, fetch.item));
+            let mut reported = reported.lock().unwrap_or_else(PoisonError::into_inner);
+            let last = reported.get(&(fetch.node, fetch.item));
             if !is_complete && last.is_some_and(|last| now.duration_since(*last) < REPORT_EVERY) {
                 return;
             }
-            if told.len() >= REPORTS_MAX {
-                told.clear();
+            if reported.len() >= REPORTS_MAX {
+                reported.clear();
             }
-            told.insert((fetch.node, fetch.item), now);
+            reported.insert((fetch.node, fetch.item), now);
         }
-        let percent = (place * 100).checked_div(fetch.bytes).unwrap_or(100);
+        let percent = (position * 100).checked_div(fetch.bytes).unwrap_or(100);
         let (peer, item) = (fetch.peer, fetch.item.as_str());
         let request = NodeRequest::Seen(format!("{peer} fetched the {item}: {percent} %").into());
         let (nodes, node) = (Arc::clone(&nodes), fetch.node);

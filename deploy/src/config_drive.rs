@@ -105,7 +105,7 @@ impl ConfigDrive {
     /// The value is not a usable config drive.
     pub fn read(value: &Value) -> Result<Self, ConfigDriveError> {
         match value {
-            Value::String(text) if WebAddress::is_meant(text.trim()) => {
+            Value::String(text) if WebAddress::has_http_scheme(text.trim()) => {
                 let address = WebAddress::parse(text.trim());
                 address
                     .map(Self::Address)
@@ -401,7 +401,7 @@ mod tests {
             STANDARD.encode(packing.finish().unwrap()).into()
         };
         let large = "x".repeat(33 << 20);
-        for (value, words) in [
+        for (value, expected) in [
             (
                 json!("not base64!"),
                 "Invalid configdrive format: it is neither a JSON, nor a URL",
@@ -419,7 +419,7 @@ mod tests {
             (json!({ "userdata": "x" }), "`userdata` must be one of"),
         ] {
             let error = ConfigDrive::read(&value).unwrap_err().to_string();
-            assert!(error.contains(words), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
     }
 }

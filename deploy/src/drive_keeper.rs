@@ -6,7 +6,7 @@
 
 use crate::background;
 use crate::config_drive::{ConfigDrive, ConfigDriveError};
-use crate::objects::{self, Container, Trusted};
+use crate::objects::{self, Container, ServiceLogin};
 use crate::web::{Web, WebOptions};
 use baton_config::{Config, tls};
 use baton_model::causes::with_causes;
@@ -40,7 +40,7 @@ pub struct DriveKeeper {
     container: Option<Container>,
     lifetime: Duration,
     clock: Arc<dyn Clock>,
-    room: Semaphore,
+    pending_kib: Semaphore,
     threads: Arc<Semaphore>,
 }
 
@@ -52,7 +52,7 @@ impl DriveKeeper {
     pub fn new(
         config: &Config,
         clock: Arc<dyn Clock>,
-        swift: Option<Trusted>,
+        swift: Option<ServiceLogin>,
     ) -> Result<Self, String> {
         let name = &config.conductor.configdrive_swift_container;
         let container =
@@ -67,7 +67,7 @@ impl DriveKeeper {
             container: container.transpose()?,
             lifetime: config.conductor.configdrive_swift_temp_url_duration,
             clock,
-            room: Semaphore::new(WAITING_KIB_MAX),
+            pending_kib: Semaphore::new(WAITING_KIB_MAX),
             threads: Arc::new(Semaphore::new(THREADS_MAX)),
         })
     }
@@ -105,7 +105,7 @@ impl Drives for DriveKeeper {
             };
             let kib = u32::try_from(text.len() >> 10).unwrap_or(u32::MAX);
             let _room = self
-                .room
+                .pending_kib
                 .try_acquire_many(kib)
                 .map_err(|_| "too many others wait for the object store")?;
             let address = container

@@ -1,6 +1,6 @@
 //! Stores the logs of deploy agents under Ironic's file names: `<node>[_<instance>]_<time>.tar.gz`.
 
-use crate::objects::{self, Container, Trusted};
+use crate::objects::{self, Container, ServiceLogin};
 use baton_config::Config;
 use baton_config::sections::LogsBackend;
 use baton_model::env::Clock;
@@ -30,7 +30,7 @@ impl Logs {
     pub(crate) fn new(
         config: &Config,
         clock: Arc<dyn Clock>,
-        swift: Option<Trusted>,
+        swift: Option<ServiceLogin>,
     ) -> Result<Self, String> {
         let agent = &config.agent;
         let name = &agent.deploy_logs_swift_container;
@@ -111,9 +111,9 @@ mod tests {
     use baton_model::env::Mono;
     use baton_model::ids::WallMs;
 
-    struct Noon;
+    struct FixedClock;
 
-    impl Clock for Noon {
+    impl Clock for FixedClock {
         fn now(&self) -> Mono {
             Mono(0)
         }
@@ -128,7 +128,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut config = Config::default();
         config.agent.deploy_logs_local_path = dir.path().join("deploy");
-        let logs = Logs::new(&config, Arc::new(Noon), None).unwrap();
+        let logs = Logs::new(&config, Arc::new(FixedClock), None).unwrap();
         let instance = Some(Uuid::from_u128(2));
         let file = logs
             .save(NodeId(Uuid::from_u128(1)), instance, "x".into())

@@ -49,7 +49,7 @@ pub(crate) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 /// A response whose body has not been read yet. Dropping it closes the connection.
-pub(crate) struct HttpAnswer {
+pub(crate) struct HttpResponse {
     pub(crate) response: Response<Incoming>,
     _connection: AbortOnDropHandle<()>,
 }
@@ -59,13 +59,13 @@ pub(crate) struct HttpAnswer {
 pub(crate) async fn exchange(
     io: Box<dyn Duplex>,
     request: Request<Full<Bytes>>,
-) -> Result<HttpAnswer, hyper::Error> {
+) -> Result<HttpResponse, hyper::Error> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(io)).await?;
     let connection = AbortOnDropHandle::new(tokio::spawn(async move {
         // The caller gets the same error from the response or its body.
         drop(connection.await);
     }));
-    Ok(HttpAnswer {
+    Ok(HttpResponse {
         response: sender.send_request(request).await?,
         _connection: connection,
     })
@@ -73,21 +73,21 @@ pub(crate) async fn exchange(
 
 /// Why a body could not be read.
 #[derive(Debug)]
-pub(crate) enum Unread {
+pub(crate) enum BodyError {
     /// The body exceeds the size limit.
     TooLarge,
     /// The connection was closed, or the data was malformed.
     Broken(String),
 }
 
-impl HttpAnswer {
+impl HttpResponse {
     /// Reads the whole body, which may have at most `bytes_max` bytes.
-    pub(crate) async fn read(self, bytes_max: usize) -> Result<Bytes, Unread> {
+    pub(crate) async fn read(self, bytes_max: usize) -> Result<Bytes, BodyError> {
         let body = Limited::new(self.response.into_body(), bytes_max);
         match body.collect().await {
             Ok(body) => Ok(body.to_bytes()),
-            Err(error) if error.is::<LengthLimitError>() => Err(Unread::TooLarge),
-            Err(error) => Err(Unread::Broken(with_causes(error.as_ref()))),
+            Err(error) if error.is::<LengthLimitError>() => Err(BodyError::TooLarge),
+            Err(error) => Err(BodyError::Broken(with_causes(error.as_ref()))),
         }
     }
 }

@@ -114,11 +114,11 @@ impl Entry<'_> {
             Command::NodeDelete(delete) => self.delete(delete.node, delete.available_too),
             Command::NodeAct(act) => self.act(act),
             Command::EventsDone(events) => Ok(self.events_done(&events)),
-            Command::LockBreak(wish) => self.break_lock(wish),
+            Command::LockBreak(command) => self.break_lock(command),
             Command::Object(command) => self.object(command),
             Command::DrainOrder(order) => self.drain_order(order),
             Command::EventsClaim(claim) => self.claim_events(&claim),
-            Command::DeadLetters(wish) => Ok(self.decide_dead_letters(&wish)),
+            Command::DeadLetters(command) => Ok(self.decide_dead_letters(&command)),
             Command::EventsRelease(release) => Ok(self.release_events(&release)),
             Command::RaiseLevel(level) => {
                 self.state.raise_level(level);
@@ -151,8 +151,7 @@ impl Entry<'_> {
         }
     }
 
-    // --- Users' commands on
-    // nodes -----------------------------------------------------------------
+    // --- Users' commands on nodes ----------------------------------------------------------------
 
     fn create(&mut self, mut record: NodeRecord) -> Result<Reply, Refusal> {
         if self.state.node(record.id).is_some() {
@@ -295,8 +294,7 @@ impl Entry<'_> {
         self.change_all(record, holder, changes)
     }
 
-    // --- The owner's
-    // commands ---------------------------------------------------------------------
+    // --- The owner's commands --------------------------------------------------------------------
 
     fn act(&mut self, act: ActOnNode) -> Result<Reply, Refusal> {
         let mut record = self.record(act.node)?;
@@ -368,7 +366,7 @@ impl Entry<'_> {
         let host = self.state.host_of(session.conductor);
         self.write_history(&record, &host, summary.as_deref());
         for event in events {
-            self.announce(event, &record);
+            self.enqueue_event(event, &record);
         }
         Ok(self.put(record))
     }
@@ -455,17 +453,17 @@ impl Entry<'_> {
                         at: self.at,
                     });
                 }
-                let told = state.filter(|state| *state != PowerState::Error);
+                let reported = state.filter(|state| *state != PowerState::Error);
                 // An adoption changes nothing, but Nova has not been notified of the state yet.
-                let is_news = changed || cause == PowerCause::Adoption;
-                if let (true, true, Some(told), Some(instance)) =
-                    (is_news, notify, told, record.instance_uuid)
+                let needs_event = changed || cause == PowerCause::Adoption;
+                if let (true, true, Some(reported), Some(instance)) =
+                    (needs_event, notify, reported, record.instance_uuid)
                 {
                     events.push(OutboxEvent {
                         seq: self.position.serial(),
                         node: record.id,
                         instance,
-                        state: told,
+                        state: reported,
                         cause,
                         at: self.at,
                         sender: session,

@@ -27,7 +27,7 @@ use crate::node::record::{Fault, NodeRecord, RefusedLogin};
 use crate::node::steps::Flow;
 use crate::node::unfinished::{self, Unfinished};
 use crate::object::{Kind, ObjectCommand};
-use crate::outbox::Told;
+use crate::outbox::Delivery;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use uuid::Uuid;
@@ -474,7 +474,7 @@ pub struct EventDone {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum EventOutcome {
     /// Nova was notified.
-    Told(Told),
+    Told(Delivery),
     /// Nova rejected the event permanently, with this status code. The event becomes a dead letter
     /// if the instance is still on the node.
     Rejected(u16),

@@ -72,7 +72,7 @@ pub struct Env {
 impl Env {
     /// Returns a uniformly random duration in `[0, span)`; zero for a zero span.
     #[must_use]
-    pub fn draw(&self, span: Duration) -> Duration {
+    pub fn random_duration(&self, span: Duration) -> Duration {
         let millis = u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         if millis == 0 {
             Duration::ZERO

@@ -50,7 +50,7 @@ impl Freshness {
     }
 
     /// Updates the entry of an owned node.
-    pub fn note(&mut self, now: Mono, node: NodeId, watch: Watch, confirmed: Option<Mono>) {
+    pub fn update(&mut self, now: Mono, node: NodeId, watch: Watch, confirmed: Option<Mono>) {
         let goes_on = |old: &&Entry| {
             let is_withdrawn = old.confirmed.is_some() && confirmed.is_none();
             old.watch == Watch::Sync && !is_withdrawn
@@ -65,7 +65,7 @@ impl Freshness {
     }
 
     /// Removes a node that this conductor no longer owns.
-    pub fn leave(&mut self, node: NodeId) {
+    pub fn remove(&mut self, node: NodeId) {
         self.0.remove(&node);
     }
 
@@ -208,7 +208,7 @@ mod tests {
         for n in 0..5u64 {
             let confirmed = (n > 0).then(|| at(n * 100));
             let noted = confirmed.unwrap_or(at(500));
-            all.note(noted, node(u128::from(n)), Watch::Sync, confirmed);
+            all.update(noted, node(u128::from(n)), Watch::Sync, confirmed);
         }
         let report = all.report(at(600), 3, AFTER);
         let worst: Vec<_> = report
@@ -236,11 +236,11 @@ mod tests {
     }
 
     #[test]
-    fn whom_nobody_reads_is_not_late() {
+    fn an_unwatched_node_is_not_stale() {
         let mut all = Freshness::new();
         let one = node(1);
-        all.note(at(0), one, Watch::Sync, Some(at(0)));
-        all.note(at(9), one, Watch::Nobody, Some(at(0)));
+        all.update(at(0), one, Watch::Sync, Some(at(0)));
+        all.update(at(9), one, Watch::Nobody, Some(at(0)));
         let report = all.report(at(9000), 9, AFTER);
         assert_eq!(
             (report.stale, report.unwatched, report.worst.len()),
@@ -248,15 +248,15 @@ mod tests {
         );
         // When the node is watched again, its state is old, but power sync gets the usual time to
         // read it.
-        all.note(at(9000), one, Watch::Sync, Some(at(0)));
-        all.note(at(9100), one, Watch::Sync, Some(at(0)));
+        all.update(at(9000), one, Watch::Sync, Some(at(0)));
+        all.update(at(9100), one, Watch::Sync, Some(at(0)));
         let report = all.report(at(9300), 9, AFTER);
         assert_eq!((report.stale, report.oldest_ms), (0, Some(9_300_000)));
         assert_eq!(all.report(at(9301), 9, AFTER).stale, 1);
-        all.note(at(9301), one, Watch::Recovery, Some(at(0)));
+        all.update(at(9301), one, Watch::Recovery, Some(at(0)));
         let report = all.report(at(9301), 9, AFTER);
         assert_eq!((report.stale, report.recovering), (0, 1));
-        all.leave(one);
+        all.remove(one);
         assert_eq!(all.report(at(9301), 9, AFTER), FreshnessReport::default());
     }
 
@@ -286,12 +286,12 @@ mod tests {
                 let now = at(u64::try_from(step).unwrap() + 50);
                 let id = node(who as u128);
                 if what == 3 {
-                    all.leave(id);
+                    all.remove(id);
                     model[who] = None;
                 } else {
                     let watch = [Watch::Nobody, Watch::Sync, Watch::Recovery][usize::from(what)];
                     let confirmed = (when % 3 > 0).then(|| at(when));
-                    all.note(now, id, watch, confirmed);
+                    all.update(now, id, watch, confirmed);
                     model[who] = Some((watch, confirmed));
                 }
                 let count = |wanted: &dyn Fn(Watch, Option<Mono>) -> bool| {

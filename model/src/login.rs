@@ -8,7 +8,7 @@ use crate::driver::{BmcTarget, DriverInfoError};
 use crate::hardware::bmc_target;
 use crate::ids::WallMs;
 use crate::machine::{BmcError, Call};
-use crate::node::core::ReadError;
+use crate::node::core::CallError;
 use crate::node::logins::{Stage, age, budget_wait};
 use crate::node::record::NodeRecord;
 use crate::pool::{BmcKey, PoolRefusal};
@@ -85,7 +85,7 @@ impl Attempt<'_> {
     ///
     /// # Errors
     /// The error to return to the caller instead of making the call.
-    pub fn admit(&self, state: &ClusterState) -> Result<(), ReadError> {
+    pub fn admit(&self, state: &ClusterState) -> Result<(), CallError> {
         let nodes: Vec<&NodeRecord> = state.with_logins(self.bmc).map(AsRef::as_ref).collect();
         if nodes.is_empty() {
             return Ok(());
@@ -98,8 +98,8 @@ impl Attempt<'_> {
             return Ok(());
         }
         if nodes.iter().any(|other| self.waits_for(other)) {
-            let words = "another node of the same BMC tries the new password first";
-            return Err(ReadError::NoRoom(words.into()));
+            let message = "another node of the same BMC tries the new password first";
+            return Err(CallError::QueueFull(message.into()));
         }
         let refused = nodes.iter().flat_map(|node| refusals(node)).copied();
         let Some(wait) = budget_wait(refused, 0, self.now, self.window) else {
@@ -113,20 +113,20 @@ impl Attempt<'_> {
             username: username.into(),
             reason: newest.map(|one| one.reason.clone()).unwrap_or_default(),
         };
-        let words = format!(
+        let message = format!(
             "{last}. baton does not log in again for {} s, also with new credentials, so that the BMC \
              does not lock the account",
             wait.as_secs() + 1
         );
-        Err(ReadError::Barred {
+        Err(CallError::BreakerOpen {
             last,
-            words: words.into(),
+            words: message.into(),
         })
     }
 
     /// Returns an error if the BMC has refused these credentials to `other`, which may be the node
     /// itself, and no repair has been reported since.
-    fn refused_to(&self, other: &NodeRecord) -> Option<ReadError> {
+    fn refused_to(&self, other: &NodeRecord) -> Option<CallError> {
         let (refusal, logins) = (other.login_refused.as_ref()?, other.logins.as_ref()?);
         let retry_in = self
             .window
@@ -146,8 +146,11 @@ impl Attempt<'_> {
                 last: Box::new(last.clone()),
                 retry_in,
             };
-            let words = refusal.to_string().into();
-            ReadError::Barred { last, words }
+            let message = refusal.to_string().into();
+            CallError::BreakerOpen {
+                last,
+                words: message,
+            }
         })
     }
 

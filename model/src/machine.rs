@@ -1,4 +1,4 @@
-//! The protocol for machines: [`Call`] has all requests, and [`Answer`] all responses.
+//! The protocol for machines: [`Call`] has all requests, and [`CallResponse`] all responses.
 //!
 //! The node core creates a call, and the same value passes through the node actor and the sync pool
 //! to the port ([`Machines`](crate::port::machine::Machines)); the response returns the same way.
@@ -6,7 +6,6 @@
 //! may be repeated, and its time limit) are defined here.
 
 mod agent;
-mod answer;
 mod bios_registry;
 mod boot;
 mod call;
@@ -18,10 +17,10 @@ mod indicator;
 mod inventory;
 mod job;
 mod power;
+mod response;
 mod sensor;
 
 pub use agent::{AgentCall, AgentFailure, AgentSteps, Flow, Network, Tenant, WebCall};
-pub use answer::{Answer, BmcIdentity, Findings, FoundPort, Inventory, PowerRead};
 pub use bios_registry::BiosRegistry;
 pub use boot::{BootDevice, BootMode, BootOrder, BootState};
 pub use call::{BmcSession, Call};
@@ -35,6 +34,7 @@ pub use job::{
     Volume,
 };
 pub use power::{PowerAction, PowerReading};
+pub use response::{BmcIdentity, CallResponse, Findings, FoundPort, Inventory, PowerRead};
 pub use sensor::{
     Measure, Peaks, Sensor, SensorCounts, SensorDigest, SensorId, SensorKind, SensorPart,
     SensorReport, SensorSource, Unit,

@@ -116,7 +116,7 @@ pub fn apply_with_notifications(
     let is_new = state.reply_to(proposal.id).is_none();
     let before = subject(state, &command);
     let applied = apply(state, position, proposal);
-    let mut found = Found {
+    let mut found = Collector {
         at,
         all: Vec::new(),
     };
@@ -144,25 +144,25 @@ fn subject(state: &ClusterState, command: &Command) -> Option<Subject> {
         Command::NodeEdit(edit) => node(edit.node),
         Command::NodeDelete(delete) => node(delete.node),
         Command::NodeAct(act) => node(act.node),
-        Command::LockBreak(wish) => node(wish.node),
+        Command::LockBreak(command) => node(command.node),
         Command::Object(command) => match command {
             ObjectCommand::Create(new) | ObjectCommand::Replace { object: new, .. } => {
                 object(new.kind, new.id)
             }
             ObjectCommand::Delete { kind, id } => object(*kind, *id),
-            ObjectCommand::Allocate(wish) => object(wish.object.kind, wish.object.id),
+            ObjectCommand::Allocate(request) => object(request.object.kind, request.object.id),
         },
         _ => None,
     }
 }
 
 /// The notifications of one proposal.
-struct Found {
+struct Collector {
     at: WallMs,
     all: Vec<Notification>,
 }
 
-impl Found {
+impl Collector {
     fn push(&mut self, subject: Subject, action: Action, status: Status) {
         self.all.push(Notification {
             subject,

@@ -17,10 +17,10 @@ mod stage;
 mod view;
 
 pub use self::core::{Batch, Outbox, ReadBack};
-pub use guard::{Contradiction, RaceGuard, SETTLING, believed, is_expected};
-pub use record::{DeadReason, EventStatus, NAMED_MAX, OutboxEvent, Told, WAITING_MAX};
+pub use guard::{Contradiction, RaceGuard, SETTLING, is_expected, state_shown_to_nova};
+pub use record::{DeadReason, Delivery, EventStatus, NAMED_MAX, OutboxEvent, WAITING_MAX};
 pub use settings::{OutboxSettings, OutboxStats};
-pub use view::{Part, Seen, may_send, seen};
+pub use view::{EventDuty, EventView, event_view, may_send};
 
 #[cfg(test)]
 mod tests;

@@ -70,7 +70,7 @@ pub fn owner_of(conductors: &Conductors, node: &NodeRecord) -> Option<(Conductor
 
 /// Returns the conductor that gets the node if its owner leaves.
 #[must_use]
-pub fn heir_of(conductors: &Conductors, node: &NodeRecord) -> Option<ConductorId> {
+pub fn next_owner_of(conductors: &Conductors, node: &NodeRecord) -> Option<ConductorId> {
     let (owner, _) = owner_of(conductors, node)?;
     best(conductors.iter().filter(|(id, _)| **id != owner), node).map(|(id, _)| id)
 }

@@ -70,7 +70,7 @@ impl SessionTracker {
 
     /// Records a renewal that arrived at `now`, granted or not: the sender is alive, and no grant
     /// for it lasts longer than one sent at `now`. Ignored for a session that has expired.
-    pub fn heard(&mut self, session: Session, now: Mono) {
+    pub fn record_renewal(&mut self, session: Session, now: Mono) {
         if !self.over.contains(&session) {
             let renewed = self.renewed.entry(session).or_insert(now);
             *renewed = now.max(*renewed);
@@ -82,13 +82,13 @@ impl SessionTracker {
     /// to be over.
     #[must_use]
     pub fn grant(&mut self, session: Session, arrived: Mono) -> bool {
-        self.heard(session, arrived);
+        self.record_renewal(session, arrived);
         !self.over.contains(&session)
     }
 
     /// Extends all sessions by `span`, during which the leader was paused or starved and could not
     /// receive renewals.
-    pub fn forgive(&mut self, span: Duration, now: Mono) {
+    pub fn extend_all(&mut self, span: Duration, now: Mono) {
         for renewed in self.renewed.values_mut() {
             *renewed = (*renewed + span).min(now);
         }
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn the_holder_stops_before_the_leader_declares_it_dead() {
         let mut leader = SessionTracker::new(PERIODS);
-        leader.heard(session(1), Mono(5000));
+        leader.record_renewal(session(1), Mono(5000));
         let stops = PERIODS.holder_until(Mono(5000));
         assert_eq!(leader.expired([session(1)], stops).0, Vec::new());
         let (over, next) = leader.expired([session(1)], Mono(6199));
@@ -155,31 +155,31 @@ mod tests {
         let all = [session(1), session(2)];
         assert_eq!(leader.expired(all, Mono(9000)).0, Vec::new());
         assert_eq!(leader.expired(all, Mono(10_199)).0, Vec::new());
-        leader.heard(session(2), Mono(10_000));
+        leader.record_renewal(session(2), Mono(10_000));
         assert_eq!(leader.expired(all, Mono(10_200)).0, vec![session(1)]);
     }
 
     #[test]
     fn time_in_which_the_leader_was_deaf_counts_against_nobody() {
         let mut leader = SessionTracker::new(PERIODS);
-        leader.heard(session(1), Mono(1000));
-        leader.forgive(Duration::from_millis(5000), Mono(6500));
+        leader.record_renewal(session(1), Mono(1000));
+        leader.extend_all(Duration::from_millis(5000), Mono(6500));
         assert_eq!(leader.expired([session(1)], Mono(7199)).0, Vec::new());
         assert_eq!(leader.expired([session(1)], Mono(7200)).0, vec![session(1)]);
         let mut leader = SessionTracker::new(PERIODS);
-        leader.heard(session(1), Mono(8000));
-        leader.forgive(Duration::from_millis(5000), Mono(8100));
+        leader.record_renewal(session(1), Mono(8000));
+        leader.extend_all(Duration::from_millis(5000), Mono(8100));
         assert_eq!(leader.expired([session(1)], Mono(9299)).0, Vec::new());
         assert_eq!(leader.expired([session(1)], Mono(9300)).0, vec![session(1)]);
     }
 
     #[test]
-    fn who_was_found_to_be_over_is_not_renewed_while_the_entry_is_on_its_way() {
+    fn an_expired_session_is_not_renewed_while_its_entry_is_pending() {
         let mut leader = SessionTracker::new(PERIODS);
-        leader.heard(session(1), Mono(1000));
+        leader.record_renewal(session(1), Mono(1000));
         assert!(leader.grant(session(1), Mono(1000)));
         assert_eq!(leader.expired([session(1)], Mono(2200)).0, vec![session(1)]);
-        leader.heard(session(1), Mono(2300));
+        leader.record_renewal(session(1), Mono(2300));
         assert!(!leader.grant(session(1), Mono(2300)));
         // The entry is proposed again until it is applied.
         assert_eq!(leader.expired([session(1)], Mono(2400)).0, vec![session(1)]);
@@ -192,11 +192,11 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_that_came_before_the_office_and_is_granted_in_it_lasts_a_full_period() {
+    fn a_renewal_from_before_the_term_that_is_granted_in_it_lasts_a_full_period() {
         // The new leader last heard from the previous leader at 4700, and that conductor's renewal
         // arrived at 4990.
         let mut leader = SessionTracker::new(PERIODS);
-        leader.heard(session(1), Mono(4700));
+        leader.record_renewal(session(1), Mono(4700));
         assert_eq!(leader.expired([session(1)], Mono(5000)).0, Vec::new());
         assert!(leader.grant(session(1), Mono(4990)));
         assert!(PERIODS.holder_until(Mono(4990)) < Mono(6189));
@@ -207,22 +207,22 @@ mod tests {
     #[test]
     fn a_renewal_that_was_long_under_way_takes_no_time_from_a_newer_one() {
         let mut leader = SessionTracker::new(PERIODS);
-        leader.heard(session(1), Mono(2000));
+        leader.record_renewal(session(1), Mono(2000));
         assert!(leader.grant(session(1), Mono(1500)));
         assert_eq!(leader.expired([session(1)], Mono(3199)).0, Vec::new());
     }
 
     #[test]
-    fn a_new_life_is_not_kept_alive_by_renewals_of_the_old_one() {
+    fn a_new_session_is_not_kept_alive_by_renewals_of_the_old_one() {
         let mut leader = SessionTracker::new(PERIODS);
         assert_eq!(leader.expired([session(1)], Mono(4000)).0, Vec::new());
         let reborn = Session {
             incarnation: Incarnation(2),
             ..session(1)
         };
-        leader.heard(session(1), Mono(5000));
+        leader.record_renewal(session(1), Mono(5000));
         assert_eq!(leader.expired([reborn], Mono(5100)).0, Vec::new());
-        leader.heard(session(1), Mono(6000));
+        leader.record_renewal(session(1), Mono(6000));
         assert_eq!(leader.expired([reborn], Mono(6300)).0, vec![reborn]);
     }
 }

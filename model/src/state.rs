@@ -128,7 +128,7 @@ pub struct ClusterState {
     by_instance: BTreeMap<Uuid, NodeId>,
     by_serial: BTreeMap<u64, NodeId>,
     // Derived from `outbox`: the instances whose event waits.
-    untold: BTreeSet<Uuid>,
+    undelivered: BTreeSet<Uuid>,
     by_state: BTreeMap<ProvisionState, u64>,
     by_machine: BTreeSet<(MachineKey, NodeId)>,
     /// The nodes that have refused logins or a previous password.
@@ -333,13 +333,15 @@ impl ClusterState {
 
     /// Returns the events that are waiting for delivery to Nova, by instance.
     pub fn outbox(&self) -> impl Iterator<Item = &OutboxEvent> {
-        self.untold.iter().filter_map(|key| self.outbox.get(key))
+        self.undelivered
+            .iter()
+            .filter_map(|key| self.outbox.get(key))
     }
 
     /// Returns the number of waiting events.
     #[must_use]
     pub fn outbox_len(&self) -> usize {
-        self.untold.len()
+        self.undelivered.len()
     }
 
     /// Returns the event of an instance, if it is waiting for delivery.
@@ -446,7 +448,7 @@ impl ClusterState {
     pub(crate) fn put_node(&mut self, node: Arc<NodeRecord>) {
         // Most changes affect no index.
         if let Some(old) = self.nodes.get_mut(&node.id)
-            && is_found_alike(old, &node)
+            && has_same_index_keys(old, &node)
         {
             *old = node;
             return;
@@ -540,15 +542,15 @@ impl ClusterState {
 
     pub(crate) fn put_event(&mut self, event: OutboxEvent) {
         if event.is_waiting() {
-            self.untold.insert(event.instance);
+            self.undelivered.insert(event.instance);
         } else {
-            self.untold.remove(&event.instance);
+            self.undelivered.remove(&event.instance);
         }
         self.outbox.insert(event.instance, event);
     }
 
     pub(crate) fn remove_event(&mut self, instance: Uuid) {
-        self.untold.remove(&instance);
+        self.undelivered.remove(&instance);
         self.outbox.remove(&instance);
     }
 
@@ -569,7 +571,7 @@ impl ClusterState {
 }
 
 /// Whether every index finds both records by the same keys.
-fn is_found_alike(old: &NodeRecord, new: &NodeRecord) -> bool {
+fn has_same_index_keys(old: &NodeRecord, new: &NodeRecord) -> bool {
     old.serial == new.serial
         && old.provision_state == new.provision_state
         && old.name == new.name

@@ -18,10 +18,10 @@ const KEPT: u64 = 64;
 
 /// The power changes allowed for one provision verb. A verb may reboot a machine for each of its
 /// steps, and no test runs more steps at once.
-const OF_A_VERB: u64 = 8;
+const EDGES_PER_VERB: u64 = 8;
 
 /// The commands that change a machine's power, as the journal calls them.
-const EVERY: [&str; 6] = [
+const POWER_COMMANDS: [&str; 6] = [
     "power on",
     "power off",
     "power soft",
@@ -48,8 +48,8 @@ impl Allowed {
     }
 
     /// Allows the commands and power changes that this user request may cause.
-    fn ask(&mut self, asked: &str) {
-        match asked {
+    fn allow_request(&mut self, request: &str) {
+        match request {
             "power on" => self.add(&["power on"], &["on"], 1),
             "power off" => self.add(&["power off"], &["off"], 1),
             "soft power off" => self.add(&["power soft", "power off"], &["off"], 1),
@@ -58,15 +58,15 @@ impl Allowed {
                 self.add(&commands, &["off", "on", "reset"], 1);
             }
             "soft rebooting" => {
-                let commands = EVERY;
+                let commands = POWER_COMMANDS;
                 self.add(&commands, &["off", "on", "reset"], 1);
             }
             // With `automated_clean` off, as in `baton dev`, these verbs change no power state.
             "manage" | "provide" | "adopt" | "abort" | "unhold" => {}
             "inject nmi" => self.add(&["power diag"], &["nmi"], 1),
             _verb => {
-                let commands = EVERY;
-                self.add(&commands, &["off", "on", "reset"], OF_A_VERB);
+                let commands = POWER_COMMANDS;
+                self.add(&commands, &["off", "on", "reset"], EDGES_PER_VERB);
             }
         }
     }
@@ -76,7 +76,7 @@ impl Allowed {
             "power on" => ("on", &["power on"]),
             "power off" => ("off", &["power off"]),
             // A machine whose recorded state is a reboot is switched on.
-            _ => ("on", &EVERY),
+            _ => ("on", &POWER_COMMANDS),
         };
         self.add(commands, &[state], 1);
         *self.forced.entry(state).or_default() += 1;
@@ -93,7 +93,7 @@ impl Allowed {
     }
 
     /// Describes each entry of this machine's journal that is not allowed.
-    fn misses(&self, machine: &str, journal: &Value) -> Vec<String> {
+    fn violations(&self, machine: &str, journal: &Value) -> Vec<String> {
         let entries = journal["entries"].as_array().expect("a list").clone();
         let by_others =
             |entry: &Value| entry["via"] == "behind-the-back" || entry["via"] == "control";
@@ -122,13 +122,13 @@ impl Allowed {
         }
         // Power sync may correct a machine only if something other than baton has switched it.
         let is_whole = journal["written"].as_u64() <= Some(KEPT);
-        let asked = |state: &str| {
+        let requested = |state: &str| {
             let forced = self.forced.get(state).copied().unwrap_or_default();
             self.edges.get(state).copied().unwrap_or_default() - forced
         };
         for (state, times) in self.forced.iter().filter(|_| is_whole && pulled.is_empty()) {
             let seen = edges.get(state).copied().unwrap_or_default();
-            if seen > asked(state) {
+            if seen > requested(state) {
                 wrong.push(format!(
                     "{machine} was forced to {state} up to {times} times, and nobody had touched it: {journal}"
                 ));
@@ -152,8 +152,10 @@ fn allowed(logs: &str) -> BTreeMap<String, Allowed> {
             continue;
         };
         if line.contains("a user requested an action that can change the power state") {
-            let asked = field(line, "asked", " request_id=").expect("what was asked for");
-            all.entry(node.to_owned()).or_default().ask(asked);
+            let request = field(line, "asked", " request_id=").expect("what was asked for");
+            all.entry(node.to_owned())
+                .or_default()
+                .allow_request(request);
         } else if line.contains("switching it to the recorded state") {
             let recorded = field(line, "recorded", "\n").expect("the recorded state");
             all.entry(node.to_owned()).or_default().force(recorded);
@@ -163,7 +165,7 @@ fn allowed(logs: &str) -> BTreeMap<String, Allowed> {
 }
 
 /// Describes each command and power change of the simulated machines that nobody requested.
-pub(crate) fn unasked(dev: &Dev) -> Vec<String> {
+pub(crate) fn unrequested(dev: &Dev) -> Vec<String> {
     // Read the journals before the logs, so that the cause of each entry has already been logged.
     let control = dev.control();
     let list = get(control, "/v1/machines?limit=1000").expect("the simulator answers");
@@ -211,7 +213,7 @@ pub(crate) fn unasked(dev: &Dev) -> Vec<String> {
                 may.join(one);
             }
         }
-        wrong.extend(may.misses(name, journal));
+        wrong.extend(may.violations(name, journal));
     }
     wrong
 }
@@ -227,7 +229,7 @@ fn a_command_that_nobody_asked_for_is_found() {
     let number = dev.machine("sim-00001")["machine"].clone();
     let pull = format!("/v1/machines/{number}/power");
     crate::support::exchange(dev.control(), "PUT", &pull, r#"{"state": "on"}"#).expect("pulled");
-    assert_eq!(unasked(&dev), Vec::<String>::new());
+    assert_eq!(unrequested(&dev), Vec::<String>::new());
     let at = dev.machine("sim-00000")["ipmi"]
         .as_str()
         .expect("it speaks IPMI")
@@ -239,7 +241,7 @@ fn a_command_that_nobody_asked_for_is_found() {
         .status()
         .expect("ipmitool is missing: run scripts/setup");
     assert!(status.success());
-    let found = unasked(&dev);
+    let found = unrequested(&dev);
     assert!(
         found
             .iter()

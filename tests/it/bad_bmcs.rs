@@ -144,7 +144,7 @@ impl Bench {
                 // One wrong password locks the account, so the correct password is refused right
                 // afterwards.
                 self.patch(&node, "redfish_password", "outdated");
-                self.reads(&node, "refused user");
+                self.await_error(&node, "refused user");
                 self.patch(&node, "redfish_password", "password");
             }
             "wrong address, nobody there" => self.patch(&node, "ipmi_address", "127.9.9.9"),
@@ -193,36 +193,40 @@ impl Bench {
     }
 
     /// Waits until the node's `last_error` contains this text, and returns the node.
-    fn reads(&self, node: &str, words: &str) -> Value {
+    fn await_error(&self, node: &str, expected: &str) -> Value {
         let mut seen = Value::Null;
         let mut turns = 0;
-        eventually(&format!("`{words}` in last_error of {node}"), || {
+        eventually(&format!("`{expected}` in last_error of {node}"), || {
             seen = get(self.dev.api(1), &format!("/v1/nodes/{node}"))?;
             turns += 1;
             if turns % 100 == 0 {
                 eprintln!("{node}: {}", seen["last_error"]);
             }
             let error = seen["last_error"].as_str()?;
-            error.contains(words).then(|| seen.clone())
+            error.contains(expected).then(|| seen.clone())
         })
     }
 
     /// Waits until the node has a power fault, with this text in `last_error` and
     /// `maintenance_reason`.
-    fn faults(&self, node: &str, words: &str) {
+    fn await_fault(&self, node: &str, expected: &str) {
         eventually(
-            &format!("{node} to be in maintenance for `{words}`"),
+            &format!("{node} to be in maintenance for `{expected}`"),
             || {
                 let shown = get(self.dev.api(1), &format!("/v1/nodes/{node}"))?;
-                let says = |key: &str| shown[key].as_str().is_some_and(|text| text.contains(words));
+                let has_text = |key: &str| {
+                    shown[key]
+                        .as_str()
+                        .is_some_and(|text| text.contains(expected))
+                };
                 assert!(
                     !shown.to_string().contains("outdated"),
                     "a secret in {shown}"
                 );
                 (shown["fault"] == "power failure"
                     && shown["maintenance"] == true
-                    && says("maintenance_reason")
-                    && says("last_error"))
+                    && has_text("maintenance_reason")
+                    && has_text("last_error"))
                 .then_some(())
             },
         );
@@ -238,8 +242,8 @@ impl Bench {
     fn settles(&self, node: &str, power: &str) {
         eventually(&format!("{node} to be {power}"), || {
             let shown = get(self.dev.api(1), &format!("/v1/nodes/{node}"))?;
-            let rests = shown["reservation"].is_null() && shown["target_power_state"].is_null();
-            (rests && shown["power_state"] == power).then_some(())
+            let is_idle = shown["reservation"].is_null() && shown["target_power_state"].is_null();
+            (is_idle && shown["power_state"] == power).then_some(())
         });
     }
 }
@@ -253,8 +257,8 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
     let data = tempfile::tempdir().expect("a directory");
     let mut bench = Bench::start(data.path());
     let mut played = Vec::new();
-    for (case, protocol, words) in rows() {
-        played.push((case, bench.play(case, protocol), words));
+    for (case, protocol, expected) in rows() {
+        played.push((case, bench.play(case, protocol), expected));
     }
     assert!(played.len() >= 16, "{played:?}");
 
@@ -268,7 +272,7 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
         bench.fault(number(node), &json!({"kind": "ignores-commands"}));
         bench.power(node, "power on");
         // The error is cleared by the second read after it, so check it immediately.
-        bench.reads(node, "Failed to set node power state to power on");
+        bench.await_error(node, "Failed to set node power state to power on");
     }
     let restarts = [name(bench.machine("ipmi")), name(bench.machine("redfish"))];
     for node in &restarts {
@@ -300,21 +304,21 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
     exchange(bench.dev.api(1), "POST", "/v1/nodes", &twin.to_string()).expect("it is made");
     manage(&bench.dev, "twin");
 
-    for (case, node, words) in &played {
+    for (case, node, expected) in &played {
         eprintln!("{case}: {node}");
-        bench.faults(node, words);
+        bench.await_fault(node, expected);
     }
-    bench.faults(&vague, "reports no power state");
-    bench.reads("twin", "two nodes cannot control one machine");
+    bench.await_fault(&vague, "reports no power state");
+    bench.await_error("twin", "two nodes cannot control one machine");
     assert_eq!(bench.dev.nodes(1)["twin"]["provision_state"], "enroll");
     // Either the command was retried, or the user sees an error. The record is never wrong.
     for node in &restarts {
         eventually(&format!("{node} to be what its record says"), || {
             let shown = bench.dev.nodes(1).remove(node)?;
             let machine = bench.dev.machine(node)["power"].as_str()?.to_owned();
-            let rests = shown["reservation"].is_null();
-            let told = machine == "on" || bench.history(node)?.contains("BMC");
-            (rests && told && shown["power_state"] == format!("power {machine}").as_str())
+            let is_idle = shown["reservation"].is_null();
+            let is_explained = machine == "on" || bench.history(node)?.contains("BMC");
+            (is_idle && is_explained && shown["power_state"] == format!("power {machine}").as_str())
                 .then_some(())
         });
     }
@@ -355,15 +359,15 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
         data.path().join("conductor-1/baton.toml"),
         data.path().join("bundle.json"),
     );
-    let mut asked = Command::new(BATON);
-    asked
+    let mut command = Command::new(BATON);
+    command
         .arg("support-bundle")
         .arg("--config")
         .args([config, bundle.clone()]);
-    assert!(asked.status().expect("it starts").success());
+    assert!(command.status().expect("it starts").success());
     let text = std::fs::read_to_string(bundle).expect("it is written");
-    let told: Value = serde_json::from_str(&text).expect("JSON");
-    let nodes = told["nodes"].as_object().expect("those in trouble");
+    let contents: Value = serde_json::from_str(&text).expect("JSON");
+    let nodes = contents["nodes"].as_object().expect("those in trouble");
     let errors = nodes.values().filter(|node| node["last_error"].is_string());
     assert!(errors.count() >= 5, "{nodes:?}");
     assert!(
@@ -597,14 +601,14 @@ fn real_peers_refuse_and_the_record_says_so() {
         client.run(&create);
         client.run(&["node", "manage", name]);
     }
-    for (name, _, _, words) in &peers {
+    for (name, _, _, expected) in &peers {
         let shown = eventually(&format!("{name} to be refused"), || {
             let shown = dev.nodes(1).remove(*name)?;
             (shown["last_error"].is_string() && shown["provision_state"] == "enroll")
                 .then_some(shown)
         });
         let error = shown["last_error"].as_str().unwrap_or_default();
-        assert!(error.contains(words), "{name}: {error}");
+        assert!(error.contains(expected), "{name}: {error}");
         assert!(!error.contains("wrong"), "a secret in {error}");
     }
     for (name, password) in [

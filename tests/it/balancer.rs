@@ -3,7 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
-use crate::rack::{Place, Rack};
+use crate::rack::{Endpoint, Rack};
 use crate::support::{BATON, eventually};
 use std::net::TcpListener;
 use std::path::Path;
@@ -14,9 +14,9 @@ const RUNBOOK: &str = include_str!("../../docs/how-to/create-a-cluster.md");
 /// The exit code of curl if the connection ends during the TLS handshake.
 const CURL_TLS_FAILED: i32 = 35;
 
-struct Ended(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Ended {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         drop(self.0.kill());
         drop(self.0.wait());
@@ -39,8 +39,8 @@ fn clients_of_the_load_balancer_survive_a_dead_conductor() {
         "--out",
     ]);
     assert!(made.arg(&certs).status().unwrap().success());
-    let places = [(); 3].map(|()| Place::loopback());
-    let mut rack = Rack::found(dir.path(), &places, Some(&certs));
+    let places = [(); 3].map(|()| Endpoint::loopback());
+    let mut rack = Rack::configure(dir.path(), &places, Some(&certs));
     for conductor in &mut rack.conductors {
         let file = |end: &str| certs.join(format!("{}.{end}", conductor.host));
         let tls = format!(
@@ -74,16 +74,16 @@ fn clients_of_the_load_balancer_survive_a_dead_conductor() {
     std::fs::write(&file, text).unwrap();
     let mut balancer = Command::new("/usr/sbin/haproxy");
     let balancer = balancer.arg("-db").arg("-f").arg(&file).spawn();
-    let balancer = Ended(balancer.expect("run scripts/setup"));
+    let balancer = KillOnDrop(balancer.expect("run scripts/setup"));
 
-    let asks = || asks(port, &certs);
-    eventually("an answer", || asks().then_some(()));
+    let succeeds = || request_succeeds(port, &certs);
+    eventually("an answer", || succeeds().then_some(()));
     let leader = rack.leader();
     rack.at_mut(leader).kill();
     // Requests may fail until the balancer has detected the dead conductor; afterwards all succeed.
-    eventually("peace", || (0..10).all(|_| asks()).then_some(()));
+    eventually("peace", || (0..10).all(|_| succeeds()).then_some(()));
     for _ in 0..20 {
-        assert!(asks());
+        assert!(succeeds());
     }
     // The last conductor still runs, but cannot serve. The balancer closes connections then,
     // which curl reports in another way than a response with 503.
@@ -94,13 +94,13 @@ fn clients_of_the_load_balancer_survive_a_dead_conductor() {
         (0..10).all(|_| is_taken_out()).then_some(())
     });
     rack.at_mut(second).start();
-    eventually("a response again", || asks().then_some(()));
+    eventually("a response again", || succeeds().then_some(()));
     drop(balancer);
 }
 
-fn asks(port: u16, certs: &Path) -> bool {
-    let answer = request(port, certs);
-    answer.status.success() && answer.stdout.starts_with(b"{\"nodes\":[")
+fn request_succeeds(port: u16, certs: &Path) -> bool {
+    let output = request(port, certs);
+    output.status.success() && output.stdout.starts_with(b"{\"nodes\":[")
 }
 
 /// Sends one request as a client that uses only the cluster's shared host name.

@@ -18,12 +18,12 @@ fn machines_are_compared_with_a_baseline_and_brought_to_it() {
             .args(["baseline", "--admin", &admin])
             .args(line.split(' '));
         let out = command.output().expect("baton starts");
-        let said = String::from_utf8([out.stdout, out.stderr].concat()).expect("text");
-        let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert_eq!(out.status.success(), succeeds, "{line}: {said}");
+        let printed = String::from_utf8([out.stdout, out.stderr].concat()).expect("text");
+        let printed = printed.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(out.status.success(), succeeds, "{line}: {printed}");
         assert!(
-            wanted.iter().all(|part| said.contains(part)) && !said.contains("hunter2"),
-            "{line}: {said}"
+            wanted.iter().all(|part| printed.contains(part)) && !printed.contains("hunter2"),
+            "{line}: {printed}"
         );
     };
     let reaches = |name: &str, state: &str| {

@@ -47,7 +47,7 @@ fn words(line: &str) -> Vec<String> {
 
 impl Session<'_> {
     /// Marks the command of a line as covered: the longest known command that the line begins with.
-    fn note(&mut self, words: &[String]) {
+    fn mark_covered(&mut self, words: &[String]) {
         let command = (1..=words.len())
             .rev()
             .map(|count| words[..count].join(" "))
@@ -57,30 +57,30 @@ impl Session<'_> {
 
     fn run(&mut self, line: &str) {
         let words = words(line);
-        self.note(&words);
+        self.mark_covered(&words);
         let arguments: Vec<&str> = words.iter().map(String::as_str).collect();
         self.client.run(&arguments);
     }
 
-    fn refused(&mut self, line: &str, why: &str) {
+    fn refused(&mut self, line: &str, reason: &str) {
         let words = words(line);
-        self.note(&words);
+        self.mark_covered(&words);
         let arguments: Vec<&str> = words.iter().map(String::as_str).collect();
-        let told = self.client.refused(&arguments);
-        assert!(told.contains(why), "{line}: {told}");
+        let error = self.client.refused(&arguments);
+        assert!(error.contains(reason), "{line}: {error}");
     }
 
     /// Runs a command that creates a resource, and returns the UUID.
     fn make(&mut self, line: &str) -> String {
         let words = words(line);
-        self.note(&words);
+        self.mark_covered(&words);
         let arguments: Vec<&str> = words.iter().map(String::as_str).collect();
         let made = self.client.table(&arguments);
         made["uuid"].as_str().expect("a uuid").to_owned()
     }
 
     /// Lists, shows, sets, unsets and deletes a resource.
-    fn keep(&mut self, kind: &str, id: &str) {
+    fn exercise(&mut self, kind: &str, id: &str) {
         self.run(&format!("{kind} list"));
         self.run(&format!("{kind} show {id}"));
         self.run(&format!("{kind} set {id} --extra a=1"));
@@ -177,22 +177,22 @@ fn parts(s: &mut Session<'_>) {
         .expect("a uuid")
         .to_owned();
     let chassis = s.make("chassis create --description row");
-    s.keep("chassis", &chassis);
+    s.exercise("chassis", &chassis);
     let group = s.make(&format!("port group create --node {node} --name bond0"));
-    s.keep("port group", &group);
+    s.exercise("port group", &group);
     let port = s.make(&format!("port create 52:54:00:00:00:01 --node {node}"));
-    s.keep("port", &port);
+    s.exercise("port", &port);
     let connector = s.make(&format!(
         "volume connector create --node {node} --type iqn --connector-id iqn.2026-01.example:1"
     ));
-    s.keep("volume connector", &connector);
+    s.exercise("volume connector", &connector);
     let target = s.make(&format!(
         "volume target create --node {node} --type iscsi --volume-id v1 --boot-index 0"
     ));
-    s.keep("volume target", &target);
+    s.exercise("volume target", &target);
     s.run("node provide n --wait 60");
     s.make("allocation create --resource-class rc --name a1 --wait 60");
-    s.keep("allocation", "a1");
+    s.exercise("allocation", "a1");
     s.run("node delete n");
 }
 
@@ -200,14 +200,14 @@ fn lists(s: &mut Session<'_>) {
     let step =
         r#"'[{"interface": "raid", "step": "create_configuration", "args": {}, "priority": 10}]'"#;
     s.make(&format!("deploy template create CUSTOM_T --steps {step}"));
-    s.keep("deploy template", "CUSTOM_T");
+    s.exercise("deploy template", "CUSTOM_T");
     let step =
         r#"'[{"interface": "raid", "step": "create_configuration", "args": {}, "order": 1}]'"#;
     s.make(&format!("runbook create --name CUSTOM_R --steps {step}"));
     s.run("runbook trait add CUSTOM_R CUSTOM_X");
     s.run("runbook trait list CUSTOM_R");
     s.run("runbook trait remove CUSTOM_R CUSTOM_X");
-    s.keep("runbook", "CUSTOM_R");
+    s.exercise("runbook", "CUSTOM_R");
     let rule =
         r#"--actions '[{"op": "set-attribute", "args": {"path": "/extra/a", "value": "1"}}]'"#;
     let rule = s.make(&format!(

@@ -10,7 +10,7 @@ fn recorded(port: u16) -> Option<bool> {
     get(port, "/control/servers")?["servers"][INSTANCE]["on"].as_bool()
 }
 
-fn told(dev: &Dev, conductor: u8, node: &str) -> Option<Value> {
+fn event_status(dev: &Dev, conductor: u8, node: &str) -> Option<Value> {
     let shown = get(dev.admin(conductor), &format!("/admin/v1/nodes/{node}"))?;
     Some(shown["compute"].clone())
 }
@@ -28,7 +28,7 @@ fn the_compute_service_hears_of_every_change_though_it_was_down_and_the_sender_w
         recorded(compute)?.then_some(())
     });
     eventually("the record to say so", || {
-        (told(&dev, 3, &name)?["status"] == "told").then_some(())
+        (event_status(&dev, 3, &name)?["status"] == "told").then_some(())
     });
 
     // While compute is down, the machine goes off; then its owner is killed.
@@ -36,7 +36,7 @@ fn the_compute_service_hears_of_every_change_though_it_was_down_and_the_sender_w
     faults(r#"{"down": true}"#).expect("the fault is set");
     dev.baremetal_quiet(2, &["node", "power", "off", &name]);
     let waits = eventually("the event to wait", || {
-        told(&dev, 3, &name).filter(|told| told["status"] == "waiting")
+        event_status(&dev, 3, &name).filter(|told| told["status"] == "waiting")
     });
     assert_eq!(waits["power_state"], "power off");
     let owner = dev.nodes(1)[&name]["conductor"].clone();
@@ -51,7 +51,7 @@ fn the_compute_service_hears_of_every_change_though_it_was_down_and_the_sender_w
         (!recorded(compute)?).then_some(())
     });
     eventually("the record to say so", || {
-        (told(&dev, survivor, &name)?["status"] == "told").then_some(())
+        (event_status(&dev, survivor, &name)?["status"] == "told").then_some(())
     });
     let control = get(compute, "/control").expect("the control endpoint answers");
     assert_eq!(control["overlaps"], 0, "{control}");

@@ -25,15 +25,15 @@ fn each_option_of_ironic_is_taken_or_has_a_reason() {
         .arg(file.path())
         .output()
         .expect("baton runs");
-    let said = String::from_utf8_lossy(&checked.stderr);
+    let stderr = String::from_utf8_lossy(&checked.stderr);
     // These codes report invalid TOML and unknown options.
-    let unknown = said
+    let unknown = stderr
         .lines()
         .filter(|line| line.contains("[CFG-102]") || line.contains("[CFG-103]"));
     assert_eq!(unknown.collect::<Vec<_>>(), Vec::<&str>::new());
     assert!(
-        said.contains("`DEFAULT.rpc_transport` exists in Ironic"),
-        "{said}"
+        stderr.contains("`DEFAULT.rpc_transport` exists in Ironic"),
+        "{stderr}"
     );
 }
 
@@ -41,38 +41,38 @@ fn each_option_of_ironic_is_taken_or_has_a_reason() {
 fn a_file_is_checked_and_shown() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let file = directory.path().join("baton.toml");
-    let ask = |what: &str, text: &str| {
+    let run = |what: &str, text: &str| {
         std::fs::write(&file, text).expect("written");
         let output = Command::new(BATON)
             .args(["config", what])
             .arg(&file)
             .output();
         let output = output.expect("baton runs");
-        let said = [output.stdout, output.stderr].concat();
+        let printed = [output.stdout, output.stderr].concat();
         (
             output.status.code(),
-            String::from_utf8_lossy(&said).into_owned(),
+            String::from_utf8_lossy(&printed).into_owned(),
         )
     };
     let sound = "[DEFAULT]\npin_release_version = \"2025.2\"\n";
-    let (code, told) = ask("check", sound);
-    assert_eq!(code, Some(0), "{told}");
+    let (code, printed) = run("check", sound);
+    assert_eq!(code, Some(0), "{printed}");
     assert!(
-        told.contains(": valid\nwarning: `DEFAULT.pin_release_version`"),
-        "{told}"
+        printed.contains(": valid\nwarning: `DEFAULT.pin_release_version`"),
+        "{printed}"
     );
-    let (_, shown) = ask("show", sound);
+    let (_, shown) = run("show", sound);
     assert!(
         shown.contains("pin_release_version = \"2025.2\""),
         "{shown}"
     );
 
-    let (code, told) = ask("check", "[nova]\nauth_type = \"kerberos\"\n");
+    let (code, printed) = run("check", "[nova]\nauth_type = \"kerberos\"\n");
     assert_eq!(code, Some(78));
-    assert!(told.contains("auth_type = \"kerberos\""), "{told}");
-    let (code, told) = ask("check", "[nova]\nusrname = \"baton\"\n");
+    assert!(printed.contains("auth_type = \"kerberos\""), "{printed}");
+    let (code, printed) = run("check", "[nova]\nusrname = \"baton\"\n");
     assert_eq!(code, Some(78));
-    assert!(told.contains("did you mean `username`?"), "{told}");
+    assert!(printed.contains("did you mean `username`?"), "{printed}");
 }
 
 #[test]
@@ -85,10 +85,13 @@ fn each_command_finds_the_configuration_of_its_computer() {
             .args(["--mount", "--net", "sh", "-c", &line])
             .output()
             .expect("unshare");
-        let said = String::from_utf8_lossy(&ended.stderr);
-        if said.starts_with("unshare:") {
-            return crate::support::without_rights(&said);
+        let stderr = String::from_utf8_lossy(&ended.stderr);
+        if stderr.starts_with("unshare:") {
+            return crate::support::without_rights(&stderr);
         }
-        assert!(said.contains("/etc/baton/baton.toml"), "{command}: {said}");
+        assert!(
+            stderr.contains("/etc/baton/baton.toml"),
+            "{command}: {stderr}"
+        );
     }
 }

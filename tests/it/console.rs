@@ -3,7 +3,7 @@
 
 #![expect(clippy::expect_used, reason = "a test of real processes")]
 
-use crate::rack::{Conductor, Place, Rack};
+use crate::rack::{Conductor, Endpoint, Rack};
 use crate::support::{BATON, DEADLINE, Dev, Running, eventually, exchange, get, on_path};
 use serde_json::{Value, json};
 use std::fs;
@@ -69,7 +69,7 @@ fn bmc(dir: &Path, port: u16) -> (Running, TcpListener) {
 )]
 fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (path, port) = (dir.path().display(), Place::loopback().port);
+    let (path, port) = (dir.path().display(), Endpoint::loopback().port);
     let (_bmc, serial) = bmc(dir.path(), port + 4);
     // A machine that prints a kernel panic forever.
     std::thread::spawn(move || {
@@ -111,9 +111,9 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
         let verb = json!({ "target": verb }).to_string();
         exchange(port, "PUT", "/v1/nodes/stuck/states/provision", &verb).expect("accepted");
         if state == "clean failed" {
-            let has = |port, path, words| {
-                eventually(words, || {
-                    get(port, path).filter(|told| told.to_string().contains(words))
+            let has = |port, path, expected| {
+                eventually(expected, || {
+                    get(port, path).filter(|response| response.to_string().contains(expected))
                 })
             };
             has(port + 1, "/admin/v1/nodes/stuck", "the machine prints");
@@ -153,9 +153,9 @@ fn call(at: &Conductor, method: &str, path: &str, body: &Value) -> (u16, Value) 
 }
 
 fn read(at: &Conductor, path: &str) -> Value {
-    let (status, answer) = call(at, "GET", &format!("/states/console{path}"), &Value::Null);
-    assert_eq!(status, 200, "{answer}");
-    answer
+    let (status, body) = call(at, "GET", &format!("/states/console{path}"), &Value::Null);
+    assert_eq!(status, 200, "{body}");
+    body
 }
 
 fn enable(at: &Conductor, enabled: bool) {
@@ -227,9 +227,9 @@ fn echoing(dir: &Path, port: u16) -> Running {
 /// Starts conductors with these options in `[console]`, and creates a node whose console is
 /// enabled. Returns them with the BMC and its port.
 fn cluster(dir: &Path, conductors: usize, options: &str) -> (Rack, Running, u16) {
-    let places: Vec<Place> = (0..conductors).map(|_| Place::loopback()).collect();
+    let places: Vec<Endpoint> = (0..conductors).map(|_| Endpoint::loopback()).collect();
     let port = places[0].port + 4;
-    let (mut rack, bmc) = (Rack::found(dir, &places, None), echoing(dir, port));
+    let (mut rack, bmc) = (Rack::configure(dir, &places, None), echoing(dir, port));
     for one in &rack.conductors {
         let config = fs::read_to_string(one.config()).expect("readable");
         let config = config.replace("[conductor]", "enabled_console_interfaces = [\"fake\", \"ipmitool-socat\"]\nenabled_deploy_interfaces = [\"fake\"]\nenabled_boot_interfaces = [\"fake\"]\n[conductor]");
@@ -246,11 +246,11 @@ fn cluster(dir: &Path, conductors: usize, options: &str) -> (Rack, Running, u16)
         "name": "one", "driver": "fake-hardware", "console_interface": "ipmitool-socat", "network_interface": "noop",
         "driver_info": {"ipmi_address": "127.0.0.1", "ipmi_port": port, "ipmi_username": "admin", "ipmi_password": "secret"},
     });
-    let (status, answer) = rack
+    let (status, body) = rack
         .at(1)
         .api("POST", "/v1/nodes", &node)
         .expect("an answer");
-    assert_eq!(status, 201, "{answer}");
+    assert_eq!(status, 201, "{body}");
     enable(rack.at(1), true);
     (rack, bmc, port)
 }
@@ -348,8 +348,8 @@ fn the_next_tenant_gets_no_history_and_the_former_one_no_console() {
     let (rack, _bmc, _) = cluster(dir.path(), 1, "");
     let at = rack.at(1);
     let go = |verb: &str, state: &str| {
-        let (status, answer) = call(at, "PUT", "/states/provision", &json!({"target": verb}));
-        assert_eq!(status, 202, "{answer}");
+        let (status, body) = call(at, "PUT", "/states/provision", &json!({"target": verb}));
+        assert_eq!(status, 202, "{body}");
         eventually(state, || {
             (call(at, "GET", "", &Value::Null).1["provision_state"] == state).then_some(())
         });
@@ -408,7 +408,7 @@ fn a_console_comes_back_after_a_restart_of_its_bmc() {
 #[test]
 fn unlisted_clients_and_consoles_beyond_the_limit_are_refused() {
     let dir = tempfile::tempdir().expect("a directory");
-    let port = Place::loopback().port;
+    let port = Endpoint::loopback().port;
     let options = format!(
         "socat_allowed_clients = [\"::1\"]\nconsoles_max = 1\nport_range = [\"{port}:{}\"]",
         port + 1
@@ -422,8 +422,11 @@ fn unlisted_clients_and_consoles_beyond_the_limit_are_refused() {
     assert_eq!(proxy(at).read(&mut [0]).ok(), Some(0));
     let node = json!({"name": "two", "driver": "fake-hardware", "console_interface": "ipmitool-socat", "console_enabled": true});
     at.api("POST", "/v1/nodes", &node);
-    let answer = at.api("GET", "/v1/nodes/two/states/console", &Value::Null);
-    assert!(format!("{answer:?}").contains("consoles_max"), "{answer:?}");
+    let response = at.api("GET", "/v1/nodes/two/states/console", &Value::Null);
+    assert!(
+        format!("{response:?}").contains("consoles_max"),
+        "{response:?}"
+    );
 }
 
 #[test]

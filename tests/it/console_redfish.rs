@@ -82,17 +82,20 @@ impl Node {
     }
 
     /// Waits until this field of the console output contains `expected`, and returns the output.
-    fn has(&self, field: &str, words: &str) -> Value {
+    fn has(&self, field: &str, expected: &str) -> Value {
         let mut last = Value::Null;
         eventually(
-            &format!("`{words}` in the {field} of {}", self.name),
+            &format!("`{expected}` in the {field} of {}", self.name),
             || {
                 let output = self.get("/states/console/output");
                 if output != last {
                     eprintln!("{}: {output}", self.name);
                     last = output.clone();
                 }
-                output[field].to_string().contains(words).then_some(output)
+                output[field]
+                    .to_string()
+                    .contains(expected)
+                    .then_some(output)
             },
         )
     }
@@ -153,9 +156,9 @@ fn ssh_consoles_of_four_vendors_hide_the_shell_and_survive_their_conductor() {
     dev.kill(2);
     let mut browser = Browser::start(dev.admin(1));
     for node in &nodes {
-        let words = format!("{} is taken over", node.name);
-        assert!(node.echoes(&words).to_string().contains("still here"));
-        browser.shows(&format!("node/{}", node.name), &words);
+        let text = format!("{} is taken over", node.name);
+        assert!(node.echoes(&text).to_string().contains("still here"));
+        browser.shows(&format!("node/{}", node.name), &text);
     }
     dev.stop();
 }
@@ -368,11 +371,11 @@ fn a_graphical_console_is_a_link_where_the_bmc_has_a_viewer() {
             info["problem"].to_string().contains("no GraphicalConsole"),
             path.is_none()
         );
-        let (name, words) = (
+        let (name, expected) = (
             &node.name,
             path.map_or("no GraphicalConsole", |_| "its own login"),
         );
-        browser.shows(&format!("node/{name}"), &format!("{name}.*{words}"));
+        browser.shows(&format!("node/{name}"), &format!("{name}.*{expected}"));
     }
     dev.stop();
 }

@@ -25,8 +25,8 @@ pub(crate) fn reaches(dev: &Dev, conductor: u8, name: &str, state: &str) -> Valu
     let node = eventually(&format!("{name} to be {state}"), || {
         let node = dev.nodes(conductor).remove(name)?;
         let now = node["provision_state"].as_str()?;
-        let rests = now == state || now.ends_with("failed") || now == "error";
-        (rests && node["reservation"].is_null()).then_some(node)
+        let has_ended = now == state || now.ends_with("failed") || now == "error";
+        (has_ended && node["reservation"].is_null()).then_some(node)
     });
     assert_eq!(node["provision_state"], state, "{}", node["last_error"]);
     node

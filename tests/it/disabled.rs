@@ -89,11 +89,11 @@ fn nodes_of_disabled_drivers_are_kept_and_stop_nobody() {
         client.run(&["node", "maintenance", "unset", name]);
         client.table(&["node", "validate", name]);
         // Actions on the node are refused, with the reason.
-        let told = client.refused(&["node", "power", "on", name]);
-        assert!(told.contains("hardware type(s): "), "{told}");
+        let error = client.refused(&["node", "power", "on", name]);
+        assert!(error.contains("hardware type(s): "), "{error}");
     }
-    let told = client.refused(&["node", "unhold", "held"]);
-    assert!(told.contains("hardware type(s): fake-hardware"), "{told}");
+    let error = client.refused(&["node", "unhold", "held"]);
+    assert!(error.contains("hardware type(s): fake-hardware"), "{error}");
     assert_eq!(
         client.table(&["node", "show", "held"])["provision_state"],
         "clean hold"

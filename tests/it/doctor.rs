@@ -14,14 +14,14 @@ fn a_node_that_cannot_be_deployed_is_told_with_every_reason() {
         let mut command = Command::new(BATON);
         command.args(arguments).arg("--config").arg(&config);
         let ended = command.output().expect("it runs");
-        let told = String::from_utf8_lossy(&ended.stdout).into_owned();
-        (ended.status.success(), told)
+        let printed = String::from_utf8_lossy(&ended.stdout).into_owned();
+        (ended.status.success(), printed)
     };
     for name in ["sim-00000", "sim-00001"] {
-        let (is_well, told) = run(&["doctor", name]);
-        assert!(is_well, "{told}");
+        let (is_well, printed) = run(&["doctor", name]);
+        assert!(is_well, "{printed}");
         for good in ["accepts the login", "ports: 1", "deploy_ramdisk"] {
-            assert!(told.contains(good), "{good}: {told}");
+            assert!(printed.contains(good), "{good}: {printed}");
         }
     }
 
@@ -30,20 +30,23 @@ fn a_node_that_cannot_be_deployed_is_told_with_every_reason() {
     client.run(&["node", "set", "sim-00000", "--instance-info", image]);
     let password = "ipmi_password=wrong";
     client.run(&["node", "set", "sim-00000", "--driver-info", password]);
-    let (is_well, told) = run(&["doctor", "sim-00000", "sim-00001"]);
-    assert!(!is_well, "{told}");
+    let (is_well, printed) = run(&["doctor", "sim-00000", "sim-00001"]);
+    assert!(!is_well, "{printed}");
     for wrong in [
         "WRONG  sim-00000: BMC 127.",
         "WRONG  sim-00000: image_source http://127.0.0.1:9/debian.raw: ",
         "ok     sim-00001: BMC https://127.",
     ] {
-        assert!(told.contains(wrong), "{wrong}: {told}");
+        assert!(printed.contains(wrong), "{wrong}: {printed}");
     }
-    let (_, told) = run(&["status", "--json"]);
-    let told: Value = serde_json::from_str(&told).expect("JSON");
-    assert_eq!(told["summary"]["nodes"], 2);
-    let (is_well, told) = run(&["top"]);
-    assert!(is_well && told.contains("running operations"), "{told}");
+    let (_, printed) = run(&["status", "--json"]);
+    let status: Value = serde_json::from_str(&printed).expect("JSON");
+    assert_eq!(status["summary"]["nodes"], 2);
+    let (is_well, printed) = run(&["top"]);
+    assert!(
+        is_well && printed.contains("running operations"),
+        "{printed}"
+    );
     dev.stop();
 }
 
@@ -76,10 +79,10 @@ fn a_recorded_machine_can_be_served_again_and_looks_the_same() {
             .expect("it runs")
     };
     let ended = record();
-    let told = String::from_utf8_lossy(&ended.stdout);
+    let printed = String::from_utf8_lossy(&ended.stdout);
     assert!(
-        ended.status.success() && told.contains("resources in"),
-        "{told}"
+        ended.status.success() && printed.contains("resources in"),
+        "{printed}"
     );
     assert!(
         !record().status.success(),

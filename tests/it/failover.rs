@@ -22,14 +22,14 @@ fn call(
     turn: usize,
     (method, path, body): (&str, &str, &str),
 ) -> Result<u32, String> {
-    let mut put_off = 0;
+    let mut deferrals = 0;
     // A machine whose last work was in flight at the kill is locked until that work ends.
     for attempt in 0..60 {
         let (status, text) = send(ports, turn + attempt, method, path, body);
         let head = text.to_ascii_lowercase();
         match status {
-            200 | 202 => return Ok(put_off),
-            503 if head.contains("\r\nretry-after: 1\r\n") => put_off += 1,
+            200 | 202 => return Ok(deferrals),
+            503 if head.contains("\r\nretry-after: 1\r\n") => deferrals += 1,
             // The conductor that had the connection is dead, or the machine is locked by this
             // client's own last command.
             0 | 409 => {}
@@ -54,17 +54,17 @@ fn work(
         let power = format!("{node}/states/power");
         let command = format!("{{\"target\":\"{target}\"}}");
         let edit = format!("[{{\"op\":\"add\",\"path\":\"/extra/turn\",\"value\":{turn}}}]");
-        for asked in [
+        for request in [
             ("GET", node.as_str(), ""),
             ("PATCH", node.as_str(), edit.as_str()),
             ("PUT", power.as_str(), command.as_str()),
         ] {
-            match call(ports, turn, asked) {
+            match call(ports, turn, request) {
                 Ok(0 | 1) => {}
                 Ok(times) => wrong
                     .lock()
                     .unwrap()
-                    .push(format!("{asked:?} was put off {times} times")),
+                    .push(format!("{request:?} was put off {times} times")),
                 Err(error) => wrong.lock().unwrap().push(error),
             }
             done.fetch_add(1, Ordering::Relaxed);
@@ -93,8 +93,8 @@ fn a_call_is_put_off_once_at_most_when_the_leader_dies() {
         };
         more();
         let leader = eventually("a leader", || {
-            let told = get(dev.admin(1), "/admin/v1/cluster")?["leader"].as_u64()?;
-            u8::try_from(told).ok().filter(|leader| *leader <= 3)
+            let id = get(dev.admin(1), "/admin/v1/cluster")?["leader"].as_u64()?;
+            u8::try_from(id).ok().filter(|leader| *leader <= 3)
         });
         let command = dev.kill(leader);
         more();

@@ -2,7 +2,7 @@
 //! acknowledged writes exist and all conductors are back.
 
 use crate::identity;
-use crate::rack::{Conductor, Place, Rack};
+use crate::rack::{Conductor, Endpoint, Rack};
 use crate::support::{eventually, without_rights};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
@@ -35,8 +35,8 @@ fn pause(conductor: &Conductor, length: Duration) {
 #[test]
 fn a_cluster_survives_what_happens_to_one_of_its_processes_disks_and_clocks() {
     let dir = tempfile::tempdir().expect("a directory");
-    let places: Vec<Place> = (0..3).map(|_| Place::loopback()).collect();
-    let mut rack = Rack::found(dir.path(), &places, None);
+    let places: Vec<Endpoint> = (0..3).map(|_| Endpoint::loopback()).collect();
+    let mut rack = Rack::configure(dir.path(), &places, None);
     let library = faults_library(dir.path());
     for conductor in &mut rack.conductors {
         conductor.preload = Some(library.clone());
@@ -74,7 +74,7 @@ fn kills(rack: &mut Rack) {
 }
 
 /// Returns the incarnation (session number) of a conductor, as another conductor reports it.
-pub(crate) fn lives(rack: &Rack, number: usize) -> u64 {
+pub(crate) fn incarnation(rack: &Rack, number: usize) -> u64 {
     let (host, other) = (rack.at(number).host.clone(), rack.at(number % 3 + 1));
     let members = other.admin("/admin/v1/members").expect("it answers");
     let members = members["members"].as_array().expect("a list");
@@ -88,13 +88,16 @@ pub(crate) fn lives(rack: &Rack, number: usize) -> u64 {
 fn pauses(rack: &mut Rack) {
     for length in [500, 3000] {
         let leader = rack.leader();
-        let before = lives(rack, leader);
+        let before = incarnation(rack, leader);
         pause(rack.at(leader), Duration::from_millis(length));
         rack.write(leader % 3 + 1);
         rack.settle();
         if length == 3000 {
             // The others ended its session, so it came back with a new incarnation.
-            assert!(lives(rack, leader) > before, "nobody took over from it");
+            assert!(
+                incarnation(rack, leader) > before,
+                "nobody took over from it"
+            );
         }
         rack.write(leader);
     }
@@ -124,13 +127,16 @@ fn stepped_clock(rack: &mut Rack) {
     for (step, number) in [("3600", leader), ("-7200", leader % 3 + 1)] {
         let file = rack.at(number).dir.join("faults/clock");
         std::fs::write(&file, step).expect("written");
-        let living: Vec<u64> = (1..=3).map(|number| lives(rack, number)).collect();
+        let incarnations: Vec<u64> = (1..=3).map(|number| incarnation(rack, number)).collect();
         for writer in 1..=3 {
             rack.write(writer);
         }
         rack.settle();
-        let after: Vec<u64> = (1..=3).map(|number| lives(rack, number)).collect();
-        assert_eq!(after, living, "a session ended because a clock was stepped");
+        let after: Vec<u64> = (1..=3).map(|number| incarnation(rack, number)).collect();
+        assert_eq!(
+            after, incarnations,
+            "a session ended because a clock was stepped"
+        );
         std::fs::remove_file(&file).expect("removed");
     }
     assert_eq!(
@@ -206,20 +212,20 @@ fn drains(rack: &mut Rack) {
     };
     let order = |rack: &Rack, word: &str| {
         let path = format!("/admin/v1/conductors/{host}/{word}");
-        let answer = rack
+        let response = rack
             .at(victim % 3 + 1)
-            .operate(&path, &serde_json::json!({}));
-        assert!(matches!(answer, Some((200, _))), "{word}: {answer:?}");
+            .admin_post(&path, &serde_json::json!({}));
+        assert!(matches!(response, Some((200, _))), "{word}: {response:?}");
     };
     order(rack, "drain");
     eventually("it to own nothing", || {
         (shown(rack, victim)? == ("draining".into(), 0)).then_some(())
     });
-    let before = lives(rack, victim);
+    let before = incarnation(rack, victim);
     rack.at_mut(victim).kill();
     rack.at_mut(victim).start();
     eventually("it to be back, and drained", || {
-        let back = rack.at(victim).alive()?.contains(&host) && lives(rack, victim) > before;
+        let back = rack.at(victim).alive()?.contains(&host) && incarnation(rack, victim) > before;
         (back && shown(rack, victim)? == ("draining".into(), 0)).then_some(())
     });
     rack.write(victim);
@@ -296,8 +302,8 @@ fn full_disks_end_conductors_and_cost_nothing() {
             return;
         }
     };
-    let places: Vec<Place> = (0..3).map(|_| Place::loopback()).collect();
-    let mut rack = Rack::found(dir.path(), &places, None);
+    let places: Vec<Endpoint> = (0..3).map(|_| Endpoint::loopback()).collect();
+    let mut rack = Rack::configure(dir.path(), &places, None);
     rack.start_all();
     rack.write(3);
     disks[2].fill();
@@ -324,8 +330,8 @@ fn full_disks_end_conductors_and_cost_nothing() {
     }
     for number in 1..=3 {
         rack.at_mut(number).kill();
-        let said = rack.at_mut(number).start_and_fail();
-        assert!(said.contains("nothing was changed"), "{said}");
+        let log = rack.at_mut(number).start_and_fail();
+        assert!(log.contains("nothing was changed"), "{log}");
     }
     for disk in &disks {
         disk.make_room();

@@ -16,7 +16,7 @@ fn commands(dev: &Dev, name: &str) -> Value {
     get(dev.control(), &path).expect("the simulator answers")["entries"].clone()
 }
 
-fn ask(port: u16, name: &str, target: &str) {
+fn request_power(port: u16, name: &str, target: &str) {
     eventually(&format!("{name} to accept {target}"), || {
         let path = format!("/v1/nodes/{name}/states/power");
         exchange(port, "PUT", &path, &format!("{{\"target\":\"{target}\"}}"))
@@ -85,7 +85,7 @@ fn stopped_before_the_packet(at_least: Duration) {
     // pause the process.
     std::fs::write(&hold, "").expect("writable");
     for name in &names {
-        ask(dev.api(survivor), name, "power on");
+        request_power(dev.api(survivor), name, "power on");
     }
     let reached = hold.with_file_name("hold.reached");
     eventually("both commands to wait at the door", || {
@@ -98,7 +98,7 @@ fn stopped_before_the_packet(at_least: Duration) {
     // The survivors finish the power-on, and then the user switches the machines off.
     settle(&dev, survivor, &names, "power on");
     for name in &names {
-        ask(dev.api(survivor), name, "power off");
+        request_power(dev.api(survivor), name, "power off");
     }
     settle(&dev, survivor, &names, "power off");
     let before: Vec<Value> = names.iter().map(|name| commands(&dev, name)).collect();
@@ -129,7 +129,7 @@ fn stopped_before_the_packet(at_least: Duration) {
     }
     // The resumed conductor works normally again.
     for name in &names {
-        ask(dev.api(victim), name, "power on");
+        request_power(dev.api(victim), name, "power on");
     }
     settle(&dev, survivor, &names, "power on");
     dev.stop();

@@ -15,11 +15,11 @@ const CONTENT: &str = "abc";
 const SHA1: &str = "a9993e364706816aba3e25717850c26c9cd0d89d";
 
 fn curl(arguments: &[&str]) -> String {
-    let said = Command::new("curl")
+    let output = Command::new("curl")
         .args(["-s", "--noproxy", "*"])
         .args(arguments)
         .output();
-    String::from_utf8_lossy(&said.expect("curl is installed").stdout).into_owned()
+    String::from_utf8_lossy(&output.expect("curl is installed").stdout).into_owned()
 }
 
 /// Writes a file where conductors may read it, and returns its URL.
@@ -92,14 +92,14 @@ impl Machine {
     fn bmc(&self, path: &str) -> Value {
         let text = |key: &str| self.info[key].as_str().expect("it is set");
         let address = format!("{}/redfish/v1/{path}", text("redfish_address"));
-        let told = curl(&[
+        let body = curl(&[
             "-u",
             "admin:password",
             "--cacert",
             text("redfish_verify_ca"),
             &address,
         ]);
-        serde_json::from_str(&told).expect("JSON")
+        serde_json::from_str(&body).expect("JSON")
     }
 
     /// Waits until the record contains the task of this number.
@@ -115,15 +115,15 @@ impl Machine {
     }
 
     /// Waits until the node's timeline contains this text.
-    fn sees(&self, dev: &Dev, words: &str) {
-        eventually(words, || {
+    fn sees(&self, dev: &Dev, expected: &str) {
+        eventually(expected, || {
             let node = get(
                 dev.admin(self.other),
                 &format!("/admin/v1/nodes/{}", self.name),
             )?;
             node["live"]["timeline"]
                 .to_string()
-                .contains(words)
+                .contains(expected)
                 .then_some(())
         });
     }
@@ -177,7 +177,7 @@ fn a_wrong_or_forbidden_file_never_reaches_the_bmc_and_media_are_listed() {
     let outside = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&outside, CONTENT).expect("written");
     let good = file(&dev, "bios-9.9.bin", CONTENT);
-    for (url, checksum, words) in [
+    for (url, checksum, expected) in [
         (
             file(&dev, "bios-9.8.bin", CONTENT),
             "0".repeat(64),
@@ -192,7 +192,7 @@ fn a_wrong_or_forbidden_file_never_reaches_the_bmc_and_media_are_listed() {
         let images = json!([{"url": good, "checksum": SHA1}, {"url": url, "checksum": checksum}]);
         machine.clean(&[json!({"interface": "management", "step": "update_firmware", "args": {"firmware_images": images}})]);
         let error = machine.reaches(&dev, "clean failed")["last_error"].to_string();
-        assert!(error.contains(words), "{error}");
+        assert!(error.contains(expected), "{error}");
         machine.client.run(&["node", "maintenance", "unset", &name]);
         machine.client.run(&["node", "manage", &name]);
     }

@@ -5,11 +5,11 @@ use crate::deploy::reaches;
 use crate::support::{Client, Dev, eventually, exchange, get};
 use std::process::Command;
 
-fn baton(dev: &Dev, words: &[&str]) -> String {
+fn baton(dev: &Dev, arguments: &[&str]) -> String {
     let admin = format!("127.0.0.1:{}", dev.admin(1));
     let mut command = Command::new(env!("CARGO_BIN_EXE_baton"));
-    let said = command.args(words).args(["--admin", &admin]).output();
-    String::from_utf8_lossy(&said.expect("baton starts").stdout).into_owned()
+    let output = command.args(arguments).args(["--admin", &admin]).output();
+    String::from_utf8_lossy(&output.expect("baton starts").stdout).into_owned()
 }
 
 #[test]
@@ -43,11 +43,11 @@ fn a_broken_fan_is_seen_everywhere_until_it_is_repaired() {
     for name in names {
         for conductor in dev.conductors() {
             eventually("the readings", || {
-                let told = get(
+                let sensors = get(
                     dev.admin(conductor),
                     &format!("/admin/v1/nodes/{name}/sensors"),
                 )?;
-                told["read_at"].is_string().then_some(())
+                sensors["read_at"].is_string().then_some(())
             });
         }
         let node = baton(&dev, &["node", name]);
@@ -84,8 +84,8 @@ fn the_event_logs_of_four_vendors_and_ipmi_are_told_once_and_cleared() {
     let names = [0, 1, 2, 3, 4].map(|number| format!("sim-0000{number}"));
     let log_with = |name: &str, total: u8| {
         eventually("the event log", || {
-            let told = get(dev.admin(1), &format!("/admin/v1/nodes/{name}/sensors"))?;
-            (told["log"]["total"] == total).then(|| told["log"]["entries"].clone())
+            let sensors = get(dev.admin(1), &format!("/admin/v1/nodes/{name}/sensors"))?;
+            (sensors["log"]["total"] == total).then(|| sensors["log"]["entries"].clone())
         })
     };
     let breaks = |part: &str| {

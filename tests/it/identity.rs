@@ -1,8 +1,8 @@
 //! The identity of a conductor: only one process may have it, at the address in the cluster's
 //! membership.
 
-use crate::faults::lives;
-use crate::rack::{Conductor, Place, Rack};
+use crate::faults::incarnation;
+use crate::rack::{Conductor, Endpoint, Rack};
 use crate::support::eventually;
 use std::path::Path;
 use std::process::Command;
@@ -12,11 +12,11 @@ pub(crate) fn one_identity_twice(rack: &mut Rack, root: &Path) {
     let first = rack.at(1);
     let id = first.id().expect("it answers");
     // With the same data directory.
-    let mut twin = Conductor::new(&first.host, Place::loopback(), &root.join("twin"), "");
+    let mut twin = Conductor::new(&first.host, Endpoint::loopback(), &root.join("twin"), "");
     let config = std::fs::read_to_string(first.config()).expect("there");
     std::fs::write(twin.config(), &config).expect("written");
-    let said = twin.start_and_fail();
-    assert!(said.contains("in use by another process"), "{said}");
+    let log = twin.start_and_fail();
+    assert!(log.contains("in use by another process"), "{log}");
     // With a copy of the directory, and otherwise the same configuration.
     let copy = twin.data();
     let copied = Command::new("cp")
@@ -29,12 +29,12 @@ pub(crate) fn one_identity_twice(rack: &mut Rack, root: &Path) {
         &copy.display().to_string(),
     );
     std::fs::write(twin.config(), moved).expect("written");
-    let said = twin.start_and_fail();
-    assert!(said.contains("already running"), "{said}");
+    let log = twin.start_and_fail();
+    assert!(log.contains("already running"), "{log}");
     // With the same host name and an empty directory: the process waits for the first one to end,
     // and gives up.
     std::fs::remove_dir_all(&copy).expect("removed");
-    twin.configure(&format!("join = [\"{}\"]", rack.at(2).place.peer()));
+    twin.configure(&format!("join = [\"{}\"]", rack.at(2).endpoint.peer()));
     let refused = twin.cluster_error(&["join"]);
     assert!(refused.contains("which is alive"), "{refused}");
     rack.write(1);
@@ -48,8 +48,8 @@ pub(crate) fn a_copy_during_a_pause(rack: &mut Rack, root: &Path) {
     let leader = rack.leader();
     let victim = leader % 3 + 1;
     let host = rack.at(victim).host.clone();
-    let (id, before) = (rack.at(victim).id(), lives(rack, victim));
-    let mut twin = Conductor::new(&host, Place::loopback(), &root.join("elsewhere"), "");
+    let (id, before) = (rack.at(victim).id(), incarnation(rack, victim));
+    let mut twin = Conductor::new(&host, Endpoint::loopback(), &root.join("elsewhere"), "");
     let copied = Command::new("cp")
         .arg("-r")
         .args([rack.at(victim).data(), twin.data()])
@@ -68,13 +68,13 @@ pub(crate) fn a_copy_during_a_pause(rack: &mut Rack, root: &Path) {
     let ended = eventually("the end of the copy", || child.try_wait().expect("a child"));
     // This exit code keeps the service manager from restarting it.
     assert_eq!(ended.code(), Some(78), "{}", twin.log());
-    let said = twin.log();
-    assert!(said.contains("already running"), "{said}");
+    let log = twin.log();
+    assert!(log.contains("already running"), "{log}");
     rack.write(victim);
     rack.settle();
     assert_eq!(rack.at(victim).id(), id);
     assert!(
-        lives(rack, victim) > before,
+        incarnation(rack, victim) > before,
         "the pause did not end its session, so nothing was tried"
     );
 }
@@ -82,8 +82,8 @@ pub(crate) fn a_copy_during_a_pause(rack: &mut Rack, root: &Path) {
 #[test]
 fn a_conductor_that_comes_back_under_another_address_is_found_there() {
     let dir = tempfile::tempdir().expect("a directory");
-    let places: Vec<Place> = (0..3).map(|_| Place::loopback()).collect();
-    let mut rack = Rack::found(dir.path(), &places, None);
+    let places: Vec<Endpoint> = (0..3).map(|_| Endpoint::loopback()).collect();
+    let mut rack = Rack::configure(dir.path(), &places, None);
     rack.start_all();
     rack.write(1);
     moves(&mut rack);
@@ -96,7 +96,7 @@ fn moves(rack: &mut Rack) {
     let mover = rack.leader() % 3 + 1;
     let host = rack.at(mover).host.clone();
     rack.at_mut(mover).stop();
-    let (old, new) = (rack.at(mover).place.peer(), Place::loopback().peer());
+    let (old, new) = (rack.at(mover).endpoint.peer(), Endpoint::loopback().peer());
     let config = std::fs::read_to_string(rack.at(mover).config()).expect("there");
     assert!(config.contains(&old), "{config}");
     let config = config.replace(&old, &new);

@@ -110,7 +110,7 @@ impl<'a> Node<'a> {
     }
 
     /// Waits until the node is in this state and not locked, whatever states come before.
-    fn rests(&self, state: &str) {
+    fn await_unlocked_in(&self, state: &str) {
         eventually(state, || {
             let node = self.record();
             (node["provision_state"] == state && node["reservation"].is_null()).then_some(())
@@ -167,7 +167,7 @@ impl<'a> Node<'a> {
     /// Waits until the agent is in this step, and the node waits for it.
     fn waits_in(&self, state: &str, step: &str) {
         eventually(step, || self.has_done("step-started", step).then_some(()));
-        self.rests(state);
+        self.await_unlocked_in(state);
     }
 
     fn is_on(&self) -> bool {
@@ -340,7 +340,7 @@ fn an_aborted_service_returns_the_machine_to_its_instance() {
         node.waits_in("service wait", "burnin_cpu");
         node.provision("abort");
         // It is `service failed` until the instance has been started.
-        node.rests("active");
+        node.await_unlocked_in("active");
         node.runs_from_its_disk();
         assert!(!node.has_valid_token());
     }
@@ -361,7 +361,7 @@ fn a_node_that_waits_for_its_agent_obeys_its_operator() {
     let vif = "0b5a6f0e-5c1d-4c55-9d0b-2f6f3c1e7a11";
     node.must("POST", "/vifs", &json!({ "id": vif }));
     node.provision("active");
-    node.rests("wait call-back");
+    node.await_unlocked_in("wait call-back");
 
     node.must("DELETE", &format!("/vifs/{vif}"), &Value::Null);
     assert_eq!(node.must("GET", "/vifs", &Value::Null)["vifs"], json!([]));
@@ -373,14 +373,14 @@ fn a_node_that_waits_for_its_agent_obeys_its_operator() {
             .filter(|last| *last != boot && last["device"] == "network")
     });
 
-    node.rests("wait call-back");
+    node.await_unlocked_in("wait call-back");
     node.switch("power off", "power off");
     let edges = node.entries("journal", "edge");
     other.await_power_sync();
     assert!(!node.is_on());
     assert_eq!(node.entries("journal", "edge"), edges, "it stays off");
 
-    node.rests("wait call-back");
+    node.await_unlocked_in("wait call-back");
     assert_eq!(
         node.send("DELETE", "", &Value::Null),
         None,
@@ -413,8 +413,8 @@ fn an_emergency_power_off_ends_a_deployment_and_a_cleaning_for_good() {
     let output = dev.baton(1, &["power", "off", "--emergency", "*"]);
     assert!(output.status.success(), "{output:?}");
     assert!(!cleaned.is_on() && !deployed.is_on());
-    cleaned.rests("clean failed");
-    deployed.rests("deploy failed");
+    cleaned.await_unlocked_in("clean failed");
+    deployed.await_unlocked_in("deploy failed");
     // Power sync now enforces the power-off.
     deployed.press_the_button();
     eventually("power sync", || (!deployed.is_on()).then_some(()));

@@ -1,7 +1,7 @@
 //! API users of a real Keystone: the permissions of operators, projects and unrelated users, tested
 //! through openstacksdk.
 
-use crate::rack::Place;
+use crate::rack::Endpoint;
 use crate::support::{BATON, eventually, get, on_path};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
@@ -21,10 +21,10 @@ fn callers_may_do_what_their_roles_and_projects_grant() {
         .spawn()
         .unwrap();
     let mut keystone = String::new();
-    let mut said = BufReader::new(callers.stdout.take().unwrap());
-    said.read_line(&mut keystone).unwrap();
+    let mut stdout = BufReader::new(callers.stdout.take().unwrap());
+    stdout.read_line(&mut keystone).unwrap();
 
-    let port = Place::loopback().port;
+    let port = Endpoint::loopback().port;
     let peer = port + 2;
     let config = format!(
         "[DEFAULT]\nhost = \"one\"\nauth_strategy = \"keystone\"\nenabled_hardware_types = [\"fake-hardware\"]\n\

@@ -3,7 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
-use crate::rack::{Place, Rack};
+use crate::rack::{Endpoint, Rack};
 use crate::support::{BATON, eventually, exchange, get};
 use serde_json::json;
 use std::io::{Read as _, Write as _};
@@ -59,9 +59,9 @@ fn provide(port: u16) {
 #[test]
 fn a_conductor_with_3_gib_refuses_the_worst_requests_and_goes_on() {
     let dir = tempfile::tempdir().unwrap();
-    let place = Place::loopback();
+    let place = Endpoint::loopback();
     let port = place.port;
-    let rack = Rack::found(dir.path(), &[place], None);
+    let rack = Rack::configure(dir.path(), &[place], None);
     let mut limited = Command::new("sh");
     limited.args([
         "-c",
@@ -128,8 +128,8 @@ fn a_conductor_with_3_gib_refuses_the_worst_requests_and_goes_on() {
 #[test]
 fn control_sequences_of_users_do_not_reach_the_terminal() {
     let dir = tempfile::tempdir().unwrap();
-    let place = Place::loopback();
-    let mut rack = Rack::found(dir.path(), &[place], None);
+    let place = Endpoint::loopback();
+    let mut rack = Rack::configure(dir.path(), &[place], None);
     rack.start_all();
     // The error quotes the name.
     let mut command = Command::new(BATON);

@@ -7,7 +7,7 @@ use baton_bmc::redfish::RedfishConfig;
 use baton_config::{Config, Environment, Spec};
 
 /// Formats the values that `Process::reload` distributes to the parts of a conductor.
-fn handed_out(config: &Config) -> String {
+fn distributed(config: &Config) -> String {
     let parts = (
         Settings::from(config),
         ApiOptions::from(config),
@@ -52,13 +52,13 @@ fn every_option_that_is_marked_live_reaches_a_running_conductor() {
     let file = "[nova]\nauth_type = \"none\"\nendpoint_override = \"http://nova\"\n[deploy]\nfast_track = true\n\
                 [conductor]\nautomated_cleaning_step_source = \"hybrid\"\n[sensor_data]\nsend_sensor_data = true\n";
     let base = Config::parse("", file, &Environment::empty()).expect("valid");
-    let before = handed_out(&base);
+    let before = distributed(&base);
     let live = base.specs().filter(|spec| {
         let name = spec.name();
         spec.is_live() && !spec.is_planned() && !READ_WHEN_NEEDED.contains(&name.as_str())
     });
     let without_effect: Vec<String> = live
-        .filter(|spec| handed_out(&with_another(&base, spec, file)) == before)
+        .filter(|spec| distributed(&with_another(&base, spec, file)) == before)
         .map(Spec::name)
         .collect();
     assert_eq!(without_effect, [""; 0]);

@@ -35,7 +35,7 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
         "--boot-interface",
         "ipxe",
     ]);
-    let ask = |method: &str, path: &str, body: Value| {
+    let send = |method: &str, path: &str, body: Value| {
         exchange(dev.api(1), method, path, &body.to_string()).expect(path)
     };
     let uuid = dev.nodes(1)[&name]["uuid"].clone();
@@ -44,7 +44,7 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
         get(dev.api(1), &format!("/v1/ports?node={name}")).expect("ports")["ports"][0].take();
     let path = format!("/v1/ports/{}", card["uuid"].as_str().expect("a port"));
     client.run(&["node", "maintenance", "set", &name]);
-    ask(
+    send(
         "PATCH",
         &path,
         json!([{"op": "add", "path": "/local_link_connection", "value": link}]),
@@ -64,8 +64,8 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
             .to_string()
     };
 
-    let said = client.refused(&["node", "vif", "attach", &name, "mistyped"]);
-    assert!(said.contains("Neutron has no port mistyped"), "{said}");
+    let error = client.refused(&["node", "vif", "attach", &name, "mistyped"]);
+    assert!(error.contains("Neutron has no port mistyped"), "{error}");
     client.run(&["node", "vif", "attach", &name, &cloud.user_port(&home)]);
 
     // The machine is not started before its switch port is configured.
@@ -88,7 +88,7 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
     cloud.revoke_tokens();
     cloud.fault(|faults| faults.switches_wait = false);
     let event = json!({"event": "network.bind_port", "port_id": port["id"], "mac_address": card["address"], "status": "ACTIVE"});
-    ask("POST", "/v1/events", json!({"events": [event]}));
+    send("POST", "/v1/events", json!({"events": [event]}));
     assert!(live().contains("Neutron reports its port"), "{}", live());
     reaches(&dev, 1, &name, "active");
     assert_eq!(networks(), [&*home]);
@@ -100,14 +100,14 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
             "node_uuid": uuid, "address": format!("02:00:00:00:01:0{number}"), "local_link_connection": link,
             "physical_network": network, "portgroup_uuid": group, "pxe_enabled": false,
         });
-        ask("POST", "/v1/ports", port);
+        send("POST", "/v1/ports", port);
     };
     let vif = cloud.user_port(&second);
     add(1, "storage", &Value::Null);
-    let said = client.refused(&["node", "vif", "attach", &name, &vif]);
-    assert!(said.contains("in the physical network racks"), "{said}");
+    let error = client.refused(&["node", "vif", "attach", &name, &vif]);
+    assert!(error.contains("in the physical network racks"), "{error}");
     let group = json!({"node_uuid": uuid, "mode": "802.3ad", "properties": {"miimon": 100}});
-    let group = ask("POST", "/v1/portgroups", group);
+    let group = send("POST", "/v1/portgroups", group);
     client.run(&["node", "maintenance", "set", &name]);
     add(2, "racks", &group["uuid"]);
     add(3, "racks", &group["uuid"]);
@@ -158,23 +158,23 @@ fn refusals_of_neutron_end_the_work_and_its_ports_follow_the_records() {
     dev.join_cloud("", &sections(&cloud));
     let name = machine(&dev, &mut Client::start(&dev, 1), "redfish");
     let node = format!("/v1/nodes/{name}");
-    let ask = |method: &str, path: &str, body: Value| {
+    let send = |method: &str, path: &str, body: Value| {
         let response = exchange(dev.api(1), method, path, &body.to_string());
         response.unwrap_or_else(|| panic!("{method} {path} {body} was refused"))
     };
     let set = |path: &str, field: &str, value: Value| {
-        ask(
+        send(
             "PATCH",
             path,
             json!([{"op": "add", "path": field, "value": value}]),
         );
     };
-    let provision = |body: Value| ask("PUT", &format!("{node}/states/provision"), body);
-    let fails = |words: &str| {
+    let provision = |body: Value| send("PUT", &format!("{node}/states/provision"), body);
+    let fails = |expected: &str| {
         provision(json!({"target": "active"}));
         let error = reaches(&dev, 1, &name, "deploy failed")["last_error"].to_string();
         assert!(
-            error.contains(words) && dev.logs().contains(words),
+            error.contains(expected) && dev.logs().contains(expected),
             "{error}"
         );
     };
@@ -210,7 +210,7 @@ fn refusals_of_neutron_end_the_work_and_its_ports_follow_the_records() {
     set(&node, "/maintenance", true.into());
     set(&node, "/network_interface", "flat".into());
     set(&node, "/maintenance", false.into());
-    ask("POST", &format!("{node}/vifs"), json!({"id": vif}));
+    send("POST", &format!("{node}/vifs"), json!({"id": vif}));
     provision(json!({"target": "active"}));
     reaches(&dev, 1, &name, "active");
     // Servicing keeps the port of the instance, so it needs none in the network for ramdisks.

@@ -20,8 +20,8 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
         .spawn()
         .expect("run `scripts/setup nightly`");
     let mut keystone = String::new();
-    let mut said = BufReader::new(cloud.stdout.take().expect("piped"));
-    said.read_line(&mut keystone).expect("it speaks");
+    let mut stdout = BufReader::new(cloud.stdout.take().expect("piped"));
+    stdout.read_line(&mut keystone).expect("it speaks");
     let keystone = keystone.trim();
     assert!(keystone.starts_with("http"), "the services did not start");
 
@@ -37,12 +37,12 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
     writeln!(input).expect("it reads");
     let has_passed = cloud.wait().expect("it ends").success();
     let logs = dev.logs();
-    let is_trouble = |line: &&str| line.contains("WARN") || line.contains("ERROR");
-    let trouble: Vec<_> = logs.lines().filter(is_trouble).collect();
+    let is_problem = |line: &&str| line.contains("WARN") || line.contains("ERROR");
+    let problems: Vec<_> = logs.lines().filter(is_problem).collect();
     assert!(
         has_passed,
         "the conductors have logged:\n{}",
-        trouble.join("\n")
+        problems.join("\n")
     );
     // Not `stop`, which calls the API without a token.
     drop(dev);

@@ -113,7 +113,7 @@ impl Site {
         }
     }
 
-    fn is_refused(&self, words: &str) {
+    fn is_refused(&self, expected: &str) {
         // Not with the client, which would retry for ten seconds.
         let url = format!(
             "http://127.0.0.1:{}/v1/nodes/{}/states/provision",
@@ -134,10 +134,10 @@ impl Site {
                 r#"{"target": "active", "configdrive": {"user_data": "x"}}"#,
             ])
             .output();
-        let answer = String::from_utf8(output.unwrap().stdout).unwrap();
+        let response = String::from_utf8(output.unwrap().stdout).unwrap();
         assert!(
-            answer.starts_with("HTTP/1.1 503") && answer.contains(words),
-            "{answer}"
+            response.starts_with("HTTP/1.1 503") && response.contains(expected),
+            "{response}"
         );
     }
 

@@ -1,6 +1,6 @@
 //! The operator procedures of the runbooks, on real processes: every command of `baton cluster`.
 
-use crate::rack::{Conductor, Place};
+use crate::rack::{Conductor, Endpoint};
 use crate::support::eventually;
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt as _;
@@ -9,7 +9,7 @@ use std::path::Path;
 fn conductor(root: &Path, n: usize) -> Conductor {
     let host = format!("c{n}");
     let extra = "voter_lost_after_ms = 2000";
-    Conductor::new(&host, Place::loopback(), &root.join(&host), extra)
+    Conductor::new(&host, Endpoint::loopback(), &root.join(&host), extra)
 }
 
 fn status(conductor: &Conductor) -> Option<Value> {
@@ -48,16 +48,16 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
     let mut all: Vec<Conductor> = (1..=6).map(|n| conductor(dir.path(), n)).collect();
 
     // A conductor with an uninitialised data directory does not start a cluster of its own.
-    let said = all[0].start_and_fail();
-    assert!(said.contains("baton cluster init"), "{said}");
+    let log = all[0].start_and_fail();
+    assert!(log.contains("baton cluster init"), "{log}");
     let made = all[0].cluster_ok(&["init"]);
     assert!(made.contains("with conductor 1 (c1)"), "{made}");
     assert!(all[0].cluster_error(&["init"]).contains("is not empty"));
     all[0].start();
-    let via = all[0].place.peer();
+    let via = all[0].endpoint.peer();
     for n in 2..=6 {
-        let told = all[n - 1].cluster_ok(&["join", "--via", &via]);
-        assert!(told.contains("can join cluster"), "{told}");
+        let printed = all[n - 1].cluster_ok(&["join", "--via", &via]);
+        assert!(printed.contains("can join cluster"), "{printed}");
         all[n - 1].start();
         let (votes, learns) = match n {
             2 => (1, 1),
@@ -141,8 +141,8 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
     let ended = eventually("its end", || child.try_wait().expect("a child"));
     assert!(ended.success(), "{}", all[number].log());
     wait_for_voters(&all[0], 5, 0);
-    let said = all[number].start_and_fail();
-    assert!(said.contains("not a member of a cluster"), "{said}");
+    let log = all[number].start_and_fail();
+    assert!(log.contains("not a member of a cluster"), "{log}");
 
     // A dead conductor is removed; a live one is not removed without force.
     let alive = all[0].cluster_error(&["remove", "c3"]);
@@ -167,8 +167,8 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
     assert_eq!(gone, 4);
 
     // The removed conductor restarts with its old disk, and reports that it was removed.
-    let said = all[dead].start_and_fail();
-    assert!(said.contains("was removed from the cluster"), "{said}");
+    let log = all[dead].start_and_fail();
+    assert!(log.contains("was removed from the cluster"), "{log}");
 
     // A backup of the running cluster, from any member, becomes a cluster of its own.
     let file = dir.path().join("backup");
@@ -190,8 +190,8 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
         }
     }
     let mut new = conductor(dir.path(), 9);
-    let told = new.cluster_ok(&["restore", &path]);
-    assert!(told.contains("with 60 nodes"), "{told}");
+    let printed = new.cluster_ok(&["restore", &path]);
+    assert!(printed.contains("with 60 nodes"), "{printed}");
     assert!(
         new.cluster_error(&["restore", &path])
             .contains("is not empty")
@@ -213,10 +213,10 @@ fn a_start_tells_what_a_check_of_the_configuration_would() {
     let text = std::fs::read_to_string(one.config()).expect("readable");
     let text = format!("{text}[redfish]\nboot_mode_config_timeout = 1\n");
     std::fs::write(one.config(), text).expect("writable");
-    let said = one.start_and_fail();
+    let log = one.start_and_fail();
     assert!(
-        said.contains("`redfish.boot_mode_config_timeout` is accepted but has no effect"),
-        "{said}"
+        log.contains("`redfish.boot_mode_config_timeout` is accepted but has no effect"),
+        "{log}"
     );
 }
 
@@ -263,8 +263,8 @@ fn assert_private(path: &Path) {
 #[test]
 fn a_lost_majority_is_replaced_by_what_the_last_one_knows() {
     let dir = tempfile::tempdir().expect("a directory");
-    let places: Vec<Place> = (0..3).map(|_| Place::loopback()).collect();
-    let mut rack = crate::rack::Rack::found(dir.path(), &places, None);
+    let places: Vec<Endpoint> = (0..3).map(|_| Endpoint::loopback()).collect();
+    let mut rack = crate::rack::Rack::configure(dir.path(), &places, None);
     rack.start_all();
     rack.write(1);
     rack.write(2);
@@ -287,8 +287,8 @@ fn a_lost_majority_is_replaced_by_what_the_last_one_knows() {
     let last = rack.at_mut(3);
     std::fs::rename(last.data(), last.dir.join("old")).expect("moved");
     last.configure("");
-    let told = last.cluster_ok(&["restore", &path]);
-    assert!(told.contains("with 2 nodes"), "{told}");
+    let printed = last.cluster_ok(&["restore", &path]);
+    assert!(printed.contains("with 2 nodes"), "{printed}");
     last.start();
     eventually("the new cluster to have all", || {
         (last.nodes()?.len() == 2 && last.enroll("after")).then_some(())
@@ -325,7 +325,7 @@ fn the_admin_endpoint_speaks_tls_to_those_who_know_its_authority() {
         "plain HTTP was answered"
     );
     // An address that the certificate does not cover is rejected.
-    let address = one.place.admin();
+    let address = one.endpoint.admin();
     let refused = one.cluster_error(&["status", "--admin", &address]);
     assert!(refused.contains("certificate"), "{refused}");
     one.stop();

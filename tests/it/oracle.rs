@@ -12,9 +12,9 @@ fn run(arguments: &[&str]) {
         .args(arguments)
         .output()
         .expect("it starts");
-    let told = String::from_utf8_lossy(&ended.stdout);
-    let wrong = String::from_utf8_lossy(&ended.stderr);
-    assert!(ended.status.success(), "{told}\n{wrong}");
+    let stdout = String::from_utf8_lossy(&ended.stdout);
+    let stderr = String::from_utf8_lossy(&ended.stderr);
+    assert!(ended.status.success(), "{stdout}\n{stderr}");
 }
 
 #[test]

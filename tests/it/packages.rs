@@ -10,14 +10,14 @@ fn the_package_and_the_role_make_a_cluster_of_three_hosts() {
     let run = |script: &str, argument: &str| {
         let ended = Command::new(root.join(script)).arg(argument).output();
         let ended = ended.expect("it starts");
-        let told = String::from_utf8_lossy(&ended.stdout).into_owned();
-        let wrong = String::from_utf8_lossy(&ended.stderr);
-        assert!(ended.status.success(), "{told}\n{wrong}");
-        told
+        let stdout = String::from_utf8_lossy(&ended.stdout).into_owned();
+        let stderr = String::from_utf8_lossy(&ended.stderr);
+        assert!(ended.status.success(), "{stdout}\n{stderr}");
+        stdout
     };
     let made = run("scripts/package", BATON);
     let package = made.lines().find(|line| line.ends_with(".deb"));
     assert!(made.contains(".rpm"), "{made}");
-    let told = run("tests/ansible/run", package.expect("a Debian package"));
-    assert!(told.contains("conductors  2 of 3 up"), "{told}");
+    let printed = run("tests/ansible/run", package.expect("a Debian package"));
+    assert!(printed.contains("conductors  2 of 3 up"), "{printed}");
 }

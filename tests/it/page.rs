@@ -1,6 +1,6 @@
 //! The dashboard in a browser, the Prometheus alert rules, and the export of traces.
 
-use crate::rack::{Conductor, Place};
+use crate::rack::{Conductor, Endpoint};
 use crate::support::{Dev, eventually, exchange, on_path};
 use serde_json::json;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -24,8 +24,8 @@ fn the_page_works_in_a_browser() {
         .spawn()
         .expect("Python starts");
     let mut line = String::new();
-    let mut said = BufReader::new(browser.stdout.take().expect("piped"));
-    said.read_line(&mut line).expect("it speaks");
+    let mut stdout = BufReader::new(browser.stdout.take().expect("piped"));
+    stdout.read_line(&mut line).expect("it speaks");
     if line == "kill\n" {
         dev.kill(1);
         let mut input = browser.stdin.take().expect("piped");
@@ -42,8 +42,8 @@ fn alerts_come_when_they_should() {
     let mut promtool = Command::new("promtool");
     let checked = promtool.args(["test", "rules"]).arg(rules).output();
     let checked = checked.expect("run scripts/setup");
-    let told = String::from_utf8_lossy(&checked.stderr);
-    assert!(checked.status.success(), "{told}");
+    let stderr = String::from_utf8_lossy(&checked.stderr);
+    assert!(checked.status.success(), "{stderr}");
 }
 
 #[test]
@@ -56,10 +56,10 @@ fn a_collector_reads_the_traces() {
         .stdout(Stdio::piped())
         .spawn()
         .expect("Python starts");
-    let mut said = BufReader::new(collector.stdout.take().expect("piped")).lines();
-    let mut next = || said.next().expect("it speaks").expect("text");
+    let mut lines = BufReader::new(collector.stdout.take().expect("piped")).lines();
+    let mut next = || lines.next().expect("it speaks").expect("text");
     let endpoint = format!("otlp_endpoint = \"http://127.0.0.1:{}\"\n", next());
-    let mut one = Conductor::new("c1", Place::loopback(), dir.path(), "");
+    let mut one = Conductor::new("c1", Endpoint::loopback(), dir.path(), "");
     let config = std::fs::read_to_string(one.config()).expect("readable");
     std::fs::write(one.config(), config + &endpoint).expect("writable");
     one.cluster_ok(&["init"]);

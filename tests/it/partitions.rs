@@ -1,6 +1,6 @@
 //! Partitions of a cluster with certificates, each conductor in a network namespace of its own.
 
-use crate::rack::{Conductor, Place, Rack};
+use crate::rack::{Conductor, Endpoint, Rack};
 use crate::support::{BATON, eventually, without_rights};
 use std::path::Path;
 use std::process::Command;
@@ -67,8 +67,8 @@ impl Network {
         format!("10.213.{}.{n}", self.subnet)
     }
 
-    fn place(&self, n: u32) -> Place {
-        Place {
+    fn place(&self, n: u32) -> Endpoint {
+        Endpoint {
             ip: self.ip(n).parse().expect("an address"),
             port: 6385,
             namespace: Some(self.space(n)),
@@ -128,8 +128,8 @@ fn a_cluster_goes_on_where_the_majority_is_and_heals() {
     let dir = tempfile::tempdir().expect("a directory");
     let tls = dir.path().join("tls");
     certificates(&tls);
-    let places: Vec<Place> = (1..=3).map(|n| network.place(n)).collect();
-    let mut rack = Rack::found(dir.path(), &places, Some(&tls));
+    let places: Vec<Endpoint> = (1..=3).map(|n| network.place(n)).collect();
+    let mut rack = Rack::configure(dir.path(), &places, Some(&tls));
     rack.start_all();
     rack.write(1);
 
@@ -181,9 +181,9 @@ fn a_cluster_goes_on_where_the_majority_is_and_heals() {
     // A conductor without a certificate of the cluster is refused.
     let mut stranger = Conductor::new(
         "c4",
-        Place {
+        Endpoint {
             ip: network.ip(254).parse().expect("an address"),
-            ..Place::loopback()
+            ..Endpoint::loopback()
         },
         &dir.path().join("c4"),
         "",
@@ -195,10 +195,10 @@ fn a_cluster_goes_on_where_the_majority_is_and_heals() {
         .status();
     assert!(made.expect("baton runs").success());
     stranger.configure(&crate::rack::tls_options(&foreign, "c4"));
-    let refused = stranger.cluster_error(&["join", "--via", &rack.at(1).place.peer()]);
+    let refused = stranger.cluster_error(&["join", "--via", &rack.at(1).endpoint.peer()]);
     assert!(refused.contains("certificate"), "{refused}");
-    let said = stranger.start_and_fail();
-    assert!(said.contains("not a member of a cluster"), "{said}");
+    let log = stranger.start_and_fail();
+    assert!(log.contains("not a member of a cluster"), "{log}");
     stranger.configure("");
     let open = stranger.start_and_fail();
     assert!(open.contains("baton cluster certs"), "{open}");

@@ -19,7 +19,7 @@ pub(crate) const TOKEN: &str = "open-sesame";
 
 /// The address, the ports and the network namespace of a conductor.
 #[derive(Clone)]
-pub(crate) struct Place {
+pub(crate) struct Endpoint {
     pub(crate) ip: IpAddr,
     /// The API port. The admin endpoint and the peer listener use the next two ports.
     pub(crate) port: u16,
@@ -27,7 +27,7 @@ pub(crate) struct Place {
     pub(crate) namespace: Option<String>,
 }
 
-impl Place {
+impl Endpoint {
     fn address(&self, offset: u16) -> SocketAddr {
         SocketAddr::new(self.ip, self.port + offset)
     }
@@ -69,7 +69,7 @@ impl Place {
 /// One conductor, running or not.
 pub(crate) struct Conductor {
     pub(crate) host: String,
-    pub(crate) place: Place,
+    pub(crate) endpoint: Endpoint,
     pub(crate) dir: PathBuf,
     pub(crate) child: Option<Child>,
     /// A library for `LD_PRELOAD`, used at every start.
@@ -78,11 +78,11 @@ pub(crate) struct Conductor {
 
 impl Conductor {
     /// A conductor whose files are in `dir`, with `extra` in its `[cluster]` section.
-    pub(crate) fn new(host: &str, place: Place, dir: &Path, extra: &str) -> Self {
+    pub(crate) fn new(host: &str, endpoint: Endpoint, dir: &Path, extra: &str) -> Self {
         std::fs::create_dir_all(dir.join("faults")).unwrap();
         let conductor = Self {
             host: host.to_owned(),
-            place,
+            endpoint,
             dir: dir.to_owned(),
             child: None,
             preload: None,
@@ -92,7 +92,7 @@ impl Conductor {
     }
 
     pub(crate) fn configure(&self, extra: &str) {
-        let place = &self.place;
+        let place = &self.endpoint;
         let config = format!(
             "[DEFAULT]\nhost = \"{}\"\nenabled_hardware_types = [\"fake-hardware\"]\n\
              [conductor]\nsync_power_state_interval = 60\nautomated_clean = false\n\
@@ -123,7 +123,7 @@ impl Conductor {
 
     /// A command in the conductor's network.
     fn command(&self, program: &str) -> Command {
-        match &self.place.namespace {
+        match &self.endpoint.namespace {
             Some(namespace) => {
                 let mut command = Command::new("ip");
                 command.args(["netns", "exec", namespace, program]);
@@ -197,8 +197,7 @@ impl Conductor {
         assert!(status.success(), "{}: {}", self.host, self.log());
     }
 
-    // --- What it
-    // says -------------------------------------------------------------------------------
+    // --- What it says ----------------------------------------------------------------------------
 
     /// `baton cluster …` with this conductor's configuration.
     pub(crate) fn cluster(&self, arguments: &[&str]) -> Output {
@@ -229,19 +228,19 @@ impl Conductor {
     }
 
     pub(crate) fn api(&self, method: &str, path: &str, body: &Value) -> Option<(u16, Value)> {
-        ask(self.place.address(0), method, path, body)
+        request(self.endpoint.address(0), method, path, body)
     }
 
     pub(crate) fn admin(&self, path: &str) -> Option<Value> {
-        match ask(self.place.address(1), "GET", path, &Value::Null) {
-            Some((200, answer)) => Some(answer),
+        match request(self.endpoint.address(1), "GET", path, &Value::Null) {
+            Some((200, body)) => Some(body),
             _ => None,
         }
     }
 
     /// Posts to the admin endpoint.
-    pub(crate) fn operate(&self, path: &str, body: &Value) -> Option<(u16, Value)> {
-        ask(self.place.address(1), "POST", path, body)
+    pub(crate) fn admin_post(&self, path: &str, body: &Value) -> Option<(u16, Value)> {
+        request(self.endpoint.address(1), "POST", path, body)
     }
 
     /// The conductor's id.
@@ -306,7 +305,7 @@ pub(crate) struct Rack {
 impl Rack {
     /// Configures the initial members at these endpoints. `tls` is the directory with the
     /// certificates.
-    pub(crate) fn found(root: &Path, places: &[Place], tls: Option<&Path>) -> Self {
+    pub(crate) fn configure(root: &Path, places: &[Endpoint], tls: Option<&Path>) -> Self {
         let mut peers = String::new();
         for (id, place) in (1..).zip(places) {
             write!(peers, "\"{id}@{}\", ", place.peer()).unwrap();
@@ -415,7 +414,7 @@ pub(crate) fn tls_options(dir: &Path, host: &str) -> String {
 }
 
 /// One request on a connection of its own.
-fn ask(address: SocketAddr, method: &str, path: &str, body: &Value) -> Option<(u16, Value)> {
+fn request(address: SocketAddr, method: &str, path: &str, body: &Value) -> Option<(u16, Value)> {
     let body = if body.is_null() {
         String::new()
     } else {
@@ -431,9 +430,9 @@ fn ask(address: SocketAddr, method: &str, path: &str, body: &Value) -> Option<(u
         body.len()
     )
     .ok()?;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).ok()?;
-    let text = String::from_utf8_lossy(&answer);
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).ok()?;
+    let text = String::from_utf8_lossy(&response);
     let (head, body) = text.split_once("\r\n\r\n")?;
     let status = head.split(' ').nth(1)?.parse().ok()?;
     Some((status, serde_json::from_str(body).unwrap_or(Value::Null)))

@@ -13,7 +13,7 @@
     reason = "a test of real processes"
 )]
 
-use crate::rack::Place;
+use crate::rack::Endpoint;
 use crate::support::{BATON, eventually, exchange, get, without_rights};
 use serde_json::{Value, json};
 use std::io::{Read as _, Write as _};
@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 
 /// Without hardware virtualisation the ramdisk boots in half a minute, on a busy machine in
 /// several.
-const PATIENCE: Duration = Duration::from_secs(400);
+const TIMEOUT: Duration = Duration::from_secs(400);
 
 struct Running(Child);
 
@@ -39,7 +39,7 @@ impl Drop for Running {
 
 /// How the machine boots.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Boots {
+enum BootMethod {
     /// With a BIOS from virtual media; the machine's network is NATed by this host.
     Media,
     /// With UEFI over a network with a DHCP server.
@@ -51,7 +51,7 @@ const TAP: &str = "batontest";
 const NETWORK: &str = "192.168.77";
 
 struct Lab {
-    boots: Boots,
+    boots: BootMethod,
     tools: PathBuf,
     dir: tempfile::TempDir,
     port: u16,
@@ -65,14 +65,14 @@ fn shell(line: &str) -> bool {
 
 impl Drop for Lab {
     fn drop(&mut self) {
-        if self.boots == Boots::Network {
+        if self.boots == BootMethod::Network {
             shell(&format!("ip link delete {TAP}"));
         }
     }
 }
 
 impl Lab {
-    fn start(boots: Boots) -> Option<Self> {
+    fn start(boots: BootMethod) -> Option<Self> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
         let tools = root.join("target/machine");
         // The tests share this directory, so the build runs under a lock.
@@ -84,23 +84,23 @@ impl Lab {
             .output()
             .unwrap();
         if !built.status.success() {
-            let why = String::from_utf8_lossy(&built.stderr);
+            let stderr = String::from_utf8_lossy(&built.stderr);
             without_rights(&format!(
-                "the parts of a virtual machine could not be made: {why}"
+                "the parts of a virtual machine could not be made: {stderr}"
             ));
             return None;
         }
         let dir = tempfile::tempdir().unwrap();
-        let port = Place::loopback().port;
+        let port = Endpoint::loopback().port;
         let path = dir.path().display();
         let (agent, files) = (port + 6, port + 3);
         let (listen, url, append) = match boots {
-            Boots::Media => (
+            BootMethod::Media => (
                 format!("127.0.0.1:{files}"),
                 format!("http://10.0.2.2:{files}"),
                 format!("ipa-advertise-host=127.0.0.1 ipa-advertise-port={agent}"),
             ),
-            Boots::Network => {
+            BootMethod::Network => {
                 let listen = format!("{NETWORK}.1:{files}");
                 (listen.clone(), format!("http://{listen}"), String::new())
             }
@@ -126,7 +126,7 @@ impl Lab {
             Running(command.stdout(Stdio::null()).stderr(log).spawn().unwrap())
         };
         let mut running = Vec::new();
-        if boots == Boots::Network {
+        if boots == BootMethod::Network {
             // A test that was killed leaves the tap device behind.
             assert!(shell(&format!(
                 "ip link delete {TAP} 2>/dev/null; ip tuntap add {TAP} mode tap && ip address add {NETWORK}.1/24 dev {TAP} && ip link set {TAP} up"
@@ -158,7 +158,7 @@ impl Lab {
             .env("MACHINE", dir.path())
             .env("AGENT", agent.to_string())
             .env("WEB", (port + 7).to_string());
-        if boots == Boots::Network {
+        if boots == BootMethod::Network {
             machines.env("TAP", TAP);
         }
         running.push(start(&mut machines, "bmc.log"));
@@ -174,10 +174,10 @@ impl Lab {
         })
     }
 
-    fn until<T>(&self, what: &str, look: impl Fn() -> Option<T>) -> T {
+    fn until<T>(&self, what: &str, probe: impl Fn() -> Option<T>) -> T {
         let start = Instant::now();
-        while start.elapsed() < PATIENCE {
-            if let Some(found) = look() {
+        while start.elapsed() < TIMEOUT {
+            if let Some(found) = probe() {
                 return found;
             }
             sleep(Duration::from_millis(200));
@@ -195,7 +195,7 @@ impl Lab {
     }
 
     /// Requests a provision verb, and waits until the node reaches `state` or fails.
-    fn does(&self, body: &Value, state: &str) {
+    fn provision(&self, body: &Value, state: &str) {
         exchange(
             self.port,
             "PUT",
@@ -214,8 +214,8 @@ impl Lab {
     /// Fetches a page from the instance's port 80.
     fn page(&self, path: &str) -> Option<String> {
         let place = match self.boots {
-            Boots::Media => format!("127.0.0.1:{}", self.port + 7),
-            Boots::Network => format!("{NETWORK}.10:80"),
+            BootMethod::Media => format!("127.0.0.1:{}", self.port + 7),
+            BootMethod::Network => format!("{NETWORK}.10:80"),
         };
         let place = place.parse().unwrap();
         let mut stream = TcpStream::connect_timeout(&place, Duration::from_secs(2)).ok()?;
@@ -240,19 +240,19 @@ fn dnsmasq_recipe(root: &Path) -> String {
 
 #[test]
 fn a_real_agent_cleans_and_deploys_a_virtual_machine() {
-    clean_and_deploy(Boots::Media);
+    clean_and_deploy(BootMethod::Media);
 }
 
 #[test]
 fn a_real_agent_cleans_and_deploys_a_uefi_machine_over_ipxe() {
-    clean_and_deploy(Boots::Network);
+    clean_and_deploy(BootMethod::Network);
 }
 
 /// Enrolls the machine and makes its node `manageable`. Returns the UUID.
 fn enroll(lab: &Lab) -> Value {
     let (interface, firmware) = match lab.boots {
-        Boots::Media => ("redfish-virtual-media", "bios"),
-        Boots::Network => ("ipxe", "uefi"),
+        BootMethod::Media => ("redfish-virtual-media", "bios"),
+        BootMethod::Network => ("ipxe", "uefi"),
     };
     let file = |name: &str| format!("file://{}", lab.tools.join(name).display());
     let node = json!({
@@ -271,7 +271,7 @@ fn enroll(lab: &Lab) -> Value {
     let port = json!({"node_uuid": node["uuid"], "address": "02:5a:00:00:00:01"});
     exchange(lab.port, "POST", "/v1/ports", &port.to_string()).expect("a port");
     let mode = json!({"target": firmware}).to_string();
-    lab.does(&json!({"target": "manage"}), "manageable");
+    lab.provision(&json!({"target": "manage"}), "manageable");
     exchange(lab.port, "PUT", "/v1/nodes/vm/states/boot_mode", &mode).expect("the mode is set");
     lab.until("the boot mode to be known", || {
         get(lab.port, "/v1/nodes/vm").filter(|node| node["boot_mode"] == firmware)
@@ -279,12 +279,12 @@ fn enroll(lab: &Lab) -> Value {
     node["uuid"].clone()
 }
 
-fn clean_and_deploy(boots: Boots) {
+fn clean_and_deploy(boots: BootMethod) {
     let Some(lab) = Lab::start(boots) else { return };
     enroll(&lab);
-    lab.does(&json!({"target": "provide"}), "available");
+    lab.provision(&json!({"target": "provide"}), "available");
     let drive = json!({"user_data": "hello from the config drive"});
-    lab.does(&json!({"target": "active", "configdrive": drive}), "active");
+    lab.provision(&json!({"target": "active", "configdrive": drive}), "active");
     let page = lab.until("the instance to answer", || lab.page("/"));
     assert_eq!(page, "the instance is up\n");
     let drive = lab.page("/user_data").expect("it shows its config drive");
@@ -306,7 +306,7 @@ fn a_uefi_machine_boots_from_a_volume_of_a_real_target() {
     const PASSWORD: &str = "a ${b} || c #dddd";
     const INITIATOR: &str = "iqn.2026-12.org.example:vm";
     const VOLUME: &str = "iqn.2026-12.org.example:volume";
-    let Some(lab) = Lab::start(Boots::Network) else {
+    let Some(lab) = Lab::start(BootMethod::Network) else {
         return;
     };
     let uuid = enroll(&lab);
@@ -337,36 +337,36 @@ fn a_uefi_machine_boots_from_a_volume_of_a_real_target() {
         eventually(&line, || shell(&line).then_some(()));
     }
 
-    let ask = |method: &str, path: &str, body: Value| {
+    let send = |method: &str, path: &str, body: Value| {
         exchange(lab.port, method, path, &body.to_string()).expect(path)
     };
     let lacks = |word: &str| {
-        let told = get(lab.port, "/v1/nodes/vm/validate").unwrap()["deploy"].to_string();
-        assert!(told.contains(word), "{told}");
+        let validation = get(lab.port, "/v1/nodes/vm/validate").unwrap()["deploy"].to_string();
+        assert!(validation.contains(word), "{validation}");
     };
     let patch = json!([
         {"op": "remove", "path": "/instance_info/image_source"},
         {"op": "add", "path": "/storage_interface", "value": "external"},
         {"op": "add", "path": "/automated_clean", "value": false},
     ]);
-    ask("PATCH", "/v1/nodes/vm", patch);
+    send("PATCH", "/v1/nodes/vm", patch);
     lacks("a volume target with boot_index 0");
     let target = json!({
         "node_uuid": uuid, "volume_type": "iscsi", "volume_id": "root", "boot_index": 0,
         "properties": {"target_portal": portal, "target_iqn": VOLUME, "target_lun": 26, "auth_username": "vm", "auth_password": PASSWORD},
     });
-    ask("POST", "/v1/volume/targets", target);
+    send("POST", "/v1/volume/targets", target);
     lacks("a volume connector of the type iqn");
-    ask(
+    send(
         "POST",
         "/v1/volume/connectors",
         json!({"node_uuid": uuid, "type": "iqn", "connector_id": INITIATOR}),
     );
-    lab.does(&json!({"target": "provide"}), "available");
-    lab.does(&json!({"target": "active"}), "active");
+    lab.provision(&json!({"target": "provide"}), "available");
+    lab.provision(&json!({"target": "active"}), "active");
     let page = lab.until("the instance to answer", || lab.page("/"));
     assert_eq!(page, "the instance is up\n");
-    lab.does(&json!({"target": "deleted"}), "available");
+    lab.provision(&json!({"target": "deleted"}), "available");
     assert_eq!(
         get(lab.port, "/v1/volume/targets").unwrap()["targets"],
         json!([])

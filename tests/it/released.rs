@@ -1,7 +1,7 @@
 //! The data that released versions have stored can be opened completely and gives the same API
 //! responses: in a cluster of three, and from a backup.
 
-use crate::rack::{Conductor, Place};
+use crate::rack::{Conductor, Endpoint};
 use crate::reload::rewrite;
 use crate::support::eventually;
 use serde_json::Value;
@@ -33,7 +33,7 @@ fn versions() -> Vec<PathBuf> {
 }
 
 /// A conductor that manages the stored nodes and changes none: power sync is off.
-fn conductor(host: &str, place: Place, dir: &Path, cluster_options: &str) -> Conductor {
+fn conductor(host: &str, place: Endpoint, dir: &Path, cluster_options: &str) -> Conductor {
     let conductor = Conductor::new(host, place, dir, cluster_options);
     rewrite(
         &conductor.config(),
@@ -68,7 +68,7 @@ fn check(version: &Path, conductor: &Conductor) {
         }
         let expected = std::fs::read(version.join(file)).expect("readable");
         let expected: Value = serde_json::from_slice(&expected).expect("JSON");
-        let shown = run_script(script, conductor.place.port);
+        let shown = run_script(script, conductor.endpoint.port);
         for (kind, records) in expected.as_object().expect("an object") {
             assert_eq!(shown[kind], *records, "{kind} of {}", version.display());
         }
@@ -78,7 +78,7 @@ fn check(version: &Path, conductor: &Conductor) {
 #[test]
 fn a_cluster_of_three_opens_what_released_versions_have_stored() {
     // The stored membership has these addresses, so the ports are fixed.
-    let places = [17_385, 17_395, 17_405].map(|port| Place {
+    let places = [17_385, 17_395, 17_405].map(|port| Endpoint {
         ip: Ipv4Addr::LOCALHOST.into(),
         port,
         namespace: None,
@@ -115,7 +115,7 @@ fn a_cluster_of_three_opens_what_released_versions_have_stored() {
 fn a_backup_of_a_released_version_is_restored_whole() {
     for version in versions() {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut restored = conductor("c1", Place::loopback(), dir.path(), "");
+        let mut restored = conductor("c1", Endpoint::loopback(), dir.path(), "");
         let backup = version.join("backup.baton");
         restored.cluster_ok(&["restore", &backup.display().to_string()]);
         restored.start();

@@ -44,16 +44,16 @@ pub(crate) fn send(
              x-openstack-ironic-api-version: 1.90\r\ncontent-length: {}\r\n\r\n{body}",
             body.len()
         );
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         let sent = stream.write_all(request.as_bytes());
-        let read = sent.and_then(|()| stream.read_to_end(&mut answer));
-        let text = String::from_utf8_lossy(&answer).into_owned();
+        let read = sent.and_then(|()| stream.read_to_end(&mut response));
+        let text = String::from_utf8_lossy(&response).into_owned();
         let status = text.get(9..12).and_then(|status| status.parse().ok());
         return match status {
             Some(status) => (status, text),
             // The connection was still in the backlog of a listener that closed, so the request
             // reached nobody.
-            None if read.is_err() && answer.is_empty() => continue,
+            None if read.is_err() && response.is_empty() => continue,
             None => (0, format!("broken off: {read:?} {text}")),
         };
     }
@@ -69,7 +69,7 @@ fn work(
     sent: &AtomicU32,
     errors: &Mutex<Vec<String>>,
 ) -> Vec<(String, &'static str)> {
-    let mut told: Vec<(String, &'static str)> = Vec::new();
+    let mut last_targets: Vec<(String, &'static str)> = Vec::new();
     let mut turn = 0_usize;
     while !stop.load(Ordering::Relaxed) {
         let name = &names[turn % names.len()];
@@ -99,11 +99,11 @@ fn work(
                     .push(format!("{method} {path}: {text}"));
             }
         }
-        told.retain(|(told, _)| told != name);
-        told.push((name.clone(), target));
+        last_targets.retain(|(told, _)| told != name);
+        last_targets.push((name.clone(), target));
         turn += 1;
     }
-    told
+    last_targets
 }
 
 /// Returns the nodes that `host` owns, according to the conductor `by`.
@@ -185,7 +185,7 @@ fn upgrade_under_load(version: &str) {
         replace(&mut dev, conductor, program, &sent);
     }
     stop.store(true, Ordering::Relaxed);
-    let told: Vec<_> = clients
+    let last_targets: Vec<_> = clients
         .into_iter()
         .flat_map(|client| client.join().expect("no panic"))
         .collect();
@@ -202,7 +202,7 @@ fn upgrade_under_load(version: &str) {
         let done = |(name, target): &(String, &str)| {
             nodes[name]["power_state"] == *target && nodes[name]["reservation"].is_null()
         };
-        (nodes.len() == 12 && told.iter().all(done)).then_some(())
+        (nodes.len() == 12 && last_targets.iter().all(done)).then_some(())
     });
     for (name, node) in dev.nodes(1) {
         assert_eq!(node["last_error"], serde_json::Value::Null, "{name}");

@@ -295,8 +295,11 @@ impl Dev {
     /// Asserts that no machine got a command that nobody requested. Then sends SIGINT, and waits
     /// until everything has stopped.
     pub(crate) fn stop(mut self) {
-        let unasked = asked_for::unasked(&self);
-        assert!(unasked.is_empty(), "nobody asked for this: {unasked:#?}");
+        let unexpected = asked_for::unrequested(&self);
+        assert!(
+            unexpected.is_empty(),
+            "nobody asked for this: {unexpected:#?}"
+        );
         Command::new("kill")
             .args(["-INT", &self.child.id().to_string()])
             .status()
@@ -410,7 +413,7 @@ impl Drop for Running {
 /// The real client in a long-lived process, for tests with many commands.
 pub(crate) struct Client {
     child: Child,
-    answers: BufReader<std::process::ChildStdout>,
+    results: BufReader<std::process::ChildStdout>,
 }
 
 impl Client {
@@ -429,46 +432,46 @@ impl Client {
             .stdout(Stdio::piped())
             .spawn()
             .expect("Python starts");
-        let answers = BufReader::new(child.stdout.take().expect("its output is piped"));
-        Self { child, answers }
+        let results = BufReader::new(child.stdout.take().expect("its output is piped"));
+        Self { child, results }
     }
 
-    fn ask(&mut self, arguments: &[&str]) -> Value {
+    fn execute(&mut self, arguments: &[&str]) -> Value {
         let mut line = serde_json::to_string(arguments).unwrap();
         line.push('\n');
         let input = self.child.stdin.as_mut().expect("its input is piped");
         input.write_all(line.as_bytes()).expect("it reads");
-        let mut answer = String::new();
-        self.answers.read_line(&mut answer).expect("it answers");
-        serde_json::from_str(&answer).expect("an answer is JSON")
+        let mut result = String::new();
+        self.results.read_line(&mut result).expect("it answers");
+        serde_json::from_str(&result).expect("an answer is JSON")
     }
 
     /// Runs a command that must succeed.
     pub(crate) fn run(&mut self, arguments: &[&str]) {
-        let answer = self.ask(arguments);
-        assert_eq!(answer["status"], 0, "baremetal {arguments:?}: {answer}");
+        let result = self.execute(arguments);
+        assert_eq!(result["status"], 0, "baremetal {arguments:?}: {result}");
     }
 
     /// Runs a command that must succeed, and returns its output.
     pub(crate) fn prints(&mut self, arguments: &[&str]) -> String {
-        let answer = self.ask(arguments);
-        assert_eq!(answer["status"], 0, "baremetal {arguments:?}: {answer}");
-        answer["out"].as_str().unwrap_or_default().to_owned()
+        let result = self.execute(arguments);
+        assert_eq!(result["status"], 0, "baremetal {arguments:?}: {result}");
+        result["out"].as_str().unwrap_or_default().to_owned()
     }
 
     /// Runs a command that must be refused, and returns its error output.
     pub(crate) fn refused(&mut self, arguments: &[&str]) -> String {
-        let answer = self.ask(arguments);
-        assert_ne!(answer["status"], 0, "baremetal {arguments:?}: {answer}");
-        answer["err"].as_str().unwrap_or_default().to_owned()
+        let result = self.execute(arguments);
+        assert_ne!(result["status"], 0, "baremetal {arguments:?}: {result}");
+        result["err"].as_str().unwrap_or_default().to_owned()
     }
 
     /// Runs a command that prints a table, and returns the table as JSON.
     pub(crate) fn table(&mut self, arguments: &[&str]) -> Value {
         let arguments = [arguments, &["-f", "json"]].concat();
-        let answer = self.ask(&arguments);
-        assert_eq!(answer["status"], 0, "baremetal {arguments:?}: {answer}");
-        serde_json::from_str(answer["out"].as_str().unwrap_or_default()).expect("a table")
+        let result = self.execute(&arguments);
+        assert_eq!(result["status"], 0, "baremetal {arguments:?}: {result}");
+        serde_json::from_str(result["out"].as_str().unwrap_or_default()).expect("a table")
     }
 }
 
@@ -509,9 +512,9 @@ pub(crate) fn exchange(port: u16, method: &str, path: &str, body: &str) -> Optio
         body.len()
     )
     .ok()?;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).ok()?;
-    let text = String::from_utf8_lossy(&answer);
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).ok()?;
+    let text = String::from_utf8_lossy(&response);
     let (head, body) = text.split_once("\r\n\r\n")?;
     if !head.starts_with("HTTP/1.1 2") {
         return None;

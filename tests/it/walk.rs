@@ -26,8 +26,8 @@ impl Walk<'_> {
         let what = format!("{} to be {state}", self.node);
         eventually(&what, || {
             let node = self.dev.nodes(1).remove(self.node)?;
-            let rests = node["provision_state"] == state && node["reservation"].is_null();
-            rests.then_some(node)
+            let is_reached = node["provision_state"] == state && node["reservation"].is_null();
+            is_reached.then_some(node)
         })
     }
 
@@ -40,37 +40,37 @@ impl Walk<'_> {
 
     /// Requests a verb that is accepted and then fails. Expects `state`, and `reason` in
     /// `last_error`.
-    fn fails(&mut self, verb: &[&str], state: &str, why: &str) -> Value {
+    fn fails(&mut self, verb: &[&str], state: &str, reason: &str) -> Value {
         let node = self.does(verb, state);
         let error = node["last_error"].as_str().unwrap_or_default();
-        assert!(error.contains(why), "{verb:?}: {error}");
+        assert!(error.contains(reason), "{verb:?}: {error}");
         node
     }
 
     /// Asserts that a verb is refused immediately, with this reason.
-    fn is_refused(&mut self, verb: &[&str], why: &str) {
+    fn is_refused(&mut self, verb: &[&str], reason: &str) {
         let arguments = [&["node", verb[0], self.node], &verb[1..]].concat();
-        let told = self.client.refused(&arguments);
-        assert!(told.contains(why), "{verb:?}: {told}");
+        let error = self.client.refused(&arguments);
+        assert!(error.contains(reason), "{verb:?}: {error}");
     }
 
     /// Configures the fake interfaces to fail at this operation.
-    fn break_down(&mut self, what: &str) {
+    fn inject_failure(&mut self, what: &str) {
         let info = format!("fake_failures={what}");
         self.client
             .run(&["node", "set", self.node, "--driver-info", &info]);
     }
 
-    fn mend(&mut self) {
+    fn clear_failure(&mut self) {
         let unset = ["node", "unset", self.node, "--driver-info", "fake_failures"];
         self.client.run(&unset);
     }
 
     /// Requests a verb that fails because of an injected failure of a fake interface.
     fn breaks(&mut self, what: &str, verb: &[&str], state: &str) -> Value {
-        self.break_down(what);
+        self.inject_failure(what);
         let node = self.fails(verb, state, what);
-        self.mend();
+        self.clear_failure();
         node
     }
 
@@ -240,10 +240,10 @@ impl Walk<'_> {
         self.does(&["unhold"], "active");
         self.does(&service, "service hold");
         self.does(&["abort"], "active");
-        self.break_down("raid.delete_configuration");
+        self.inject_failure("raid.delete_configuration");
         self.does(&service, "service hold");
         let node = self.fails(&["unhold"], "service failed", "raid.delete_configuration");
-        self.mend();
+        self.clear_failure();
         self.leaves_fault(&node, "service failure");
         self.does(&["abort"], "active");
         let waits = r#"[{"interface": "vendor", "step": "trigger_servicewait"}]"#;
@@ -415,8 +415,8 @@ fn a_simulated_redfish_machine_goes_through_every_state_and_one_of_its_own_drive
         let node = dev.nodes(1).remove("walker")?;
         (node["boot_mode"] == "bios" && node["secure_boot"] == true).then_some(())
     });
-    let told = exchange(control, "GET", &format!("/v1/machines/{number}"), "");
-    let boot = told.expect("the simulator answers")["boot"].clone();
+    let shown = exchange(control, "GET", &format!("/v1/machines/{number}"), "");
+    let boot = shown.expect("the simulator answers")["boot"].clone();
     let wanted = json!({"target": "Pxe", "enabled": "Once", "mode": "Legacy", "secure": true});
     assert_eq!(boot, wanted);
     eventually("its BIOS settings", || {

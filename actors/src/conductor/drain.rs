@@ -18,34 +18,40 @@ use tokio::time::{Instant, timeout};
 
 /// How long the drain waits for work that could be handed over. Most power changes of servers take
 /// less.
-const END_BY_ITSELF: Duration = Duration::from_secs(5);
+const HANDOVER_GRACE: Duration = Duration::from_secs(5);
 
 /// Timeout for committing the log entry. Without a quorum, no conductor can take the nodes over.
-pub(super) const TOLD_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval at which the drain checks whether all work has ended.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Hands all nodes over. The handler responds when no remaining work needs this conductor.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Drain {
     /// How long to wait for work that no other conductor can finish (`graceful_shutdown_timeout`).
-    pub patience: Duration,
+    pub grace_period: Duration,
 }
 
 impl Handler<Drain> for ConductorActor {
     type Result = ResponseFuture<()>;
 
-    fn handle(&mut self, Drain { patience }: Drain, _: &mut Self::Context) -> Self::Result {
+    fn handle(
+        &mut self,
+        Drain {
+            grace_period: patience,
+        }: Drain,
+        _: &mut Self::Context,
+    ) -> Self::Result {
         Box::pin(drain(self.shared.clone(), patience))
     }
 }
 
-async fn drain(shared: Arc<Shared>, patience: Duration) {
+async fn drain(shared: Arc<Shared>, grace_period: Duration) {
     let session = shared.lease.session();
     let command = Command::ConductorDraining(session);
-    match timeout(TOLD_WITHIN, shared.proposer.propose(command)).await {
+    match timeout(COMMIT_TIMEOUT, shared.proposer.propose(command)).await {
         Ok(Ok(_)) => {}
         Ok(Err(error)) => {
             tracing::warn!(%error, "could not start the drain; the nodes move when the session expires");
@@ -60,11 +66,11 @@ async fn drain(shared: Arc<Shared>, patience: Duration) {
     }
     let began = Instant::now();
     loop {
-        let held = Held::of(&shared.state, session);
+        let held = HeldLocks::of(&shared.state, session);
         let waited = began.elapsed();
         let done = held.count == 0
-            || (held.can_be_handed_over && waited >= END_BY_ITSELF.min(patience))
-            || waited >= patience;
+            || (held.can_be_handed_over && waited >= HANDOVER_GRACE.min(grace_period))
+            || waited >= grace_period;
         if done {
             let elapsed_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
             tracing::info!(
@@ -74,17 +80,17 @@ async fn drain(shared: Arc<Shared>, patience: Duration) {
             );
             return;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Summary of the node locks that this conductor still holds.
-struct Held {
+struct HeldLocks {
     count: usize,
     can_be_handed_over: bool,
 }
 
-impl Held {
+impl HeldLocks {
     fn of(state: &StateView, session: Session) -> Self {
         let state = state.read();
         let mut held = Self {

@@ -7,21 +7,21 @@
 //! actor panics, the process exits.
 
 mod drain;
-mod life;
 mod placement;
 mod registry;
+mod session;
 #[cfg(test)]
 mod tests;
 
 pub use drain::Drain;
-pub use life::Stop;
 pub use placement::Placement;
 pub use registry::Registry;
+pub use session::Stop;
 
 use crate::feed::{ChangeFeed, Changed};
 use crate::node::{Poke, Retire};
 use crate::shared::Shared;
-use crate::sync_pool::Bar;
+use crate::sync_pool::BlockLogin;
 use crate::vital;
 use actix::{Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message, StreamHandler};
 use baton_model::command::{Command, ConductorUp, EditNode, Session};
@@ -97,7 +97,7 @@ pub struct ConductorActor {
     runtime: runtime::Handle,
     renewing: Option<AbortHandle>,
     /// The number of session renewals since this actor last reset the counter.
-    unseen: Arc<AtomicU32>,
+    watchdog: Arc<AtomicU32>,
 }
 
 impl ConductorActor {
@@ -126,7 +126,7 @@ impl ConductorActor {
             to_start: BTreeMap::new(),
             tasks: Vec::new(),
             renewing: None,
-            unseen: Arc::default(),
+            watchdog: Arc::default(),
             runtime,
         }
     }
@@ -137,7 +137,7 @@ impl ConductorActor {
         vital::start(vitals, "the conductor actor", MAILBOX, self)
     }
 
-    fn up(&self) -> Command {
+    fn conductor_up(&self) -> Command {
         Command::ConductorUp(ConductorUp {
             session: self.shared.lease.session(),
             host: self.profile.host.clone(),
@@ -155,8 +155,8 @@ impl Actor for ConductorActor {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.add_stream(self.feed.clone().changes());
-        self.mark_turn(ctx);
-        self.begin_life(ctx);
+        self.reset_watchdog(ctx);
+        self.begin_session(ctx);
     }
 
     fn stopped(&mut self, _: &mut Self::Context) {
@@ -201,7 +201,7 @@ fn is_ours(state: &ClusterState, node: &NodeRecord, session: Session) -> bool {
 impl ConductorActor {
     /// Compares all nodes with all actors. Needed when a conductor joins or leaves, or a snapshot
     /// replaces the state.
-    fn reconcile(&mut self, mut look_at: BTreeSet<NodeId>, ctx: &mut Context<Self>) {
+    fn reconcile(&mut self, mut to_check: BTreeSet<NodeId>, ctx: &mut Context<Self>) {
         let session = self.shared.lease.session();
         let first = if self.settled {
             FirstRead::Soon
@@ -218,7 +218,7 @@ impl ConductorActor {
                         self.to_start.entry(node.id).or_insert(first);
                     } else if node.intent.is_some() {
                         // Only the liveness of the lock holder may have changed for this node.
-                        look_at.insert(node.id);
+                        to_check.insert(node.id);
                     }
                 }
             } else if state.conductor(session.conductor).is_some() {
@@ -228,27 +228,27 @@ impl ConductorActor {
                 let record = state.node(*node);
                 !live || !record.is_some_and(|record| is_ours(&state, record, session))
             });
-            look_at.extend(gone);
+            to_check.extend(gone);
             live
         };
         self.settled |= live;
         // Start missing actors first, because their nodes are unmanaged until then.
         if !is_starting {
-            self.start_some(ctx);
+            self.start_batch(ctx);
         }
-        for node in look_at {
+        for node in to_check {
             self.reconcile_node(node, ctx);
         }
     }
 
     /// Starts one batch of the pending node actors, and schedules the next batch.
-    fn start_some(&mut self, ctx: &mut Context<Self>) {
+    fn start_batch(&mut self, ctx: &mut Context<Self>) {
         let next = self.to_start.keys().take(STARTS_MAX);
         for node in next.copied().collect::<Vec<_>>() {
             self.reconcile_node(node, ctx);
         }
         if !self.to_start.is_empty() {
-            ctx.run_later(START_PAUSE, Self::start_some);
+            ctx.run_later(START_PAUSE, Self::start_batch);
         }
     }
 
@@ -267,7 +267,7 @@ impl ConductorActor {
                 record.filter(|record| ours.is_none() && record.login_refused.is_some());
             (ours, elsewhere.cloned())
         };
-        if let Some(bar) = barred.and_then(|record| Bar::of(&record, self.shared.prefix))
+        if let Some(bar) = barred.and_then(|record| BlockLogin::of(&record, self.shared.prefix))
             && self.shared.pool.try_send(bar).is_err()
         {
             tracing::debug!(%node, "could not notify the sync pool of a login that another conductor reported as \
@@ -275,11 +275,11 @@ impl ConductorActor {
         }
         // A node that was deleted and created again counts as a new machine, and its revisions
         // start over.
-        let is_another = record.as_ref().is_some_and(|record| {
+        let is_recreated = record.as_ref().is_some_and(|record| {
             let known = self.generations.get(&node);
             known.is_some_and(|(_, serial)| *serial != record.serial)
         });
-        if is_another {
+        if is_recreated {
             self.retire(node);
         }
         // Each address from the registry can send one message even if the mailbox is full. So
@@ -347,7 +347,7 @@ impl Handler<NodeDied> for ConductorActor {
         let count = deaths.len();
         tracing::error!(%node, attempt = count, attempts_max = REBUILDS_MAX, "a node actor panicked; see the panic above");
         if self.is_given_up(node) {
-            self.put_aside(node, ctx);
+            self.quarantine(node, ctx);
         } else {
             self.reconcile_node(node, ctx);
         }
@@ -368,7 +368,7 @@ impl ConductorActor {
 
     /// Puts the node into maintenance, which only an operator can end, and starts its actor again
     /// after `REBUILD_WINDOW`.
-    fn put_aside(&mut self, node: NodeId, ctx: &mut Context<Self>) {
+    fn quarantine(&mut self, node: NodeId, ctx: &mut Context<Self>) {
         let reason = format!(
             "Internal error: managing node {node} failed {REBUILDS_MAX} times within {} s on conductor {}; see its \
              log. baton tries again after that time.",

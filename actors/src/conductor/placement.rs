@@ -28,8 +28,8 @@ impl Placement {
     pub fn threads(count: usize, vitals: &Vitals) -> Self {
         let start = |_| {
             let arbiter = Arbiter::new();
-            let life = std::future::pending();
-            arbiter.spawn(vitals.keep("a thread of node actors", life));
+            let forever = std::future::pending();
+            arbiter.spawn(vitals.keep("a thread of node actors", forever));
             arbiter.handle()
         };
         Self::Arbiters((0..count).map(start).collect())
@@ -51,11 +51,11 @@ impl Placement {
             actix_rt::spawn(async move {
                 // The actor is constructed inside the future, so that a panic in its constructor is
                 // caught too.
-                let life = async {
+                let actor_task = async {
                     let actor = NodeActor::new(shared, record, first);
                     Context::with_receiver(receiver).into_future(actor).await;
                 };
-                if AssertUnwindSafe(life).catch_unwind().await.is_err()
+                if AssertUnwindSafe(actor_task).catch_unwind().await.is_err()
                     && let Some(conductor) = died.upgrade()
                     // `send` waits if the mailbox is full, so the report is never lost.
                     && conductor.send(NodeDied { node, generation }).await.is_err()

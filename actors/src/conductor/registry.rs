@@ -1,10 +1,10 @@
 //! Maps each node of this conductor to the address of its actor, for delivering requests.
 
-use crate::node::{Ask, NodeActor};
+use crate::node::{HandleRequest, NodeActor};
 use actix::Addr;
 use baton_model::ids::{NodeId, RequestId, Revision};
 use baton_model::port::BoxFuture;
-use baton_model::port::node::{NodeAnswer, NodeError, NodeGateway, NodeRequest};
+use baton_model::port::node::{NodeError, NodeGateway, NodeRequest, NodeResponse};
 use baton_model::state::StateView;
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
@@ -77,7 +77,7 @@ impl Registry {
 
     /// Whether the local state has the node at revision `seen` or later.
     #[must_use]
-    pub fn knows(&self, node: NodeId, seen: Revision) -> bool {
+    pub fn has_revision(&self, node: NodeId, seen: Revision) -> bool {
         let state = self.state.read();
         state.node(node).is_some_and(|node| node.revision >= seen)
     }
@@ -85,7 +85,7 @@ impl Registry {
     /// Returns `NotOwner` with the actual owner of the node. If the node is unknown here although
     /// the caller found it, either its creation is not yet applied here or its deletion is not yet
     /// applied at the caller; the caller then looks it up again.
-    fn elsewhere(&self, node: NodeId) -> NodeError {
+    fn not_owner(&self, node: NodeId) -> NodeError {
         let state = self.state.read();
         NodeError::NotOwner(state.node(node).and_then(|record| state.owner(record)))
     }
@@ -97,13 +97,13 @@ impl NodeGateway for Registry {
         node: NodeId,
         id: RequestId,
         request: NodeRequest,
-    ) -> BoxFuture<'_, Result<NodeAnswer, NodeError>> {
+    ) -> BoxFuture<'_, Result<NodeResponse, NodeError>> {
         Box::pin(async move {
             let Some(actor) = self.get(node) else {
-                return Err(self.elsewhere(node));
+                return Err(self.not_owner(node));
             };
-            match actor.send(Ask { id, request }).await {
-                Ok(answer) => answer,
+            match actor.send(HandleRequest { id, request }).await {
+                Ok(response) => response,
                 // The actor has just retired or panicked; a retry reaches its replacement.
                 Err(_) => Err(NodeError::Unavailable {
                     reason: format!("node {node} is being handed over").into(),

@@ -11,14 +11,16 @@ use baton_model::env::Env;
 use baton_model::ids::{ConductorId, Epoch, RequestId, WallMs};
 use baton_model::json::Json;
 use baton_model::machine::{BmcCommand, BmcSession, Call, PowerAction, PowerReading};
-use baton_model::node::core::Knobs;
+use baton_model::node::core::NodeSettings;
 use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::pool::{BlockPrefix, PoolSettings};
 use baton_model::port::cluster::{Proposer, Sessions};
 use baton_model::port::lease::LeaseCheck;
-use baton_model::port::node::{Caller, NodeAnswer, NodeError, NodeGateway, NodeLive, NodeRequest};
+use baton_model::port::node::{
+    Caller, NodeError, NodeGateway, NodeLive, NodeRequest, NodeResponse,
+};
 use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::runtime::Handle;
@@ -99,7 +101,7 @@ impl World {
             host.clone(),
             pool,
             BlockPrefix::default(),
-            Arc::new(Knobs::default()),
+            Arc::new(NodeSettings::default()),
         ));
         let feed = Arc::new(ChangeFeed::default());
         self.cluster.subscribe(feed.clone());
@@ -166,7 +168,7 @@ impl Conductor {
         eventually(|| self.shared.lease.until() > Mono(0)).await;
     }
 
-    async fn power(&self, node: NodeId, request: PowerRequest) -> Result<NodeAnswer, NodeError> {
+    async fn power(&self, node: NodeId, request: PowerRequest) -> Result<NodeResponse, NodeError> {
         let timeout_s = None;
         let caller = Caller::Operator;
         self.request(
@@ -183,12 +185,12 @@ impl Conductor {
     /// Returns the state that only the node's actor has.
     async fn live(&self, node: NodeId) -> NodeLive {
         match self.request(node, NodeRequest::Inspect).await {
-            Ok(NodeAnswer::Live(live)) => live,
+            Ok(NodeResponse::Live(live)) => live,
             other => panic!("{other:?}"),
         }
     }
 
-    async fn request(&self, node: NodeId, request: NodeRequest) -> Result<NodeAnswer, NodeError> {
+    async fn request(&self, node: NodeId, request: NodeRequest) -> Result<NodeResponse, NodeError> {
         static ASKED: AtomicU64 = AtomicU64::new(0);
         let number = ASKED.fetch_add(1, Ordering::Relaxed);
         let id = RequestId(format!("req-{number}").into());
@@ -219,7 +221,7 @@ async fn a_command_that_was_paused_before_it_left_is_fenced_by_the_bmc() {
         // Simulates a process that is suspended just after the lease check.
         first.bmc.hold_writes(true);
         let answer = first.power(node, PowerRequest::Off).await;
-        assert_eq!(answer, Ok(NodeAnswer::Accepted));
+        assert_eq!(answer, Ok(NodeResponse::Accepted));
         eventually(|| {
             let record = world.record(node);
             record.intent.as_ref().is_some_and(|i| i.write.is_some())
@@ -265,7 +267,7 @@ async fn the_lease_lets_only_the_announced_command_leave() {
                 command: BmcCommand::Power(action),
                 session: session.clone(),
             };
-            first.shared.lease.may_leave(node, epoch, &call)
+            first.shared.lease.may_send(node, epoch, &call)
         };
         let epoch = record.epoch;
         assert!(may(epoch, PowerAction::Off, &session));
@@ -282,7 +284,7 @@ async fn the_lease_lets_only_the_announced_command_leave() {
             .commit(Command::ConductorDown(first.session()));
         assert!(!may(epoch, PowerAction::Off, &session));
         let lease = &first.shared.lease;
-        assert!(!lease.may_leave(node, epoch, &Call::EndSession(session)));
+        assert!(!lease.may_send(node, epoch, &Call::EndSession(session)));
     })
     .await;
 }
@@ -421,7 +423,7 @@ async fn a_drain_hands_all_nodes_over_while_running_work_ends_where_it_began() {
         first.power(busy, PowerRequest::Off).await.expect("taken");
 
         let drained = first.addr.send(Drain {
-            patience: Duration::from_secs(60),
+            grace_period: Duration::from_secs(60),
         });
         let drained = tokio::task::spawn_local(drained);
         eventually(|| second.registry.len() == nodes.len()).await;
@@ -457,8 +459,12 @@ async fn work_that_does_not_end_is_handed_over_and_finished_by_the_next() {
             .expect("taken");
         let second = world.conductor(2);
         second.is_up().await;
-        let patience = Duration::from_secs(60);
-        first.addr.send(Drain { patience }).await.expect("alive");
+        let grace_period = Duration::from_secs(60);
+        first
+            .addr
+            .send(Drain { grace_period })
+            .await
+            .expect("alive");
         first.addr.send(Stop).await.expect("alive");
         eventually(|| world.is_settled(node, PowerState::On)).await;
         assert_eq!(world.record(node).last_error, None);
@@ -671,7 +677,7 @@ async fn a_node_that_moves_to_another_bmc_leaves_the_old_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_second_node_with_the_same_bmc_is_refused_with_words_and_the_first_one_works_on() {
+async fn a_second_node_with_the_same_bmc_gets_an_error_and_the_first_keeps_working() {
     local(async {
         let world = World::new();
         let (rightful, other) = (world.node(1), world.node_at(2, 1));

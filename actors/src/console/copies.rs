@@ -7,9 +7,9 @@ use baton_config::sections::ConsoleSection;
 use baton_model::console::{Excerpt, History, is_enabled};
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, Revision};
-use baton_model::ownership::{ConductorStatus, heir_of};
-use baton_model::port::console::{ConsoleAnswer, ConsoleRequest, CopyRequest};
-use baton_model::port::node::{NodeAnswer, NodeRequest};
+use baton_model::ownership::{ConductorStatus, next_owner_of};
+use baton_model::port::console::{ConsoleRequest, ConsoleResponse, CopyRequest};
+use baton_model::port::node::{NodeRequest, NodeResponse};
 use baton_model::port::peer::{Forwarded, Peers};
 use baton_model::state::StateView;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep, timeout};
 pub(super) const LINGER: Duration = Duration::from_secs(60);
 /// Interval for sending new output and for erasing stale copies. A crash loses the output of this
 /// interval, plus the output until the takeover.
-const EVERY: Duration = Duration::from_millis(500);
+const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout of one request: enough for 1 MiB at 4 Mbit/s.
 const CALL_MAX: Duration = Duration::from_secs(2);
 /// How long a console waits for its history: enough for 1,000 full histories at 200 Mbit/s.
@@ -34,13 +34,13 @@ const CALLS_MAX: usize = 8;
 
 /// The history of one tenant of a node. Clones share the text.
 #[derive(Clone)]
-pub(super) struct Kept {
+pub(super) struct TenantHistory {
     node: NodeId,
     tenant: LogIndex,
     history: Arc<Mutex<History>>,
 }
 
-impl Kept {
+impl TenantHistory {
     pub(super) fn lock(&self) -> MutexGuard<'_, History> {
         self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -56,7 +56,7 @@ pub(crate) struct Copies {
     count_max: usize,
     calls: Semaphore,
     /// The history of each node, with the time at which this conductor last needed it.
-    kept: Mutex<BTreeMap<NodeId, (Kept, Instant)>>,
+    kept: Mutex<BTreeMap<NodeId, (TenantHistory, Instant)>>,
 }
 
 impl Copies {
@@ -77,18 +77,18 @@ impl Copies {
         }
     }
 
-    fn kept(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Kept, Instant)>> {
+    fn kept(&self) -> MutexGuard<'_, BTreeMap<NodeId, (TenantHistory, Instant)>> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn find(&self, node: NodeId, tenant: LogIndex) -> Option<Kept> {
+    fn find(&self, node: NodeId, tenant: LogIndex) -> Option<TenantHistory> {
         let found = self.kept().get(&node)?.0.clone();
         (found.tenant == tenant).then_some(found)
     }
 
     /// Returns the local history of this tenant, or creates an empty history.
-    pub(super) fn open(&self, node: NodeId, tenant: LogIndex) -> Kept {
-        let kept = self.find(node, tenant).unwrap_or_else(|| Kept {
+    pub(super) fn open(&self, node: NodeId, tenant: LogIndex) -> TenantHistory {
+        let kept = self.find(node, tenant).unwrap_or_else(|| TenantHistory {
             node,
             tenant,
             history: Arc::new(Mutex::new(History::new(self.bytes_max))),
@@ -101,13 +101,13 @@ impl Copies {
     /// conductor no longer needs.
     pub(crate) async fn sweep(this: Weak<Self>, env: Env) {
         loop {
-            sleep(EVERY).await;
+            sleep(SYNC_INTERVAL).await;
             let Some(this) = this.upgrade() else { return };
             this.kept().retain(|node, (kept, needed_at)| {
                 kept.lock().expire(env.clock.wall());
                 let state = this.state.read();
                 state.node(*node).is_some_and(|node| {
-                    let keepers = [state.owner(node), heir_of(state.conductors(), node)];
+                    let keepers = [state.owner(node), next_owner_of(state.conductors(), node)];
                     if is_enabled(node) && keepers.contains(&Some(this.me)) {
                         *needed_at = Instant::now();
                     }
@@ -124,12 +124,12 @@ impl Copies {
         let node = state
             .node(node)
             .filter(|node| node.tenant_since == tenant)?;
-        let heir = heir_of(state.conductors(), node)?;
+        let heir = next_owner_of(state.conductors(), node)?;
         Some((heir, state.conductor(heir)?.incarnation))
     }
 
     /// Handles a `CopyRequest` from another conductor. Returns `None` to refuse it.
-    pub(crate) fn answer(
+    pub(crate) fn handle_request(
         &self,
         node: NodeId,
         CopyRequest {
@@ -137,10 +137,10 @@ impl Copies {
             position,
             add,
         }: CopyRequest,
-    ) -> Option<ConsoleAnswer> {
+    ) -> Option<ConsoleResponse> {
         let found = self.find(node, tenant);
         let Some(excerpt) = add else {
-            return Some(ConsoleAnswer::Copy(
+            return Some(ConsoleResponse::Copy(
                 found.and_then(|kept| kept.lock().excerpt(position)),
             ));
         };
@@ -150,18 +150,18 @@ impl Copies {
         };
         (fits && self.heir(node, tenant)?.0 == self.me).then(|| {
             self.open(node, tenant).lock().absorb(excerpt);
-            ConsoleAnswer::Copy(None)
+            ConsoleResponse::Copy(None)
         })
     }
 
     async fn call(
         &self,
         to: ConductorId,
-        kept: &Kept,
+        kept: &TenantHistory,
         position: u64,
         add: Option<Excerpt>,
     ) -> Result<Option<Excerpt>, ()> {
-        let _turn = self.calls.acquire().await;
+        let _permit = self.calls.acquire().await;
         // The target may have died while this request waited. Requests to a dead conductor must not
         // delay the requests of the takeover.
         if !self.others().contains(&to) {
@@ -179,7 +179,7 @@ impl Copies {
             seen: Revision(0),
         };
         match self.peers.forward(to, request, CALL_MAX).await {
-            Ok(Ok(NodeAnswer::Console(ConsoleAnswer::Copy(excerpt)))) => Ok(excerpt),
+            Ok(Ok(NodeResponse::Console(ConsoleResponse::Copy(excerpt)))) => Ok(excerpt),
             _ => Err(()),
         }
     }
@@ -195,7 +195,7 @@ impl Copies {
 
     /// Fetches newer output from all other conductors. A conductor that has just started has no
     /// copy, and the copy of an heir lacks the latest output.
-    pub(super) async fn fetch(&self, kept: &Kept) {
+    pub(super) async fn fetch(&self, kept: &TenantHistory) {
         let all = async {
             // Retry a conductor that fails, because the first output sent from here would replace
             // its copy.
@@ -206,7 +206,7 @@ impl Copies {
                     Ok(Some(excerpt)) => kept.lock().absorb(excerpt),
                     Err(()) if self.others().contains(&other) => {
                         left.push_back(other);
-                        sleep(EVERY).await;
+                        sleep(SYNC_INTERVAL).await;
                     }
                     Ok(None) | Err(()) => {}
                 }
@@ -216,20 +216,20 @@ impl Copies {
     }
 
     /// Keeps the heir's copy up to date, until the future is dropped.
-    pub(super) async fn send(&self, kept: &Kept) {
-        let (mut last_heir, mut sent, mut pause) = (None, 0, EVERY);
+    pub(super) async fn send(&self, kept: &TenantHistory) {
+        let (mut last_heir, mut sent, mut pause) = (None, 0, SYNC_INTERVAL);
         loop {
             let heir = self.heir(kept.node, kept.tenant);
             if heir != std::mem::replace(&mut last_heir, heir) {
                 sent = 0;
             }
-            let news = heir.and_then(|(heir, _)| {
+            let update = heir.and_then(|(heir, _)| {
                 let history = kept.lock();
                 Some((heir, history.excerpt(sent)?, history.end()))
             });
-            if let Some((heir, excerpt, end)) = news {
+            if let Some((heir, excerpt, end)) = update {
                 (sent, pause) = match self.call(heir, kept, sent, Some(excerpt)).await {
-                    Ok(_) => (end, EVERY),
+                    Ok(_) => (end, SYNC_INTERVAL),
                     Err(()) => (0, (pause * 2).min(LINGER)),
                 };
             }

@@ -1,14 +1,14 @@
 //! The state shared by the BMC session and the users of one console: the history, and the input
 //! queued for the BMC.
 
-use super::copies::Kept;
+use super::copies::TenantHistory;
 use super::shared::Consoles;
 use baton_model::console::{History, Screen};
 use baton_model::ids::{LogIndex, NodeId, RequestId};
 use baton_model::machine::BmcError;
 use baton_model::node::edit::Refused;
 use baton_model::port::BoxFuture;
-use baton_model::port::console::{ConsoleAnswer, ConsoleRequest, Cursor, KEYS_MAX, Terminal};
+use baton_model::port::console::{ConsoleRequest, ConsoleResponse, Cursor, KEYS_MAX, Terminal};
 use baton_model::port::node::NodeError;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -37,7 +37,7 @@ pub(crate) struct Line {
 #[derive(Default)]
 struct State {
     is_enabled: bool,
-    history: Option<(Kept, OwnedSemaphorePermit)>,
+    history: Option<(TenantHistory, OwnedSemaphorePermit)>,
     /// Whether the history was fetched from the other conductors. It cannot be read before that.
     is_fetched: bool,
     boot: Option<Screen>,
@@ -77,10 +77,10 @@ impl Line {
         self.changed.notify_waiters();
     }
 
-    async fn until<T>(&self, look: impl Fn(&mut State) -> Option<T>) -> T {
+    async fn wait_for<T>(&self, check: impl Fn(&mut State) -> Option<T>) -> T {
         loop {
             let changed = self.changed.notified();
-            if let Some(found) = look(&mut self.state()) {
+            if let Some(found) = check(&mut self.state()) {
                 return found;
             }
             changed.await;
@@ -89,21 +89,21 @@ impl Line {
 
     /// Enables the console and returns its history, or `None` if the conductor has reached
     /// `consoles_max`.
-    pub(super) fn enable(&self, node: NodeId, tenant: LogIndex) -> Option<Kept> {
+    pub(super) fn enable(&self, node: NodeId, tenant: LogIndex) -> Option<TenantHistory> {
         let mut state = self.state();
-        let place = match state.history.take() {
-            Some((_, place)) => place,
+        let permit = match state.history.take() {
+            Some((_, permit)) => permit,
             None => self.all.histories.clone().try_acquire_owned().ok()?,
         };
         let kept = self.all.copies.open(node, tenant);
-        state.history = Some((kept.clone(), place));
+        state.history = Some((kept.clone(), permit));
         state.url = None;
         state.is_enabled = true;
         Some(kept)
     }
 
     /// Completes the history with what other conductors have, once.
-    pub(super) async fn fetch(&self, kept: &Kept) {
+    pub(super) async fn fetch(&self, kept: &TenantHistory) {
         if !self.state().is_fetched {
             self.all.copies.fetch(kept).await;
             self.change(|state| state.is_fetched = true);
@@ -113,7 +113,7 @@ impl Line {
     /// Waits until the history is fetched, so that new output can be appended, or until the console
     /// is disabled.
     pub(super) async fn fetched(&self) {
-        self.until(|state| (state.is_fetched || !state.is_enabled).then_some(()))
+        self.wait_for(|state| (state.is_fetched || !state.is_enabled).then_some(()))
             .await;
     }
 
@@ -125,7 +125,7 @@ impl Line {
     }
 
     /// Drops the history, unless the console is enabled again.
-    pub(super) fn forget(&self) {
+    pub(super) fn drop_history(&self) {
         let mut state = self.state();
         if !state.is_enabled {
             state.history = None;
@@ -168,16 +168,16 @@ impl Line {
 
     /// Calls `read` with the history. If the console was closed meanwhile, returns `NotOwner`, so
     /// that the router retries.
-    pub(super) fn history<T>(&self, look: impl FnOnce(&History) -> T) -> Result<T, NodeError> {
+    pub(super) fn history<T>(&self, read: impl FnOnce(&History) -> T) -> Result<T, NodeError> {
         let state = self.state();
         let (kept, _) = state.history.as_ref().ok_or(NodeError::NotOwner(None))?;
-        Ok(look(&kept.lock()))
+        Ok(read(&kept.lock()))
     }
 
     /// Waits until there is output after this position, or the session begins or ends.
-    pub(super) async fn news(&self, position: u64) {
+    pub(super) async fn wait_for_update(&self, position: u64) {
         let problem = self.state().problem.clone();
-        self.until(|state| {
+        self.wait_for(|state| {
             let end = state.history.as_ref().map(|(kept, _)| kept.lock().end());
             (end != Some(position) || state.problem != problem).then_some(())
         })
@@ -185,8 +185,12 @@ impl Line {
     }
 
     /// Queues all of `keys` at once, waiting until the input queue has enough space.
-    pub(super) async fn press(&self, keys: &[u8], id: Option<&RequestId>) -> Result<(), NodeError> {
-        self.until(|state| {
+    pub(super) async fn queue_input(
+        &self,
+        keys: &[u8],
+        id: Option<&RequestId>,
+    ) -> Result<(), NodeError> {
+        self.wait_for(|state| {
             if id.is_some_and(|id| state.typed.contains(id)) {
                 return Some(Ok(()));
             }
@@ -209,11 +213,11 @@ impl Line {
     }
 
     /// Handles a user's request for a console that is enabled in the node record.
-    pub(crate) async fn answer(
+    pub(crate) async fn handle_request(
         &self,
         id: RequestId,
         request: ConsoleRequest,
-    ) -> Result<ConsoleAnswer, NodeError> {
+    ) -> Result<ConsoleResponse, NodeError> {
         if !self.state().is_enabled {
             return Err(conflict(
                 "The conductor of this node has reached its limit of consoles; see `[console] consoles_max`.",
@@ -226,13 +230,13 @@ impl Line {
             // `Copies` handles these requests before they reach a node actor.
             ConsoleRequest::Copy(_) => Err(NodeError::NotOwner(None)),
             ConsoleRequest::Viewer => {
-                let known = self.until(|state| match state.problem.as_deref() {
+                let known = self.wait_for(|state| match state.problem.as_deref() {
                     Some(CONNECTING) => None,
                     Some(problem) => Some(Err(problem.to_owned())),
                     None => state.viewer.clone().map(Ok),
                 });
                 let known = timeout(WAIT, known).await;
-                Ok(ConsoleAnswer::Viewer(
+                Ok(ConsoleResponse::Viewer(
                     known.unwrap_or_else(|_| Err(CONNECTING.to_owned())),
                 ))
             }
@@ -242,39 +246,41 @@ impl Line {
                     reason: reason.into(),
                     retry_after_s: 1,
                 })?;
-                Ok(ConsoleAnswer::Url(url))
+                Ok(ConsoleResponse::Url(url))
             }
             ConsoleRequest::Read(after) => self.read(after).await,
-            ConsoleRequest::Search(words) => {
-                self.history(|history| ConsoleAnswer::Search(history.search(&words)))
+            ConsoleRequest::Search(query) => {
+                self.history(|history| ConsoleResponse::Search(history.search(&query)))
             }
             ConsoleRequest::Type { stream, .. } if stream != self.stream => Err(conflict(
                 "The input was not sent: the console was restarted since it was read.",
             )),
             ConsoleRequest::Type { keys, .. } => {
-                let _place = self.admit()?;
-                let pressed = timeout(WAIT, self.press(&keys, Some(&id))).await;
+                let _permits = self.admit()?;
+                let pressed = timeout(WAIT, self.queue_input(&keys, Some(&id))).await;
                 pressed.map_err(|_| {
                     conflict(
                         "The input was not sent: the BMC has not accepted the earlier input yet.",
                     )
                 })??;
-                Ok(ConsoleAnswer::Type)
+                Ok(ConsoleResponse::Type)
             }
         }
     }
 
-    async fn read(&self, after: Option<Cursor>) -> Result<ConsoleAnswer, NodeError> {
-        let _place = self.admit()?;
+    async fn read(&self, after: Option<Cursor>) -> Result<ConsoleResponse, NodeError> {
+        let _permits = self.admit()?;
         let stream = self.stream;
         let after = after
             .filter(|cursor| cursor.stream == stream)
             .map(|cursor| cursor.position);
         if let Some(position) = after {
-            timeout(WAIT, self.news(position)).await.unwrap_or_default();
+            timeout(WAIT, self.wait_for_update(position))
+                .await
+                .unwrap_or_default();
         }
         let problem = self.state().problem.clone();
-        self.history(|history| ConsoleAnswer::Read {
+        self.history(|history| ConsoleResponse::Read {
             text: history.since(after).to_owned(),
             cursor: Cursor {
                 stream,
@@ -307,7 +313,7 @@ impl Terminal for Line {
     }
 
     fn typed(&self, bytes_max: usize) -> BoxFuture<'_, Vec<u8>> {
-        Box::pin(self.until(move |state| {
+        Box::pin(self.wait_for(move |state| {
             let count = state.keys.len().min(bytes_max);
             (count > 0).then(|| {
                 self.changed.notify_waiters();

@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Interval between reports of the output of a booting machine.
-const TELL_EVERY: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The console of one machine for one tenant. Dropping it ends the session and all connections.
 pub(crate) struct Console {
@@ -82,29 +82,29 @@ impl Console {
             line.disable();
             self.linger = Some(self.line.all.spawn(async move {
                 tokio::time::sleep(LINGER).await;
-                line.forget();
+                line.drop_history();
             }));
         }
     }
 
     /// Calls `report` with the last lines whenever there is new output. `None` stops the reports.
-    pub(crate) fn report_boot(&mut self, tell: Option<impl Fn(String) + Send + 'static>) {
-        let Some(tell) = tell else {
+    pub(crate) fn report_boot(&mut self, report: Option<impl Fn(String) + Send + 'static>) {
+        let Some(report) = report else {
             self.boot = None;
             self.line.keep_last_lines(false);
             return;
         };
         if self.boot.is_none()
-            && let Ok(place) = self.line.all.boots.clone().try_acquire_owned()
+            && let Ok(permit) = self.line.all.boots.clone().try_acquire_owned()
         {
             let line = self.line.clone();
             line.keep_last_lines(true);
             self.boot = Some(self.line.all.spawn(async move {
-                let _place = place;
+                let _permit = permit;
                 loop {
-                    tokio::time::sleep(TELL_EVERY).await;
+                    tokio::time::sleep(REPORT_INTERVAL).await;
                     if let Some(lines) = line.last_lines() {
-                        tell(lines);
+                        report(lines);
                     }
                 }
             }));
@@ -141,6 +141,6 @@ impl Console {
 impl Drop for Console {
     fn drop(&mut self) {
         self.line.disable();
-        self.line.forget();
+        self.line.drop_history();
     }
 }

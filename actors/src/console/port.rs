@@ -102,7 +102,7 @@ async fn bind(
 
 /// Waits while this conductor has no valid lease, because the machine may have another tenant by
 /// now.
-async fn lease(line: &Line) {
+async fn wait_for_lease(line: &Line) {
     while !line.has_priority() {
         sleep(PAUSE).await;
     }
@@ -115,7 +115,7 @@ async fn relay_vnc(
     target: &ConsoleTarget,
     stream: TcpStream,
 ) -> Result<(), Box<dyn Error + Send + Sync>> {
-    let _place = line.admit()?;
+    let _permits = line.admit()?;
     let mut session = line.all.machines.vnc(target, stream.into_std()?);
     while line.has_priority() {
         if let Ok(ended) = timeout(PAUSE, &mut session).await {
@@ -128,7 +128,7 @@ async fn relay_vnc(
 }
 
 async fn relay(line: &Line, mut stream: TcpStream) -> Result<(), Box<dyn Error + Send + Sync>> {
-    let _place = line.admit()?;
+    let _permits = line.admit()?;
     stream.set_nodelay(true)?;
     let idle = Some(line.all.options.terminal_timeout).filter(|idle| !idle.is_zero());
     let idle = idle.unwrap_or(Duration::MAX);
@@ -140,11 +140,11 @@ async fn relay(line: &Line, mut stream: TcpStream) -> Result<(), Box<dyn Error +
                 0 => return Ok(()),
                 count => count,
             },
-            news = timeout(idle, line.news(position)) => news.map(|()| 0)?,
+            news = timeout(idle, line.wait_for_update(position)) => news.map(|()| 0)?,
         };
-        lease(line).await;
+        wait_for_lease(line).await;
         if count > 0
-            && timeout(idle, line.press(&keys[..count], None))
+            && timeout(idle, line.queue_input(&keys[..count], None))
                 .await?
                 .is_err()
         {

@@ -1,6 +1,6 @@
 //! Keeps the serial console of a node actor consistent with the node record.
 
-use super::{Ask, NodeActor};
+use super::{HandleRequest, NodeActor};
 use crate::console::{Console, Service};
 use actix::{AsyncContext as _, Context, ResponseFuture};
 use baton_model::console::{Tenancy, is_enabled};
@@ -13,7 +13,7 @@ use baton_model::node::edit::Refused;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::pool::MachineKey;
 use baton_model::port::console::ConsoleRequest;
-use baton_model::port::node::{NodeAnswer, NodeError, NodeRequest, PRINTS};
+use baton_model::port::node::{NodeError, NodeRequest, NodeResponse, PRINTS};
 
 impl NodeActor {
     /// Keeps a console session only while the console is enabled or the machine boots the ramdisk,
@@ -57,7 +57,7 @@ impl NodeActor {
             let request = NodeRequest::Seen(format!("{PRINTS}: {lines}").into());
             let id = RequestId("console".into());
             // A lost report is harmless, because the next lines follow soon.
-            drop(node.try_send(Ask { id, request }));
+            drop(node.try_send(HandleRequest { id, request }));
         }));
         console.connect(target, record.login_reason);
     }
@@ -84,12 +84,12 @@ impl NodeActor {
         }
     }
 
-    pub(super) fn ask_console(
+    pub(super) fn handle_console_request(
         &mut self,
         id: RequestId,
         request: ConsoleRequest,
         ctx: &mut Context<Self>,
-    ) -> ResponseFuture<Result<NodeAnswer, NodeError>> {
+    ) -> ResponseFuture<Result<NodeResponse, NodeError>> {
         self.refresh(ctx);
         self.update_console(ctx);
         let line = if is_enabled(self.core.record()) {
@@ -100,6 +100,11 @@ impl NodeActor {
         } else {
             Err(Refused::no_console(self.id).into())
         };
-        Box::pin(async move { line?.answer(id, request).await.map(NodeAnswer::Console) })
+        Box::pin(async move {
+            line?
+                .handle_request(id, request)
+                .await
+                .map(NodeResponse::Console)
+        })
     }
 }

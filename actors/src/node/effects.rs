@@ -1,8 +1,8 @@
 //! Carries out the effects that the node core returns.
 
-use super::{NodeActor, Place};
+use super::{NodeActor, ResolvedBmc};
 use crate::probe;
-use crate::sync_pool::{Bar, CredentialsChanged, Forget, Submit};
+use crate::sync_pool::{BlockLogin, CredentialsChanged, Forget, Submit};
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_model::command::{ActOnNode, Command, Fence};
 use baton_model::driver::{BmcTarget, DriverInfoError};
@@ -11,7 +11,7 @@ use baton_model::ids::{Ticket, WallMs};
 use baton_model::login::{self, Attempt};
 use baton_model::machine::{AgentCall, AgentFailure, BmcError, Call};
 use baton_model::node::bios::omit_known_registry;
-use baton_model::node::core::{Effect, Input, Note, ReadError};
+use baton_model::node::core::{CallError, Effect, Input, LogEvent};
 use baton_model::node::intent::{LOCK_LOG, STATE_LOG};
 use baton_model::node::power::show;
 use baton_model::node::provision::Verb;
@@ -24,23 +24,23 @@ use std::time::Duration;
 
 /// Timeout of a read for a waiting user, including queueing. A slow BMC can take this long for one
 /// read.
-const READ_PATIENCE_USER: Duration = Duration::from_secs(30);
+const USER_READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Timeout of a background read, including queueing. Half of the time after which the core
 /// considers a response lost.
-pub(crate) const READ_PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Timeout of a call that reads about a hundred resources. Shorter than the time after which the
 /// core considers the response lost.
-pub(crate) const WALK_PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const WALK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How long a call may take, queueing included.
-const fn patience(call: &Call, priority: Priority) -> Duration {
+const fn call_timeout(call: &Call, priority: Priority) -> Duration {
     match (call, priority) {
         (Call::Send { command, .. }, _) => command.limit(),
-        _ if call.is_laborious() => WALK_PATIENCE,
-        (_, Priority::User) if !call.is_long() => READ_PATIENCE_USER,
-        _ => READ_PATIENCE,
+        _ if call.is_laborious() => WALK_TIMEOUT,
+        (_, Priority::User) if !call.is_long() => USER_READ_TIMEOUT,
+        _ => READ_TIMEOUT,
     }
 }
 
@@ -65,14 +65,15 @@ impl NodeActor {
                 is_urgent,
             } => {
                 let (shared, node) = (self.shared.clone(), self.id);
-                let probed = async move { probe::ask(&shared, node, prober, is_urgent).await };
+                let probed =
+                    async move { probe::request_probe(&shared, node, prober, is_urgent).await };
                 ctx.spawn(probed.into_actor(self).map(move |probed, actor, ctx| {
-                    actor.step(Input::Probed { ticket, probed }, ctx);
+                    actor.handle_input(Input::Probed { ticket, probed }, ctx);
                 }));
             }
             Effect::SwitchRelatives {
                 ticket,
-                whom,
+                targets: whom,
                 id,
                 request,
                 limit,
@@ -98,19 +99,25 @@ impl NodeActor {
                 let proposal = async move { proposer.propose(Command::NodeAct(act)).await };
                 let handled = proposal.into_actor(self).map(move |result, actor, ctx| {
                     actor.refresh(ctx);
-                    actor.step(Input::Proposed { ticket, result }, ctx);
+                    actor.handle_input(Input::Proposed { ticket, result }, ctx);
                 });
                 ctx.spawn(handled);
             }
-            Effect::Answer { asker, answer } => {
-                if let Some(sender) = self.askers.remove(&asker) {
+            Effect::Respond {
+                caller: asker,
+                response: answer,
+            } => {
+                if let Some(sender) = self.callers.remove(&asker) {
                     // The caller may have stopped waiting; the response is then discarded.
                     drop(sender.send(answer));
                 }
             }
             Effect::WakeAt(at) => self.arm(at, ctx),
             Effect::ForgetBmc => self.driver_info_changed(),
-            Effect::Sensed { counts, is_to_send } => {
+            Effect::SensorsRead {
+                counts,
+                should_publish: is_to_send,
+            } => {
                 *self.shared.sensor_counts() += counts;
                 if let Some(sink) = self.shared.sensor_sink.get().filter(|_| is_to_send) {
                     sink.sensed(
@@ -120,12 +127,12 @@ impl NodeActor {
                     );
                 }
             }
-            Effect::Note(note) => self.note(&note),
+            Effect::Log(note) => self.log_event(&note),
         }
     }
 
     fn arm(&mut self, at: Mono, ctx: &mut Context<Self>) {
-        let at = together(at, self.shared.env.clock.now());
+        let at = coalesce_wakeup(at, self.shared.env.clock.now());
         if self.timer.as_ref().is_some_and(|(armed, _)| *armed == at) {
             return;
         }
@@ -135,35 +142,35 @@ impl NodeActor {
         let span = at.since(self.shared.env.clock.now());
         let timer = ctx.run_later(span, |actor, ctx| {
             actor.timer = None;
-            actor.step(Input::Wake, ctx);
+            actor.handle_input(Input::Wake, ctx);
         });
         self.timer = Some((at, timer));
     }
 
-    fn place(&mut self) -> Result<Place, DriverInfoError> {
+    fn resolve_bmc(&mut self) -> Result<ResolvedBmc, DriverInfoError> {
         let (record, prefix) = (self.core.record(), self.shared.prefix);
         let is_previous = self.core.uses_previous_password();
-        self.place
+        self.resolved_bmc
             .take_if(|place| matches!(place, Ok(place) if place.is_previous != is_previous));
         let find = || {
-            login::target(record, is_previous).map(|target| Place {
+            login::target(record, is_previous).map(|target| ResolvedBmc {
                 is_previous,
                 endpoint: Endpoint::of(record.id, &target, prefix),
                 machine: MachineKey::of(record.id, &target),
                 target,
             })
         };
-        self.place.get_or_insert_with(find).clone()
+        self.resolved_bmc.get_or_insert_with(find).clone()
     }
 
     /// Sends a call to the agent in the machine. It bypasses the sync pool, which is for BMCs: only
     /// one conductor calls an agent.
-    fn ask_agent(&self, ticket: Ticket, call: &AgentCall, ctx: &mut Context<Self>) {
+    fn call_agent(&self, ticket: Ticket, call: &AgentCall, ctx: &mut Context<Self>) {
         let record = self.core.record();
-        let (lease, asked) = (&self.shared.lease, Call::Agent(call.clone()));
-        if !lease.may_leave(self.id, record.epoch, &asked) {
-            let words = "the lease of this conductor has expired".into();
-            self.answer_later(ticket, ReadError::NoRoom(words), ctx);
+        let (lease, agent_call) = (&self.shared.lease, Call::Agent(call.clone()));
+        if !lease.may_send(self.id, record.epoch, &agent_call) {
+            let message = "the lease of this conductor has expired".into();
+            self.fail_later(ticket, CallError::QueueFull(message), ctx);
             return;
         }
         let Some(agents) = self.shared.agents() else {
@@ -173,15 +180,15 @@ impl NodeActor {
                 text: text.into(),
                 is_final: true,
             };
-            self.answer_later(ticket, error.into(), ctx);
+            self.fail_later(ticket, error.into(), ctx);
             return;
         };
-        let answer = agents.call(record.clone(), call.clone());
-        let handled = answer.into_actor(self).map(move |result, actor, ctx| {
-            let result = result.map_err(ReadError::Agent);
+        let response = agents.call(record.clone(), call.clone());
+        let handled = response.into_actor(self).map(move |result, actor, ctx| {
+            let result = result.map_err(CallError::Agent);
             let rtt = Duration::ZERO;
-            actor.step(
-                Input::Answer {
+            actor.handle_input(
+                Input::Response {
                     ticket,
                     result,
                     rtt,
@@ -194,49 +201,49 @@ impl NodeActor {
 
     fn submit(&mut self, ticket: Ticket, call: Call, priority: Priority, ctx: &mut Context<Self>) {
         if let Call::Agent(call) = &call {
-            self.ask_agent(ticket, call, ctx);
+            self.call_agent(ticket, call, ctx);
             return;
         }
-        let place = match self.place() {
+        let resolved = match self.resolve_bmc() {
             Ok(place) => place,
             Err(error) => {
                 let reason = error.to_string().into();
                 let bmc = "in driver_info".into();
                 let error = BmcError::Misconfigured { bmc, reason };
-                self.answer_later(ticket, ReadError::Bmc(error), ctx);
+                self.fail_later(ticket, CallError::Bmc(error), ctx);
                 return;
             }
         };
         // Ending a session is harmless even if the machine belongs to another node.
         if !matches!(call, Call::EndSession(_))
-            && let Some(error) = self.trespass(&place)
+            && let Some(error) = self.ownership_conflict(&resolved)
         {
-            self.answer_later(ticket, ReadError::Bmc(error), ctx);
+            self.fail_later(ticket, CallError::Bmc(error), ctx);
             return;
         }
         let attempt = Attempt {
             node: self.core.record(),
             call: &call,
-            bmc: place.endpoint.bmc,
-            target: &place.target,
+            bmc: resolved.endpoint.bmc,
+            target: &resolved.target,
             now: self.shared.env.clock.wall(),
-            window: self.shared.knobs().login_window,
+            window: self.shared.settings().login_window,
         };
         let admitted = attempt.admit(&self.shared.state.read());
         if let Err(error) = admitted {
-            self.answer_later(ticket, error, ctx);
+            self.fail_later(ticket, error, ctx);
             return;
         }
-        let Place {
+        let ResolvedBmc {
             target, endpoint, ..
-        } = place;
+        } = resolved;
         self.bmc = Some(endpoint.bmc);
         let record = self.core.record();
         let job = Job {
             node: self.id,
             endpoint,
             priority,
-            deadline: self.shared.env.clock.now() + patience(&call, priority),
+            deadline: self.shared.env.clock.now() + call_timeout(&call, priority),
             call,
             ticket,
             epoch: record.epoch,
@@ -248,15 +255,15 @@ impl NodeActor {
             reply_to: ctx.address().recipient(),
         };
         if self.shared.pool.try_send(submit).is_err() {
-            let words = "the queue of the sync pool is full".into();
-            self.answer_later(ticket, ReadError::NoRoom(words), ctx);
+            let message = "the queue of the sync pool is full".into();
+            self.fail_later(ticket, CallError::QueueFull(message), ctx);
         }
     }
 
     /// Returns an error if the machine belongs to another node, so that this node must not use the
     /// BMC.
-    fn trespass(&self, place: &Place) -> Option<BmcError> {
-        let machine = place.machine?;
+    fn ownership_conflict(&self, resolved: &ResolvedBmc) -> Option<BmcError> {
+        let machine = resolved.machine?;
         let state = self.shared.state.read();
         let other = state.rival(machine, self.id)?;
         let name = other
@@ -264,7 +271,7 @@ impl NodeActor {
             .as_deref()
             .map_or_else(String::new, |name| format!(" ({name})"));
         Some(BmcError::Misconfigured {
-            bmc: match &place.target {
+            bmc: match &resolved.target {
                 BmcTarget::Ipmi(ipmi) => format!("{}:{}", ipmi.address, ipmi.port).into(),
                 BmcTarget::Redfish(redfish) => redfish.origin.clone(),
                 BmcTarget::Fake => "fake-hardware".into(),
@@ -279,8 +286,8 @@ impl NodeActor {
     }
 
     /// Notifies the sync pool of a refused login in the node record, before any call is submitted.
-    pub(super) fn bar(&self) {
-        if let Some(bar) = Bar::of(self.core.record(), self.shared.prefix)
+    pub(super) fn report_refused_login(&self) {
+        if let Some(bar) = BlockLogin::of(self.core.record(), self.shared.prefix)
             && self.shared.pool.try_send(bar).is_err()
         {
             tracing::warn!(node = %self.id, "could not notify the sync pool of a refused login: queue full");
@@ -289,14 +296,14 @@ impl NodeActor {
 
     /// Fails a call that was never sent. The error is delivered after the core has handled its
     /// current input.
-    fn answer_later(&self, ticket: Ticket, error: ReadError, ctx: &mut Context<Self>) {
+    fn fail_later(&self, ticket: Ticket, error: CallError, ctx: &mut Context<Self>) {
         ctx.run_later(Duration::ZERO, move |actor, ctx| {
-            let input = Input::Answer {
+            let input = Input::Response {
                 ticket,
                 result: Err(error),
                 rtt: Duration::ZERO,
             };
-            actor.step(input, ctx);
+            actor.handle_input(input, ctx);
         });
     }
 
@@ -304,8 +311,8 @@ impl NodeActor {
     /// circuit breaker. Queued calls are sent with the new credentials if the machine is the same,
     /// and are never sent otherwise.
     fn driver_info_changed(&mut self) {
-        let old = self.place.take().and_then(Result::ok);
-        let new = self.place().ok();
+        let old = self.resolved_bmc.take().and_then(Result::ok);
+        let new = self.resolve_bmc().ok();
         let stays = matches!((&old, &new), (Some(old), Some(new))
             if old.endpoint == new.endpoint && old.machine == new.machine);
         // A node that was never allowed to use the BMC, because it belongs to another node, has no
@@ -333,7 +340,7 @@ impl NodeActor {
     }
 
     pub(super) fn forget_bmc(&mut self) {
-        if let (Some(bmc), Some(Ok(place))) = (self.bmc.take(), self.place.take()) {
+        if let (Some(bmc), Some(Ok(place))) = (self.bmc.take(), self.resolved_bmc.take()) {
             self.leave_bmc(bmc, place.target);
         }
     }
@@ -347,90 +354,90 @@ impl NodeActor {
         }
     }
 
-    fn note(&self, note: &Note) {
+    fn log_event(&self, note: &LogEvent) {
         let node = self.id;
         match note {
-            Note::Booted { took } => {
+            LogEvent::Booted { took } => {
                 let took_s = took.as_secs();
                 tracing::info!(%node, took_s, "the machine booted the ramdisk");
                 self.shared.boot_times().learn(self.core.record(), *took);
             }
-            Note::ReadFailed {
+            LogEvent::ReadFailed {
                 attempt,
                 attempts_max,
                 error,
             } => {
                 tracing::warn!(%node, attempt, attempts_max, error = &**error, "power sync could not read the BMC");
             }
-            Note::Forcing { actual, recorded } => {
+            LogEvent::Forcing { actual, recorded } => {
                 self.shared.corrected.fetch_add(1, Ordering::Relaxed);
                 tracing::warn!(
                     event = "power_state_enforced", %node, %actual, %recorded,
                     "the machine is not in its recorded power state; switching it to the recorded state"
                 );
             }
-            Note::Held { expected, reason } => {
+            LogEvent::Held { expected, reason } => {
                 tracing::warn!(
                     event = "power_correction_held", %node, %expected, reason = reason.as_str(),
                     "the machine is not in its expected power state; waiting for an operator, see `baton corrections`"
                 );
             }
-            Note::Recorded { actual, recorded } => {
+            LogEvent::Recorded { actual, recorded } => {
                 tracing::warn!(
                     event = "power_state_recorded", %node, %actual, %recorded,
                     "the machine is not in its recorded power state; recording the state of the machine"
                 );
             }
-            Note::FirstState { actual } => {
+            LogEvent::FirstState { actual } => {
                 tracing::info!(%node, %actual, "the power state was read for the first time");
             }
-            Note::Faulted { reason } => {
+            LogEvent::Faulted { reason } => {
                 tracing::error!(
                     event = "power_fault_began", %node, reason = &**reason,
                     "too many failed power syncs; setting the node to maintenance"
                 );
             }
-            Note::Recovered { actual } => {
+            LogEvent::Recovered { actual } => {
                 tracing::info!(
                     event = "power_fault_ended", %node, %actual,
                     "the BMC responds again; ending the power fault and the maintenance"
                 );
             }
-            Note::PowerChanged { from, to, cause } => {
+            LogEvent::PowerChanged { from, to, cause } => {
                 let (from, to, cause) = (show(*from), show(*to), cause.as_str());
                 tracing::info!(
                     event = "power_state_changed", %node, from, power_state = to, cause,
                     "power state changed"
                 );
             }
-            Note::WorkFailed { error } => {
+            LogEvent::WorkFailed { error } => {
                 tracing::warn!(%node, error = &**error, "the work failed")
             }
-            Note::GoneWithout { command, error } => {
+            LogEvent::CommandSkipped { command, error } => {
                 tracing::warn!(%node, command, error = &**error, "the BMC refused an optional command");
             }
-            Note::Moved { from, event, to } => {
+            LogEvent::Moved { from, event, to } => {
                 let event = event.map(Verb::as_str);
                 tracing::info!(target: STATE_LOG, %node, event, %from, provision_state = %to, "provision state changed");
             }
-            Note::LockWanted { purpose } => {
+            LogEvent::LockRequested { purpose } => {
                 tracing::debug!(target: LOCK_LOG, %node, purpose, "waiting for the lock of the node");
             }
-            Note::LockTaken { purpose, waited } => {
+            LogEvent::LockTaken { purpose, waited } => {
                 let waited_ms = waited.as_millis();
                 tracing::debug!(target: LOCK_LOG, %node, purpose, waited_ms, "locked the node");
             }
-            Note::LockRefused { purpose, held_for } => {
+            LogEvent::LockRefused { purpose, held_for } => {
                 let conductor = &*self.shared.host;
                 tracing::debug!(
                     target: LOCK_LOG, %node, purpose, held_for, conductor,
                     "NodeLocked: the node is locked by this conductor"
                 );
             }
-            Note::LockReleased { purpose, held } => {
+            LogEvent::LockReleased { purpose, held } => {
                 let held_ms = held.as_millis();
                 tracing::debug!(target: LOCK_LOG, %node, purpose, held_ms, "released the lock of the node");
-                self.shared.tell_ended(|| {
+                self.shared.report_ended(|| {
                     let until = self.shared.env.clock.wall();
                     let held_ms = u64::try_from(held_ms).unwrap_or(u64::MAX);
                     let since = WallMs(until.0.saturating_sub(held_ms));
@@ -447,44 +454,44 @@ impl NodeActor {
                     }
                 });
             }
-            Note::TookOver { purpose } => {
+            LogEvent::TookOver { purpose } => {
                 tracing::info!(%node, purpose, "taking over the work of a former conductor");
             }
-            Note::Fenced { session } => {
+            LogEvent::Fenced { session } => {
                 tracing::info!(%node, %session, "closed the BMC session of the former conductor");
             }
-            Note::NotFenced { session, error } => {
+            LogEvent::NotFenced { session, error } => {
                 tracing::warn!(%node, %session, error = &**error, "could not close the BMC session of the former conductor");
             }
-            Note::WaitedOut { session } => {
+            LogEvent::FenceWaitEnded { session } => {
                 tracing::warn!(
                     %node,
                     %session,
                     "could not close the BMC session of the former conductor; waited until its commands had timed out"
                 );
             }
-            Note::RouteBroken { reached_by } => {
+            LogEvent::RouteBroken { reached_by } => {
                 tracing::warn!(
                     event = "bmc_route_broken", %node, reached_by = &**reached_by,
                     "this conductor cannot reach the BMC and another one can; the node moves unless it is pinned"
                 );
             }
-            Note::RouteRepaired { host } => {
+            LogEvent::RouteRepaired { host } => {
                 tracing::info!(
                     event = "bmc_route_repaired", %node, conductor = &**host,
                     "the conductor reaches the BMC again"
                 );
             }
-            Note::UsesPreviousPassword => {
+            LogEvent::UsesPreviousPassword => {
                 tracing::warn!(%node, "the BMC refused the new password; using the previous one");
             }
-            Note::NewPasswordWorks => {
+            LogEvent::NewPasswordWorks => {
                 tracing::info!(%node, "the BMC accepted the new password; deleting the previous one");
             }
-            Note::LateAnswer { ticket } => {
+            LogEvent::LateResponse { ticket } => {
                 tracing::debug!(%node, %ticket, "ignored a late response")
             }
-            Note::LeaseLost => {
+            LogEvent::LeaseLost => {
                 tracing::warn!(%node, "did not send a command: the lease of this conductor has expired")
             }
         }
@@ -494,7 +501,7 @@ impl NodeActor {
 /// Rounds a distant wake-up time up to the next quarter of a second. Nodes then wake in groups, and
 /// the threads that carry their BMC calls wake once per group; these wake-ups are most of the cost
 /// of a read.
-fn together(at: Mono, now: Mono) -> Mono {
+fn coalesce_wakeup(at: Mono, now: Mono) -> Mono {
     const GROUP_MS: u64 = 256;
     /// Earlier wake-ups are not delayed, because a user may be waiting for them.
     const FAR: Duration = Duration::from_secs(5);

@@ -2,7 +2,7 @@
 
 use actix::Message;
 use baton_model::ids::RequestId;
-use baton_model::port::node::{NodeAnswer, NodeError, NodeRequest};
+use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 
 /// The node record may have changed. The actor reads it from the replicated state.
 #[derive(Clone, Copy, Debug, Message)]
@@ -16,8 +16,8 @@ pub struct Retire;
 
 /// A request for work.
 #[derive(Clone, Debug, Message)]
-#[rtype(result = "Result<NodeAnswer, NodeError>")]
-pub struct Ask {
+#[rtype(result = "Result<NodeResponse, NodeError>")]
+pub struct HandleRequest {
     /// The API request's id.
     pub id: RequestId,
     /// The requested operation.

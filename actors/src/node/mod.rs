@@ -9,7 +9,7 @@ pub(crate) mod effects;
 mod messages;
 mod relatives;
 
-pub use messages::{Ask, Poke, Retire};
+pub use messages::{HandleRequest, Poke, Retire};
 
 use crate::console::Console;
 use crate::shared::Shared;
@@ -21,14 +21,14 @@ use baton_model::freshness::Watch;
 use baton_model::ids::NodeId;
 use baton_model::inspection::report;
 use baton_model::machine::BmcError;
-use baton_model::node::core::{self, Asker, FirstRead, Input, NodeCore, ReadError};
+use baton_model::node::core::{self, CallError, CallerId, FirstRead, Input, NodeCore};
 use baton_model::node::flash_guard::relative_flashes;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::relatives::{Parent, dependents};
 use baton_model::object::Object;
 use baton_model::pool::{BmcKey, Endpoint, Failure, MachineKey};
-use baton_model::port::node::{NodeAnswer, NodeError, NodeRequest};
+use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,18 +45,18 @@ pub struct NodeActor {
     core: NodeCore,
     timer: Option<(Mono, SpawnHandle)>,
     /// The BMC according to `driver_info`, resolved on first use.
-    place: Option<Result<Place, DriverInfoError>>,
+    resolved_bmc: Option<Result<ResolvedBmc, DriverInfoError>>,
     bmc: Option<BmcKey>,
-    askers: BTreeMap<Asker, oneshot::Sender<Result<NodeAnswer, NodeError>>>,
-    next_asker: Asker,
+    callers: BTreeMap<CallerId, oneshot::Sender<Result<NodeResponse, NodeError>>>,
+    next_caller: CallerId,
     console: Option<Box<Console>>,
     /// The freshness of the node as last published to `Shared`.
-    noted: Option<(Watch, Option<Mono>)>,
+    published_freshness: Option<(Watch, Option<Mono>)>,
 }
 
 /// The BMC of a node, and the keys that identify it in the sync pool and among nodes.
 #[derive(Clone)]
-struct Place {
+struct ResolvedBmc {
     target: BmcTarget,
     endpoint: Endpoint,
     machine: Option<MachineKey>,
@@ -68,33 +68,33 @@ impl NodeActor {
     /// Creates the actor for a node that this conductor has started to own.
     #[must_use]
     pub fn new(shared: Arc<Shared>, record: Arc<NodeRecord>, first: FirstRead) -> Self {
-        let knobs = shared.knobs();
-        let context = context(&shared, &knobs, &[], &record);
-        let draw = shared.env.entropy.next_u64();
+        let settings = shared.settings();
+        let context = context(&shared, &settings, &[], &record);
+        let random = shared.env.entropy.next_u64();
         Self {
-            noted: None,
+            published_freshness: None,
             console: None,
             id: record.id,
-            core: NodeCore::new(record, context, first, draw),
+            core: NodeCore::new(record, context, first, random),
             timer: None,
-            place: None,
+            resolved_bmc: None,
             bmc: None,
-            askers: BTreeMap::new(),
-            next_asker: 0,
+            callers: BTreeMap::new(),
+            next_caller: 0,
             shared,
         }
     }
 
     /// Passes one input to the core and carries out the resulting effects.
-    fn step(&mut self, input: Input, ctx: &mut Context<Self>) {
-        let knobs = self.shared.knobs();
+    fn handle_input(&mut self, input: Input, ctx: &mut Context<Self>) {
+        let settings = self.shared.settings();
         // The context must describe the record that the core has when it decides.
         let record = match &input {
             Input::Record(record) => record.clone(),
             _ => self.core.record().clone(),
         };
-        let written = written(&self.shared, &knobs, &record);
-        let context = context(&self.shared, &knobs, &written, &record);
+        let written = work_inputs(&self.shared, &settings, &record);
+        let context = context(&self.shared, &settings, &written, &record);
         let digest = self.core.sensor_digest();
         let effects = self.core.step(context, input);
         if digest != self.core.sensor_digest() {
@@ -108,10 +108,12 @@ impl NodeActor {
             self.carry_out(effect, ctx);
         }
         self.update_console(ctx);
-        if self.noted != Some((watch, confirmed)) {
-            self.noted = Some((watch, confirmed));
+        if self.published_freshness != Some((watch, confirmed)) {
+            self.published_freshness = Some((watch, confirmed));
             let now = self.shared.env.clock.now();
-            self.shared.freshness().note(now, self.id, watch, confirmed);
+            self.shared
+                .freshness()
+                .update(now, self.id, watch, confirmed);
         }
     }
 
@@ -121,21 +123,25 @@ impl NodeActor {
         let record = self.shared.state.read().node(self.id).cloned();
         if let Some(record) = record.filter(|record| record.revision > self.core.record().revision)
         {
-            self.step(Input::Record(record), ctx);
+            self.handle_input(Input::Record(record), ctx);
         }
     }
 }
 
 impl Drop for NodeActor {
     fn drop(&mut self) {
-        self.shared.freshness().leave(self.id);
+        self.shared.freshness().remove(self.id);
         self.shared.sensors().remove(&self.id);
     }
 }
 
 /// Returns the stored objects that the node's current work reads.
-fn written(shared: &Shared, knobs: &core::Knobs, record: &NodeRecord) -> Vec<Arc<Object>> {
-    match (record.provision_state, &knobs.cleaning_runbooks) {
+fn work_inputs(
+    shared: &Shared,
+    settings: &core::NodeSettings,
+    record: &NodeRecord,
+) -> Vec<Arc<Object>> {
+    match (record.provision_state, &settings.cleaning_runbooks) {
         (ProvisionState::Inspecting | ProvisionState::InspectWait, _) => {
             let state = shared.state.read();
             report::inputs(state.objects(), record)
@@ -150,7 +156,7 @@ fn written(shared: &Shared, knobs: &core::Knobs, record: &NodeRecord) -> Vec<Arc
 
 fn context<'a>(
     shared: &'a Shared,
-    knobs: &'a core::Knobs,
+    settings: &'a core::NodeSettings,
     written: &'a [Arc<Object>],
     record: &NodeRecord,
 ) -> core::Context<'a> {
@@ -172,18 +178,18 @@ fn context<'a>(
         level: state.level(),
         usual_boot,
         is_owner,
-        other_holds,
+        is_locked_by_other: other_holds,
         has_children,
         relative_flashes: relative_flashes(&state, record),
         parent: Parent::of(&state, record),
-        turn: state.turn_of(record),
+        turn: state.queue_status(record),
         now: shared.env.clock.now(),
         wall: shared.env.clock.wall(),
         lease_until: shared.lease.until(),
-        written,
-        knobs,
+        objects: written,
+        settings,
         host: &shared.host,
-        chance: std::array::from_fn(|_| shared.env.entropy.next_u64()),
+        randomness: std::array::from_fn(|_| shared.env.entropy.next_u64()),
     }
 }
 
@@ -192,8 +198,8 @@ impl Actor for NodeActor {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(MAILBOX);
-        self.bar();
-        self.step(Input::Wake, ctx);
+        self.report_refused_login();
+        self.handle_input(Input::Wake, ctx);
     }
 }
 
@@ -206,7 +212,7 @@ impl Handler<Poke> for NodeActor {
         self.refresh(ctx);
         // Wake the core even if the record is unchanged: the owner of the node, or the liveness of
         // the lock holder, may have changed.
-        self.step(Input::Wake, ctx);
+        self.handle_input(Input::Wake, ctx);
     }
 }
 
@@ -216,9 +222,9 @@ impl Handler<Retire> for NodeActor {
     type Result = ();
 
     fn handle(&mut self, _: Retire, ctx: &mut Self::Context) {
-        for (_, asker) in std::mem::take(&mut self.askers) {
+        for (_, caller) in std::mem::take(&mut self.callers) {
             // The caller may have stopped waiting; the response is then discarded.
-            drop(asker.send(Err(NodeError::NotOwner(None))));
+            drop(caller.send(Err(NodeError::NotOwner(None))));
         }
         self.forget_bmc();
         ctx.stop();
@@ -227,23 +233,23 @@ impl Handler<Retire> for NodeActor {
 
 // --- HandleRequest -------------------------------------------------------------------------------
 
-impl Handler<Ask> for NodeActor {
-    type Result = ResponseFuture<Result<NodeAnswer, NodeError>>;
+impl Handler<HandleRequest> for NodeActor {
+    type Result = ResponseFuture<Result<NodeResponse, NodeError>>;
 
-    fn handle(&mut self, ask: Ask, ctx: &mut Self::Context) -> Self::Result {
-        if let NodeRequest::Console(request) = ask.request {
-            return self.ask_console(ask.id, request, ctx);
+    fn handle(&mut self, message: HandleRequest, ctx: &mut Self::Context) -> Self::Result {
+        if let NodeRequest::Console(request) = message.request {
+            return self.handle_console_request(message.id, request, ctx);
         }
         let (sender, receiver) = oneshot::channel();
-        let asker = self.next_asker;
-        self.next_asker = self.next_asker.wrapping_add(1);
-        self.askers.insert(asker, sender);
+        let caller = self.next_caller;
+        self.next_caller = self.next_caller.wrapping_add(1);
+        self.callers.insert(caller, sender);
         self.refresh(ctx);
-        self.step(
+        self.handle_input(
             Input::Request {
-                asker,
-                id: ask.id,
-                request: ask.request,
+                caller,
+                id: message.id,
+                request: message.request,
             },
             ctx,
         );
@@ -265,29 +271,29 @@ impl Handler<BmcReport> for NodeActor {
     type Result = ();
 
     fn handle(&mut self, BmcReport(report): BmcReport, ctx: &mut Self::Context) {
-        let input = Input::Answer {
+        let input = Input::Response {
             ticket: report.ticket,
-            result: report.outcome.map_err(read_error),
+            result: report.outcome.map_err(call_error),
             rtt: report.rtt.unwrap_or(Duration::ZERO),
         };
-        self.step(input, ctx);
+        self.handle_input(input, ctx);
     }
 }
 
 /// Converts the failure of a pool job for the core. A refusal caused by an earlier BMC error counts
 /// as that error; a refusal caused by queueing does not count against the BMC. In both cases the
 /// operator sees the refusal's message.
-fn read_error(failure: Failure) -> ReadError {
+fn call_error(failure: Failure) -> CallError {
     match failure {
-        Failure::Bmc(error) => ReadError::Bmc(error),
+        Failure::Bmc(error) => CallError::Bmc(error),
         Failure::Refused(refusal) => match refusal.last_error() {
-            Some(last) => ReadError::Barred {
+            Some(last) => CallError::BreakerOpen {
                 last: last.clone(),
                 words: refusal.to_string().into(),
             },
-            None => ReadError::NoRoom(refusal.to_string().into()),
+            None => CallError::QueueFull(refusal.to_string().into()),
         },
-        Failure::Lost { operation } => ReadError::Bmc(BmcError::Unreachable {
+        Failure::Lost { operation } => CallError::Bmc(BmcError::Unreachable {
             bmc: "(unknown)".into(),
             reason: format!(
                 "the outcome of `{operation}` was lost inside the conductor; see its log"

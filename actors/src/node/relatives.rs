@@ -6,7 +6,7 @@ use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_model::ids::{NodeId, RequestId, Ticket};
 use baton_model::node::core::Input;
 use baton_model::node::power::PowerRequest;
-use baton_model::node::relatives::{Relatives, Standing, standing};
+use baton_model::node::relatives::{RelativeProgress, Relatives, relative_progress};
 use baton_model::port::node::{Caller, NodeGateway, NodeRequest};
 use baton_model::state::StateView;
 use futures_util::future::try_join_all;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Interval for polling the record of a relative. A change is noticed at most this late.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Sends a power request to one relative, and waits until it has reached the requested state.
 async fn switch(
@@ -24,9 +24,9 @@ async fn switch(
     id: RequestId,
     request: PowerRequest,
 ) -> Result<(), Box<str>> {
-    let failed = |why: &str| {
+    let failed = |reason: &str| {
         let text = format!(
-            "could not switch node {relative}, a parent or child of this one ({request}): {why}"
+            "could not switch node {relative}, a parent or child of this one ({request}): {reason}"
         );
         Err(text.into())
     };
@@ -40,11 +40,11 @@ async fn switch(
     }
     loop {
         let found = state.read().node(relative).cloned();
-        match found.map(|record| standing(&record, &id, request)) {
-            Some(Standing::Waiting) => tokio::time::sleep(LOOK_EVERY).await,
+        match found.map(|record| relative_progress(&record, &id, request)) {
+            Some(RelativeProgress::Waiting) => tokio::time::sleep(POLL_INTERVAL).await,
             // A node that was deleted meanwhile no longer shares its power with this node.
-            Some(Standing::There) | None => return Ok(()),
-            Some(Standing::Failed(why)) => return failed(&why),
+            Some(RelativeProgress::Reached) | None => return Ok(()),
+            Some(RelativeProgress::Failed(reason)) => return failed(&reason),
         }
     }
 }
@@ -53,13 +53,13 @@ impl NodeActor {
     pub(super) fn switch_relatives(
         &self,
         ticket: Ticket,
-        whom: &Relatives,
+        selection: &Relatives,
         id: RequestId,
         request: PowerRequest,
         limit: Duration,
         ctx: &mut Context<Self>,
     ) {
-        let found = whom.find(&self.shared.state.read(), self.core.record(), request);
+        let found = selection.find(&self.shared.state.read(), self.core.record(), request);
         let (gateway, state) = (self.shared.gateway(), self.shared.state.clone());
         let all = async move {
             let relatives = found?;
@@ -88,7 +88,7 @@ impl NodeActor {
             }
         };
         let handled = all.into_actor(self).map(move |result, actor, ctx| {
-            actor.step(Input::Relatives { ticket, result }, ctx);
+            actor.handle_input(Input::Relatives { ticket, result }, ctx);
         });
         ctx.spawn(handled);
     }

@@ -44,14 +44,14 @@ impl NotifierView {
 }
 
 impl Notifier for NotifierView {
-    fn contradiction(&self, instance: Uuid, wish: PowerRequest) -> Option<Contradiction> {
+    fn contradiction(&self, instance: Uuid, request: PowerRequest) -> Option<Contradiction> {
         let now = self.env.clock.now();
         let event = {
             let state = self.state.read();
             let event = state.event_of(instance);
             event.filter(|event| !is_expected(&state, event)).cloned()
         };
-        self.guard(|guard| guard.contradiction(now, instance, event.as_ref(), wish, self.window))
+        self.guard(|guard| guard.contradiction(now, instance, event.as_ref(), request, self.window))
             .filter(|_| !self.window.is_zero())
     }
 

@@ -17,9 +17,11 @@ use crate::vital;
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, SpawnHandle, StreamHandler};
 use baton_model::command::{ClaimEvents, Command, ReleaseEvents, Session};
 use baton_model::env::Mono;
-use baton_model::outbox::{Batch, Outbox, OutboxSettings, is_expected, may_send, seen};
+use baton_model::outbox::{Batch, Outbox, OutboxSettings, event_view, is_expected, may_send};
 use baton_model::planted::planted;
-use baton_model::port::compute::{Compute, ComputeError, ItemResult, ServerPower, Trouble};
+use baton_model::port::compute::{
+    Compute, ComputeError, ItemResult, ServerPower, UnavailableCause,
+};
 use baton_model::port::vital::Vitals;
 use baton_model::state::ClusterState;
 use std::collections::BTreeSet;
@@ -32,7 +34,7 @@ use uuid::Uuid;
 /// from the feed at a time.
 const MAILBOX: usize = 64;
 /// Minimum delay of a round that the outbox's timer triggers.
-const LOOK_PACE: Duration = Duration::from_millis(10);
+const MIN_ROUND_DELAY: Duration = Duration::from_millis(10);
 /// Interval for rescanning all events. A pin or a group change moves a node without changing its
 /// event.
 const RESCAN_EVERY: Duration = Duration::from_secs(10);
@@ -96,7 +98,7 @@ impl NotifierActor {
     }
 
     /// Runs one round: reads the changes, sends the events that are due, and proposes the results.
-    fn look(&mut self, ctx: &mut Context<Self>) {
+    fn run_round(&mut self, ctx: &mut Context<Self>) {
         let now = self.shared.env.clock.now();
         self.refresh(now);
         if let Some(compute) = self.compute.clone() {
@@ -119,10 +121,10 @@ impl NotifierActor {
     fn refresh(&mut self, now: Mono) {
         let mut touched = self.feed.take();
         let session = self.shared.lease.session();
-        let new_life = std::mem::replace(&mut self.session, session) != session;
+        let is_new_session = std::mem::replace(&mut self.session, session) != session;
         let shared = self.shared.clone();
         let state = shared.state.read();
-        if touched.everything || new_life || now >= self.rescan_at {
+        if touched.everything || is_new_session || now >= self.rescan_at {
             self.rescan_at = now + RESCAN_EVERY;
             touched.instances.extend(self.core.known());
             touched
@@ -140,7 +142,7 @@ impl NotifierActor {
                 let event = state.event_of(*instance);
                 let event = event.filter(|event| !is_expected(state, event));
                 guard.update(now, *instance, event);
-                core.update(now, *instance, seen(state, session, *instance));
+                core.update(now, *instance, event_view(state, session, *instance));
             }
         });
     }
@@ -162,10 +164,10 @@ impl NotifierActor {
             let request = compute.power_update(&events, &may_send);
             tokio::time::timeout(request_max, request).await
         });
-        let home = ctx.address();
+        let notifier = ctx.address();
         drop(self.runtime.spawn(async move {
             let result = flatten(request.await, request_max);
-            if home.send(Answered { id, result }).await.is_err() {
+            if notifier.send(BatchSent { id, result }).await.is_err() {
                 tracing::debug!(
                     "the notifier has stopped; the next conductors will send its events again"
                 );
@@ -179,10 +181,10 @@ impl NotifierActor {
             let request = compute.server_power(&servers);
             tokio::time::timeout(request_max, request).await
         });
-        let home = ctx.address();
+        let notifier = ctx.address();
         drop(self.runtime.spawn(async move {
             let result = flatten(request.await, request_max);
-            if home.send(Checked(result)).await.is_err() {
+            if notifier.send(Checked(result)).await.is_err() {
                 tracing::debug!("the notifier has stopped");
             }
         }));
@@ -232,7 +234,7 @@ impl NotifierActor {
         let proposal = self
             .runtime
             .spawn(async move { proposer.propose(command).await });
-        let home = ctx.address();
+        let notifier = ctx.address();
         drop(self.runtime.spawn(async move {
             let applied = match proposal.await {
                 Ok(Ok(_)) => true,
@@ -245,7 +247,7 @@ impl NotifierActor {
                     false
                 }
             };
-            if home.send(Proposed { which, applied }).await.is_err() {
+            if notifier.send(Proposed { which, applied }).await.is_err() {
                 tracing::debug!("the notifier has stopped");
             }
         }));
@@ -269,9 +271,9 @@ impl NotifierActor {
         if let Some(old) = self.wake.take() {
             ctx.cancel_future(old);
         }
-        let timer = ctx.run_later(wait.max(LOOK_PACE), |actor, ctx| {
+        let timer = ctx.run_later(wait.max(MIN_ROUND_DELAY), |actor, ctx| {
             actor.wake = None;
-            actor.look(ctx);
+            actor.run_round(ctx);
         });
         self.wake = Some(timer);
     }
@@ -284,8 +286,8 @@ fn flatten<T>(
     >,
     limit: Duration,
 ) -> Result<T, ComputeError> {
-    let failed = |trouble, reason: String| ComputeError::Unavailable {
-        trouble,
+    let failed = |kind, reason: String| ComputeError::Unavailable {
+        cause: kind,
         reason: reason.into(),
         retry_after: None,
     };
@@ -293,10 +295,10 @@ fn flatten<T>(
         Ok(Ok(result)) => result,
         Ok(Err(_)) => {
             let reason = format!("no answer within {} s", limit.as_secs());
-            Err(failed(Trouble::Timeout, reason))
+            Err(failed(UnavailableCause::Timeout, reason))
         }
         Err(error) => Err(failed(
-            Trouble::Garbled,
+            UnavailableCause::Garbled,
             format!("the client failed: {error}"),
         )),
     }
@@ -307,7 +309,7 @@ impl Actor for NotifierActor {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.add_stream(self.feed.clone().changes());
-        self.look(ctx);
+        self.run_round(ctx);
     }
 }
 
@@ -315,7 +317,7 @@ impl Actor for NotifierActor {
 
 impl StreamHandler<Changed> for NotifierActor {
     fn handle(&mut self, _: Changed, ctx: &mut Context<Self>) {
-        self.look(ctx);
+        self.run_round(ctx);
     }
 }
 
@@ -324,15 +326,15 @@ impl StreamHandler<Changed> for NotifierActor {
 /// The result of sending a batch of power events to Nova.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-struct Answered {
+struct BatchSent {
     id: u64,
     result: Result<Vec<ItemResult>, ComputeError>,
 }
 
-impl Handler<Answered> for NotifierActor {
+impl Handler<BatchSent> for NotifierActor {
     type Result = ();
 
-    fn handle(&mut self, Answered { id, result }: Answered, ctx: &mut Context<Self>) {
+    fn handle(&mut self, BatchSent { id, result }: BatchSent, ctx: &mut Context<Self>) {
         match &result {
             Ok(results) => {
                 let refused = |result: &&ItemResult| !(200..300).contains(&result.0);
@@ -348,8 +350,8 @@ impl Handler<Answered> for NotifierActor {
         }
         let env = &self.shared.env;
         let (now, spread) = (env.clock.now(), env.entropy.next_u64());
-        self.core.answered(now, id, &result, spread);
-        self.look(ctx);
+        self.core.handle_response(now, id, &result, spread);
+        self.run_round(ctx);
     }
 }
 
@@ -370,7 +372,7 @@ impl Handler<Checked> for NotifierActor {
         let env = &self.shared.env;
         let (now, spread) = (env.clock.now(), env.entropy.next_u64());
         self.core.checked(now, &result, spread);
-        self.look(ctx);
+        self.run_round(ctx);
     }
 }
 
@@ -411,7 +413,7 @@ impl Handler<Proposed> for NotifierActor {
         // The changes of an applied proposal are already in the feed. A failed proposal is retried
         // in the next round, at most a second later, because the proposer has already retried it.
         if applied {
-            self.look(ctx);
+            self.run_round(ctx);
         }
     }
 }
@@ -428,7 +430,7 @@ impl Handler<ConfigureOutbox> for NotifierActor {
 
     fn handle(&mut self, ConfigureOutbox(settings): ConfigureOutbox, ctx: &mut Context<Self>) {
         self.core.configure(settings);
-        self.look(ctx);
+        self.run_round(ctx);
     }
 }
 
@@ -444,7 +446,7 @@ impl Handler<IsIdle> for NotifierActor {
     type Result = bool;
 
     fn handle(&mut self, _: IsIdle, ctx: &mut Context<Self>) -> bool {
-        self.look(ctx);
+        self.run_round(ctx);
         self.compute.is_none() || self.core.is_idle()
     }
 }

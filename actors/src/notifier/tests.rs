@@ -8,7 +8,7 @@ use actix::Addr;
 use baton_model::command::{ActOnNode, ConductorUp, Fence, NodeChange, Session};
 use baton_model::env::Mono;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId, WallMs};
-use baton_model::node::core::Knobs;
+use baton_model::node::core::NodeSettings;
 use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
 use baton_model::outbox::EventStatus;
@@ -27,8 +27,8 @@ const ME: Session = Session {
 /// A fake Nova that returns the scripted responses, and success after those.
 #[derive(Default)]
 struct Nova {
-    answers: Mutex<Vec<Result<Vec<ItemResult>, ComputeError>>>,
-    got: Mutex<Vec<Vec<PowerUpdate>>>,
+    responses: Mutex<Vec<Result<Vec<ItemResult>, ComputeError>>>,
+    received: Mutex<Vec<Vec<PowerUpdate>>>,
     /// How long it takes to get a token, before anything is sent.
     token: Mutex<Duration>,
 }
@@ -45,9 +45,9 @@ impl Compute for Nova {
             if !may_send() {
                 return Err(ComputeError::Withheld);
             }
-            self.got.lock().unwrap().push(batch.to_vec());
+            self.received.lock().unwrap().push(batch.to_vec());
             tokio::time::sleep(Duration::from_millis(30)).await;
-            let answer = self.answers.lock().unwrap().pop();
+            let answer = self.responses.lock().unwrap().pop();
             answer.unwrap_or_else(|| Ok(vec![ItemResult(200); batch.len()]))
         })
     }
@@ -105,7 +105,7 @@ impl Bench {
             "one".into(),
             pool,
             BlockPrefix::default(),
-            Arc::new(Knobs::default()),
+            Arc::new(NodeSettings::default()),
         );
         let nova = Arc::new(Nova::default());
         let client: Option<Arc<dyn Compute>> = with_client.then_some(nova.clone());
@@ -181,7 +181,7 @@ impl Bench {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_change_is_told_once_and_called_done() {
+async fn every_change_is_sent_once_and_marked_done() {
     let test = async {
         let bench = Bench::new(true);
         for n in 1..=3 {
@@ -189,14 +189,14 @@ async fn every_change_is_told_once_and_called_done() {
         }
         assert_eq!(bench.depth(), 3);
         bench.drained().await;
-        let got = bench.nova.got.lock().unwrap().clone();
+        let got = bench.nova.received.lock().unwrap().clone();
         assert_eq!((got.len(), got[0].len()), (1, 3));
         tokio::time::sleep(PUBLISH_EVERY * 2).await;
         let stats = bench.view.stats();
         assert_eq!((stats.accepted, stats.depth), (3, 0));
         let state = bench.cluster.state.read();
-        let told = state.event_of(Uuid::from_u128(2)).unwrap().status;
-        assert!(matches!(told, EventStatus::Told { .. }));
+        let status = state.event_of(Uuid::from_u128(2)).unwrap().status;
+        assert!(matches!(status, EventStatus::Told { .. }));
     };
     LocalSet::new().run_until(test).await;
 }
@@ -206,19 +206,19 @@ async fn failures_are_repeated_and_hopeless_events_become_dead_letters() {
     let test = async {
         let bench = Bench::new(true);
         let down = Err(ComputeError::Unavailable {
-            trouble: Trouble::Status(503),
+            cause: UnavailableCause::Status(503),
             reason: "503".into(),
             retry_after: None,
         });
         // The responses are used starting with the last element.
         let mixed = Ok(vec![ItemResult(400), ItemResult(500)]);
-        *bench.nova.answers.lock().unwrap() = vec![mixed, down];
+        *bench.nova.responses.lock().unwrap() = vec![mixed, down];
         bench.change(1, PowerState::On);
         bench.change(2, PowerState::Off);
         bench.drained().await;
         let sizes: Vec<usize> = bench
             .nova
-            .got
+            .received
             .lock()
             .unwrap()
             .iter()
@@ -244,7 +244,7 @@ async fn what_the_cluster_cannot_store_now_is_not_sent_again() {
         assert_eq!(bench.depth(), 1);
         bench.cluster.set_down(false);
         bench.drained().await;
-        assert_eq!(bench.nova.got.lock().unwrap().len(), 1);
+        assert_eq!(bench.nova.received.lock().unwrap().len(), 1);
     };
     LocalSet::new().run_until(test).await;
 }
@@ -275,16 +275,16 @@ async fn nothing_leaves_without_a_lease_not_even_after_the_wait_for_a_token() {
         tokio::time::sleep(Duration::from_millis(1500)).await;
         bench.lease.end();
         tokio::time::sleep(Duration::from_secs(30)).await;
-        assert_eq!(bench.nova.got.lock().unwrap().len(), 0);
+        assert_eq!(bench.nova.received.lock().unwrap().len(), 0);
         bench.lease.extend(Mono(u64::MAX));
         bench.drained().await;
-        assert_eq!(bench.nova.got.lock().unwrap().len(), 1);
+        assert_eq!(bench.nova.received.lock().unwrap().len(), 1);
     };
     LocalSet::new().run_until(test).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_life_claims_what_the_old_one_may_have_sent_and_waits() {
+async fn a_new_session_claims_events_that_the_old_one_may_have_sent_and_waits() {
     let test = async {
         let bench = Bench::new(true);
         bench.lease.end();
@@ -297,14 +297,14 @@ async fn a_new_life_claims_what_the_old_one_may_have_sent_and_waits() {
         bench.lease.begin(next.incarnation);
         bench.lease.extend(Mono(u64::MAX));
         tokio::time::sleep(Duration::from_secs(20)).await;
-        assert_eq!(bench.nova.got.lock().unwrap().len(), 0);
+        assert_eq!(bench.nova.received.lock().unwrap().len(), 0);
         let sender = |bench: &Bench| {
             let state = bench.cluster.state.read();
             state.event_of(Uuid::from_u128(1)).unwrap().sender
         };
         assert_eq!(sender(&bench), next);
         bench.drained().await;
-        assert_eq!(bench.nova.got.lock().unwrap().len(), 1);
+        assert_eq!(bench.nova.received.lock().unwrap().len(), 1);
     };
     LocalSet::new().run_until(test).await;
 }

@@ -83,7 +83,7 @@ pub struct CredentialsChanged {
 /// an earlier session of this conductor. The pool backs off as if its own login had been refused.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
-pub struct Bar {
+pub struct BlockLogin {
     /// The node.
     pub node: NodeId,
     /// The BMC of the node.
@@ -94,7 +94,7 @@ pub struct Bar {
     pub reason: LogIndex,
 }
 
-impl Bar {
+impl BlockLogin {
     /// Returns the message for a node whose record has a refused login, or `None`.
     #[must_use]
     pub fn of(record: &NodeRecord, prefix: BlockPrefix) -> Option<Self> {

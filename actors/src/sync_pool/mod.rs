@@ -10,11 +10,11 @@
 //! Invariant: a command is sent only if the lease is valid at that moment; the check comes
 //! immediately before the call.
 
-mod flight;
 mod messages;
+mod running_call;
 
 pub use messages::{
-    Bar, BmcReport, Configure, CredentialsChanged, Forget, GetStats, Probe, Submit,
+    BlockLogin, BmcReport, Configure, CredentialsChanged, Forget, GetStats, Probe, Submit,
 };
 
 use crate::vital;
@@ -31,8 +31,8 @@ use baton_model::pool::{
 use baton_model::port::lease::LeaseCheck;
 use baton_model::port::machine::Machines;
 use baton_model::port::vital::Vitals;
-use flight::{Flight, Landed};
 use futures_util::stream;
+use running_call::{FinishedCall, RunningCall};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -68,8 +68,8 @@ pub struct SyncPoolActor {
     runtime: Handle,
     /// The channel for the outcomes of calls. The core's limit on calls in flight bounds its
     /// length.
-    landing: mpsc::UnboundedSender<Landed>,
-    landed: Option<mpsc::UnboundedReceiver<Landed>>,
+    results_tx: mpsc::UnboundedSender<FinishedCall>,
+    results_rx: Option<mpsc::UnboundedReceiver<FinishedCall>>,
     forgets: Arc<Semaphore>,
     effects: Vec<Effect<Payload>>,
     timer: Option<(Mono, SpawnHandle)>,
@@ -93,8 +93,8 @@ impl SyncPoolActor {
             machines,
             lease,
             runtime,
-            landing,
-            landed: Some(landed),
+            results_tx: landing,
+            results_rx: Some(landed),
             forgets: Arc::new(Semaphore::new(FORGETS_MAX)),
             effects: Vec::new(),
             timer: None,
@@ -109,7 +109,7 @@ impl SyncPoolActor {
 
     /// Carries out the effects from the core and resets the timer. Every handler that changes the
     /// core calls this last.
-    fn settle(&mut self, ctx: &mut Context<Self>) {
+    fn run_effects(&mut self, ctx: &mut Context<Self>) {
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
             match effect {
@@ -127,7 +127,7 @@ impl SyncPoolActor {
                         rtt: None,
                         outcome: Err(Failure::Refused(refusal)),
                     };
-                    tell(payload.reply_to, report);
+                    send_report(payload.reply_to, report);
                 }
             }
         }
@@ -139,7 +139,7 @@ impl SyncPoolActor {
         let Some((job, payload)) = self.core.job(id) else {
             return;
         };
-        let flight = Flight {
+        let flight = RunningCall {
             id,
             job: job.clone(),
             target: payload.target.clone(),
@@ -148,7 +148,7 @@ impl SyncPoolActor {
             lease: self.lease.clone(),
         };
         // The task reports through `results_tx`; the pool counts the call as in flight until then.
-        drop(self.runtime.spawn(flight.run(self.landing.clone())));
+        drop(self.runtime.spawn(flight.run(self.results_tx.clone())));
     }
 
     fn arm(&mut self, ctx: &mut Context<Self>) {
@@ -167,16 +167,19 @@ impl SyncPoolActor {
         let handle = ctx.run_later(delay, |actor, ctx| {
             actor.timer = None;
             actor.core.tick(actor.env.clock.now(), &mut actor.effects);
-            actor.settle(ctx);
+            actor.run_effects(ctx);
         });
         self.timer = Some((wanted, handle));
     }
 
-    fn land(&mut self, landed: Landed) {
-        let Landed { id, rtt, outcome } = landed;
+    fn finish_call(&mut self, finished: FinishedCall) {
+        let FinishedCall { id, rtt, outcome } = finished;
         let now = self.env.clock.now();
-        let how = Outcome::of(&outcome);
-        let Some(ended) = self.core.finished(now, id, rtt, how, &mut self.effects) else {
+        let outcome_kind = Outcome::of(&outcome);
+        let Some(ended) = self
+            .core
+            .finished(now, id, rtt, outcome_kind, &mut self.effects)
+        else {
             return;
         };
         let was_made = !matches!(outcome, Err(Failure::Refused(_)));
@@ -188,7 +191,7 @@ impl SyncPoolActor {
             rtt: was_made.then_some(rtt),
             outcome,
         };
-        tell(ended.payload.reply_to, report);
+        send_report(ended.payload.reply_to, report);
     }
 
     /// Closes the cached session with a BMC in the background.
@@ -207,7 +210,7 @@ impl SyncPoolActor {
     }
 }
 
-fn tell(reply_to: ReplyTo, report: Report) {
+fn send_report(reply_to: ReplyTo, report: Report) {
     // If the recipient has ended, its replacement submits a new job.
     match reply_to {
         ReplyTo::Actor(actor) => drop(actor.try_send(BmcReport(report))),
@@ -219,7 +222,7 @@ impl Actor for SyncPoolActor {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Self::Context) {
-        if let Some(mut landed) = self.landed.take() {
+        if let Some(mut landed) = self.results_rx.take() {
             ctx.add_stream(stream::poll_fn(move |task| landed.poll_recv(task)));
         }
     }
@@ -227,10 +230,10 @@ impl Actor for SyncPoolActor {
 
 // --- Calls that ended ---------------------------------------------------------------------------
 
-impl StreamHandler<Landed> for SyncPoolActor {
-    fn handle(&mut self, landed: Landed, ctx: &mut Context<Self>) {
-        self.land(landed);
-        self.settle(ctx);
+impl StreamHandler<FinishedCall> for SyncPoolActor {
+    fn handle(&mut self, landed: FinishedCall, ctx: &mut Context<Self>) {
+        self.finish_call(landed);
+        self.run_effects(ctx);
     }
 }
 
@@ -252,7 +255,7 @@ impl Handler<Submit> for SyncPoolActor {
         let payload = Payload { target, reply_to };
         self.core
             .submit(self.env.clock.now(), job, payload, &mut self.effects);
-        self.settle(ctx);
+        self.run_effects(ctx);
     }
 }
 
@@ -268,7 +271,7 @@ impl Handler<Probe> for SyncPoolActor {
         };
         self.core
             .submit(self.env.clock.now(), probe.job, payload, &mut self.effects);
-        self.settle(ctx);
+        self.run_effects(ctx);
     }
 }
 
@@ -282,7 +285,7 @@ impl Handler<Forget> for SyncPoolActor {
         self.core
             .forget(self.env.clock.now(), bmc, node, &mut self.effects);
         self.end_session(target);
-        self.settle(ctx);
+        self.run_effects(ctx);
     }
 }
 
@@ -310,17 +313,17 @@ impl Handler<CredentialsChanged> for SyncPoolActor {
         if let Some(old) = old {
             self.end_session(old);
         }
-        self.settle(ctx);
+        self.run_effects(ctx);
     }
 }
 
 // --- BlockLogin ----------------------------------------------------------------------------------
 
-impl Handler<Bar> for SyncPoolActor {
+impl Handler<BlockLogin> for SyncPoolActor {
     type Result = ();
 
-    fn handle(&mut self, message: Bar, ctx: &mut Context<Self>) {
-        let Bar {
+    fn handle(&mut self, message: BlockLogin, ctx: &mut Context<Self>) {
+        let BlockLogin {
             node,
             endpoint,
             refusal,
@@ -329,7 +332,7 @@ impl Handler<Bar> for SyncPoolActor {
         let now = self.env.clock.now();
         self.core
             .bar(now, node, endpoint, (refusal, reason), &mut self.effects);
-        self.settle(ctx);
+        self.run_effects(ctx);
     }
 }
 
@@ -351,7 +354,7 @@ impl Handler<Configure> for SyncPoolActor {
     fn handle(&mut self, Configure(settings): Configure, ctx: &mut Context<Self>) {
         self.core
             .configure(self.env.clock.now(), settings, &mut self.effects);
-        self.settle(ctx);
+        self.run_effects(ctx);
     }
 }
 

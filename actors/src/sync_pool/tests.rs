@@ -6,7 +6,7 @@ use actix::ActorContext;
 use baton_model::driver::ipmi::{IpmiProtocol, IpmiTarget, Privilege};
 use baton_model::ids::{Epoch, LogIndex, NodeId, Ticket};
 use baton_model::machine::{
-    Answer, BmcCommand, BmcError, BmcIdentity, BmcSession, Call, PowerAction, PowerRead,
+    BmcCommand, BmcError, BmcIdentity, BmcSession, Call, CallResponse, PowerAction, PowerRead,
     PowerReading,
 };
 use baton_model::pool::{BlockPrefix, Endpoint, Job, PoolRefusal, Priority};
@@ -18,30 +18,30 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use tokio::task::LocalSet;
 
 /// The timeout of each wait, in virtual time.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
-struct Asker {
+struct ReportCollector {
     reports: mpsc::UnboundedSender<Report>,
     mailbox: usize,
 }
 
-impl Actor for Asker {
+impl Actor for ReportCollector {
     type Context = Context<Self>;
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(self.mailbox);
     }
 }
 
-impl Handler<BmcReport> for Asker {
+impl Handler<BmcReport> for ReportCollector {
     type Result = ();
     fn handle(&mut self, BmcReport(report): BmcReport, _: &mut Context<Self>) {
         self.reports.send(report).unwrap();
     }
 }
 
-fn read(power: PowerReading, session: Option<u32>) -> Answer {
+fn read(power: PowerReading, session: Option<u32>) -> CallResponse {
     let session = session.map(BmcSession::Ipmi);
-    Answer::Power(PowerRead::new(power, session))
+    CallResponse::Power(PowerRead::new(power, session))
 }
 
 fn send(action: PowerAction) -> Call {
@@ -55,14 +55,14 @@ fn send(action: PowerAction) -> Call {
 struct Lease(AtomicBool);
 
 impl LeaseCheck for Lease {
-    fn may_leave(&self, _: NodeId, _: Epoch, call: &Call) -> bool {
+    fn may_send(&self, _: NodeId, _: Epoch, call: &Call) -> bool {
         !call.needs_lease() || self.0.load(Ordering::SeqCst)
     }
 }
 
 struct Bench {
     pool: Addr<SyncPoolActor>,
-    asker: Addr<Asker>,
+    collector: Addr<ReportCollector>,
     reports: mpsc::UnboundedReceiver<Report>,
     lease: Arc<Lease>,
     env: Env,
@@ -80,14 +80,14 @@ impl Bench {
         let pool = SyncPoolActor::new(settings, env.clone(), bmc, lease.clone(), runtime)
             .open(&Vitals::new(|_| {}));
         let (sender, reports) = mpsc::unbounded_channel();
-        let asker = Asker {
+        let collector = ReportCollector {
             reports: sender,
             mailbox,
         }
         .start();
         Self {
             pool,
-            asker,
+            collector,
             reports,
             lease,
             env,
@@ -121,13 +121,13 @@ impl Bench {
         (job, target)
     }
 
-    fn ask(&self, n: u128, call: Call) {
+    fn submit_call(&self, n: u128, call: Call) {
         let (job, target) = self.job(n, call, Priority::User);
         self.submit(job, target);
     }
 
     fn submit(&self, job: Job, target: BmcTarget) {
-        let reply_to = self.asker.clone().recipient();
+        let reply_to = self.collector.clone().recipient();
         self.pool
             .try_send(Submit {
                 job,
@@ -138,7 +138,7 @@ impl Bench {
     }
 
     async fn report(&mut self) -> Report {
-        let report = tokio::time::timeout(PATIENCE, self.reports.recv()).await;
+        let report = tokio::time::timeout(TIMEOUT, self.reports.recv()).await;
         report.expect("a report in time").expect("the asker lives")
     }
 }
@@ -157,17 +157,20 @@ async fn local<F: Future<Output = ()>>(test: F) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_question_is_answered_under_its_name() {
+async fn a_report_carries_the_ticket_of_its_job() {
     local(async {
         let mut bench = Bench::new(Arc::new(TestBmc::default()), PoolSettings::default());
-        bench.ask(7, Call::ReadPower);
+        bench.submit_call(7, Call::ReadPower);
         let report = bench.report().await;
         assert_eq!(report.outcome, Ok(read(PowerReading::On, Some(1))));
         assert_eq!(report.ticket, Ticket(7));
         assert!(report.rtt.is_some() && report.started.is_some());
-        bench.ask(7, Call::Identify);
+        bench.submit_call(7, Call::Identify);
         let report = bench.report().await;
-        assert_eq!(report.outcome, Ok(Answer::Identity(BmcIdentity::default())));
+        assert_eq!(
+            report.outcome,
+            Ok(CallResponse::Identity(BmcIdentity::default()))
+        );
         let stats = bench.pool.send(GetStats).await.unwrap();
         assert_eq!((stats.counters.answered, stats.in_flight), (2, 0));
     })
@@ -180,18 +183,18 @@ async fn no_write_leaves_without_the_lease() {
         let bmc = Arc::new(TestBmc::default());
         let mut bench = Bench::new(bmc.clone(), PoolSettings::default());
         bench.lease.0.store(false, Ordering::SeqCst);
-        bench.ask(1, send(PowerAction::Off));
+        bench.submit_call(1, send(PowerAction::Off));
         let report = bench.report().await;
         let operation = "power off";
         let refusal = Failure::Refused(PoolRefusal::LeaseOver { operation });
         assert_eq!((report.outcome, report.started), (Err(refusal), None));
         assert!(bmc.with("10.0.0.1", |machine| machine.acted.is_empty()));
         // A read needs no lease.
-        bench.ask(1, Call::ReadPower);
+        bench.submit_call(1, Call::ReadPower);
         assert!(bench.report().await.outcome.is_ok());
         bench.lease.0.store(true, Ordering::SeqCst);
-        bench.ask(1, send(PowerAction::Off));
-        assert_eq!(bench.report().await.outcome, Ok(Answer::Done));
+        bench.submit_call(1, send(PowerAction::Off));
+        assert_eq!(bench.report().await.outcome, Ok(CallResponse::Done));
         assert!(bmc.with("10.0.0.1", |machine| machine.acted == [PowerAction::Off]));
     })
     .await;
@@ -204,7 +207,7 @@ async fn a_dead_bmc_is_answered_from_memory_and_the_healthy_do_not_notice() {
         bmc.with("10.0.0.1", |machine| machine.silent = true);
         let mut bench = Bench::new(bmc.clone(), PoolSettings::default());
         for _ in 0..3 {
-            bench.ask(1, Call::ReadPower);
+            bench.submit_call(1, Call::ReadPower);
             let report = bench.report().await;
             assert!(matches!(
                 report.outcome,
@@ -212,7 +215,7 @@ async fn a_dead_bmc_is_answered_from_memory_and_the_healthy_do_not_notice() {
             ));
         }
         let before = bench.env.clock.now();
-        bench.ask(1, Call::ReadPower);
+        bench.submit_call(1, Call::ReadPower);
         let report = bench.report().await;
         assert!(matches!(
             report.outcome,
@@ -220,7 +223,7 @@ async fn a_dead_bmc_is_answered_from_memory_and_the_healthy_do_not_notice() {
         ));
         assert_eq!(bench.env.clock.now().since(before), Duration::ZERO);
         for n in 2..200 {
-            bench.ask(n, Call::ReadPower);
+            bench.submit_call(n, Call::ReadPower);
         }
         for _ in 2..200 {
             assert!(bench.report().await.outcome.is_ok());
@@ -236,7 +239,7 @@ async fn a_dead_bmc_is_answered_from_memory_and_the_healthy_do_not_notice() {
 struct Faulty {
     now: AtomicUsize,
     most: AtomicUsize,
-    asked: Mutex<Vec<BmcTarget>>,
+    targets: Mutex<Vec<BmcTarget>>,
 }
 
 impl Machines for Faulty {
@@ -245,14 +248,14 @@ impl Machines for Faulty {
         target: &'a BmcTarget,
         call: &'a Call,
         _: Duration,
-    ) -> BoxFuture<'a, Result<Answer, BmcError>> {
+    ) -> BoxFuture<'a, Result<CallResponse, BmcError>> {
         Box::pin(async move {
             match call {
                 Call::ReadPower => {}
                 Call::Send { .. } => panic!("a bug of the library"),
                 _ => std::future::pending().await,
             }
-            self.asked.lock().unwrap().push(target.clone());
+            self.targets.lock().unwrap().push(target.clone());
             let now = self.now.fetch_add(1, Ordering::SeqCst) + 1;
             self.most.fetch_max(now, Ordering::SeqCst);
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -276,11 +279,11 @@ async fn a_call_that_panics_or_hangs_is_reported_and_frees_its_place() {
         let mut bench = Bench::new(Arc::new(Faulty::default()), PoolSettings::default());
         for call in [send(PowerAction::On), Call::Identify] {
             let operation = call.operation();
-            bench.ask(1, call);
+            bench.submit_call(1, call);
             let report = bench.report().await;
             assert_eq!(report.outcome, Err(Failure::Lost { operation }));
         }
-        bench.ask(1, Call::ReadPower);
+        bench.submit_call(1, Call::ReadPower);
         assert!(bench.report().await.outcome.is_ok());
     })
     .await;
@@ -298,7 +301,7 @@ async fn limits_hold_at_the_bmcs_and_every_report_arrives_in_a_full_mailbox_too(
         };
         let mut bench = Bench::with_mailbox(bmc.clone(), settings, 1);
         for n in 0..500 {
-            bench.ask(n, Call::ReadPower);
+            bench.submit_call(n, Call::ReadPower);
         }
         let mut seen = std::collections::BTreeSet::new();
         for _ in 0..500 {
@@ -315,8 +318,8 @@ async fn a_node_that_leaves_gets_its_waiting_jobs_back_and_its_session_ended() {
     local(async {
         let mut bench = Bench::new(Arc::new(Faulty::default()), PoolSettings::default());
         let (job, target) = bench.job(1, Call::ReadPower, Priority::User);
-        bench.ask(1, Call::ReadPower);
-        bench.ask(1, Call::ReadPower);
+        bench.submit_call(1, Call::ReadPower);
+        bench.submit_call(1, Call::ReadPower);
         let (bmc, node) = (job.endpoint.bmc, job.node);
         bench.pool.send(Forget { bmc, node, target }).await.unwrap();
         let report = bench.report().await;
@@ -330,13 +333,13 @@ async fn a_node_that_leaves_gets_its_waiting_jobs_back_and_its_session_ended() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_waits_to_leave_leaves_with_the_new_credentials() {
+async fn queued_calls_use_the_new_credentials() {
     local(async {
         let bmc = Arc::new(Faulty::default());
         let mut bench = Bench::new(bmc.clone(), PoolSettings::default());
         let (job, old) = bench.job(1, Call::ReadPower, Priority::User);
-        bench.ask(1, Call::ReadPower);
-        bench.ask(1, Call::ReadPower);
+        bench.submit_call(1, Call::ReadPower);
+        bench.submit_call(1, Call::ReadPower);
         let new = login(&old, "rotated");
         let changed = CredentialsChanged {
             bmc: job.endpoint.bmc,
@@ -348,7 +351,7 @@ async fn what_waits_to_leave_leaves_with_the_new_credentials() {
         for _ in 0..2 {
             assert!(bench.report().await.outcome.is_ok());
         }
-        assert_eq!(*bmc.asked.lock().unwrap(), [old, new]);
+        assert_eq!(*bmc.targets.lock().unwrap(), [old, new]);
     })
     .await;
 }
@@ -378,7 +381,7 @@ async fn a_neighbour_behind_the_same_bmc_keeps_its_own_credentials() {
             assert!(bench.report().await.outcome.is_ok());
         }
         let asked = [old.clone(), named("neighbour"), named("rotated")];
-        assert_eq!(*bmc.asked.lock().unwrap(), asked);
+        assert_eq!(*bmc.targets.lock().unwrap(), asked);
     })
     .await;
 }
@@ -407,18 +410,21 @@ async fn what_waits_for_one_machine_is_never_sent_to_another() {
         for _ in 0..3 {
             assert!(bench.report().await.outcome.is_ok());
         }
-        assert_eq!(*bmc.asked.lock().unwrap(), [old.clone(), old.clone(), old]);
+        assert_eq!(
+            *bmc.targets.lock().unwrap(),
+            [old.clone(), old.clone(), old]
+        );
     })
     .await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_asker_that_is_gone_holds_nothing_up() {
+async fn a_stopped_caller_does_not_block_the_pool() {
     struct Goodbye;
     impl actix::Message for Goodbye {
         type Result = ();
     }
-    impl Handler<Goodbye> for Asker {
+    impl Handler<Goodbye> for ReportCollector {
         type Result = ();
         fn handle(&mut self, _: Goodbye, ctx: &mut Context<Self>) {
             ctx.stop();
@@ -426,8 +432,8 @@ async fn an_asker_that_is_gone_holds_nothing_up() {
     }
     local(async {
         let bench = Bench::new(Arc::new(TestBmc::default()), PoolSettings::default());
-        bench.ask(1, Call::ReadPower);
-        bench.asker.send(Goodbye).await.unwrap();
+        bench.submit_call(1, Call::ReadPower);
+        bench.collector.send(Goodbye).await.unwrap();
         let mut stats = bench.pool.send(GetStats).await.unwrap();
         while stats.counters.answered == 0 {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -439,7 +445,7 @@ async fn an_asker_that_is_gone_holds_nothing_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn new_numbers_hold_from_the_next_start() {
+async fn new_limits_apply_to_the_next_calls() {
     local(async {
         let bmc = Arc::new(Faulty::default());
         let mut bench = Bench::new(bmc.clone(), PoolSettings::default());
@@ -452,7 +458,7 @@ async fn new_numbers_hold_from_the_next_start() {
         };
         bench.pool.send(Configure(settings)).await.unwrap();
         for n in 0..50 {
-            bench.ask(n, Call::ReadPower);
+            bench.submit_call(n, Call::ReadPower);
         }
         for _ in 0..50 {
             bench.report().await;

@@ -6,7 +6,7 @@
 
 use super::Admin;
 use super::fleet::{each_node, name};
-use super::trouble::Trouble;
+use super::trouble::NodeProblem;
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::State;
@@ -92,9 +92,9 @@ impl Group {
 
 /// Returns the last error without the words that contain digits, which differ between nodes. Empty
 /// for power failures and holds, so that these are grouped regardless of the error.
-fn gist(trouble: Trouble, node: &NodeRecord) -> String {
+fn error_pattern(kind: NodeProblem, node: &NodeRecord) -> String {
     let error = node.last_error.as_deref().unwrap_or_default();
-    if trouble == Trouble::Fault(Fault::Power.as_str()) || matches!(trouble, Trouble::Held(..)) {
+    if kind == NodeProblem::Fault(Fault::Power.as_str()) || matches!(kind, NodeProblem::Held(..)) {
         return String::new();
     }
     let words = error.split_whitespace().map(|word| {
@@ -118,34 +118,34 @@ const fn colon(gist: &str) -> &'static str {
 
 /// Returns one entry per rack with several affected nodes, and one for the remaining nodes with the
 /// same error.
-fn by_cause(found: BTreeMap<(Trouble, String, Option<String>), Group>) -> Vec<Problem> {
-    let entry = |group: Group, trouble: Trouble, place: &str, gist: &str, filter: &str| {
-        let what = format!("{}{place}{}{gist}", trouble.what(), colon(gist));
+fn by_cause(found: BTreeMap<(NodeProblem, String, Option<String>), Group>) -> Vec<Problem> {
+    let entry = |group: Group, kind: NodeProblem, location: &str, gist: &str, filter: &str| {
+        let what = format!("{}{location}{}{gist}", kind.description(), colon(gist));
         Problem {
-            decisions: trouble.decisions(),
-            ..group.problem(what, Some(trouble.select() + filter), trouble.help())
+            decisions: kind.decisions(),
+            ..group.problem(what, Some(kind.select() + filter), kind.help())
         }
     };
-    let mut causes: BTreeMap<(Trouble, String), (Vec<String>, Group)> = BTreeMap::new();
+    let mut causes: BTreeMap<(NodeProblem, String), (Vec<String>, Group)> = BTreeMap::new();
     let mut problems = Vec::new();
-    for ((trouble, gist, rack), group) in found {
-        let (racks, rest) = causes.entry((trouble, gist.clone())).or_default();
+    for ((kind, gist, rack), group) in found {
+        let (racks, rest) = causes.entry((kind, gist.clone())).or_default();
         match rack.filter(|_| group.count >= RACK_MIN) {
             Some(rack) => {
-                let (place, filter) = (format!(" in {rack}"), format!(" rack={rack}"));
-                problems.push(entry(group, trouble, &place, &gist, &filter));
+                let (location, filter) = (format!(" in {rack}"), format!(" rack={rack}"));
+                problems.push(entry(group, kind, &location, &gist, &filter));
                 racks.push(rack);
             }
             None => rest.join(group),
         }
     }
-    for ((trouble, gist), (racks, rest)) in causes {
+    for ((kind, gist), (racks, rest)) in causes {
         let filter = match racks.len() {
             1..=EXCLUDED_MAX => format!(" rack!={}", racks.join(",")),
             _ => String::new(),
         };
         if rest.count > 0 {
-            problems.push(entry(rest, trouble, "", &gist, &filter));
+            problems.push(entry(rest, kind, "", &gist, &filter));
         }
     }
     problems
@@ -222,10 +222,13 @@ fn of_conductors(admin: &Admin) -> Vec<Problem> {
 /// Reports nodes whose power state has not been read for too long.
 async fn stale(admin: &Admin) -> Option<Problem> {
     let reports = admin.power.get(admin).await;
-    let told = reports.iter().filter_map(|(_, told)| told.as_ref().ok());
-    let count = told.clone().map(|report| report.freshness.stale).sum();
+    let pool_reports = reports.iter().filter_map(|(_, told)| told.as_ref().ok());
+    let count = pool_reports
+        .clone()
+        .map(|report| report.freshness.stale)
+        .sum();
     let limit = admin.ports.power.stale_after();
-    let worst = told.flat_map(|report| &report.freshness.worst);
+    let worst = pool_reports.flat_map(|report| &report.freshness.worst);
     let late = worst.filter(|row| u128::from(row.age_ms) > limit.as_millis());
     let state = admin.ports.state.read();
     let names = late
@@ -250,7 +253,7 @@ async fn silent(admin: &Admin) -> Option<Problem> {
     let reports = admin.power.get(admin).await;
     let pools = reports
         .iter()
-        .filter_map(|(_, told)| Some(&told.as_ref().ok()?.pool));
+        .filter_map(|(_, report)| Some(&report.as_ref().ok()?.pool));
     let (count, all) = pools.fold((0, 0), |(silent, all), pool| {
         (silent + pool.silent, all + pool.bmcs)
     });
@@ -287,13 +290,13 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
                 overdue.add(node, Some(intent.since));
             }
         }
-        for trouble in Trouble::of(node) {
-            let key = match trouble {
+        for kind in NodeProblem::of(node) {
+            let key = match kind {
                 // Hardware problems are not grouped by last error or rack, which do not cause them.
-                Trouble::Health(_) | Trouble::Log => (trouble, String::new(), None),
-                _ => (trouble, gist(trouble, node), known_rack(node)),
+                NodeProblem::Health(_) | NodeProblem::Log => (kind, String::new(), None),
+                _ => (kind, error_pattern(kind, node), known_rack(node)),
             };
-            found.entry(key).or_default().add(node, trouble.since(node));
+            found.entry(key).or_default().add(node, kind.since(node));
         }
     });
     if unowned.count > 0 {
@@ -360,18 +363,18 @@ mod tests {
             node.last_error = Some(
                 format!("BMC 10.1.{network}.{number}:623 did not respond within 4995 ms").into(),
             );
-            let trouble = Trouble::of(&node).next().expect("it has a fault");
-            let key = (trouble, gist(trouble, &node), known_rack(&node));
+            let kind = NodeProblem::of(&node).next().expect("it has a fault");
+            let key = (kind, error_pattern(kind, &node), known_rack(&node));
             let group: &mut Group = found.entry(key).or_default();
             group.add(&node, Some(WallMs(number.into())));
         }
         let problems = by_cause(found);
-        let told: Vec<(u64, &str)> = problems
+        let summaries: Vec<(u64, &str)> = problems
             .iter()
             .map(|problem| (problem.count, problem.what.as_str()))
             .collect();
         assert_eq!(
-            told,
+            summaries,
             [
                 (
                     7,

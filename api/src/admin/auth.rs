@@ -2,7 +2,7 @@
 //! password of HTTP Basic, which browsers and Prometheus support.
 //!
 //! Without a configured token the endpoint listens on loopback only, and is open to every local
-//! process. With Keystone, only the API's operators may change anything ([`Gate::action`]). A
+//! process. With Keystone, only the API's operators may change anything ([`AdminAuth::action`]). A
 //! backup holds the passwords of all BMCs, so it always needs a token. Requests from web pages are
 //! rejected by their `Host` header.
 
@@ -26,7 +26,7 @@ pub enum AdminToken {
     Configured(Secret<String>),
     /// A random token, generated because none is configured. The `baton` command on the same host
     /// uses it.
-    Drawn(Secret<String>),
+    Generated(Secret<String>),
 }
 
 /// Error message for requests that need a token even if none is configured.
@@ -34,9 +34,9 @@ pub(super) const NEEDS_TOKEN: &str = "This requires a token. Run `baton` on the 
                                       and as the same user, or set `[admin] token`.";
 
 /// Checks the credentials of requests against the admin token.
-pub(super) struct Gate(AdminToken);
+pub(super) struct AdminAuth(AdminToken);
 
-impl Gate {
+impl AdminAuth {
     pub(super) const fn new(token: AdminToken) -> Self {
         Self(token)
     }
@@ -48,12 +48,12 @@ impl Gate {
     )]
     pub(super) fn check(&self, request: &Parts) -> Result<(), Response> {
         match &self.0 {
-            AdminToken::Configured(_) if self.is_shown(&request.headers) => Ok(()),
+            AdminToken::Configured(_) if self.has_token(&request.headers) => Ok(()),
             AdminToken::Configured(_) => Err(unauthorized(
                 "Send the value of `[admin] token`, as `Authorization: Bearer` or as the password of any user.",
             )),
-            AdminToken::Drawn(_) if is_local(request) => Ok(()),
-            AdminToken::Drawn(_) => Err(AdminError::new(
+            AdminToken::Generated(_) if is_local(request) => Ok(()),
+            AdminToken::Generated(_) => Err(AdminError::new(
                 StatusCode::FORBIDDEN,
                 "Without `[admin] token`, use an IP address or `localhost` in the URL. Other host names are refused, \
                  because web pages could use them.",
@@ -63,8 +63,8 @@ impl Gate {
     }
 
     /// Returns the policy action that the caller must be allowed for all nodes, if the API requires
-    /// a login. `None` if [`Gate::check`] or the API decides, or if the request only reads baton's
-    /// own data.
+    /// a login. `None` if [`AdminAuth::check`] or the API decides, or if the request only reads
+    /// baton's own data.
     pub(super) fn action(&self, request: &Parts) -> Option<Action> {
         let path = request.uri.path();
         let is_read = request.method.is_safe();
@@ -75,7 +75,7 @@ impl Gate {
             && !path.ends_with("/redfish")
             && !bulk::is_authorized_by_api(path);
         let has_token =
-            matches!(self.0, AdminToken::Configured(_)) || self.is_shown(&request.headers);
+            matches!(self.0, AdminToken::Configured(_)) || self.has_token(&request.headers);
         if is_public || has_token || !is_local(request) || path.starts_with("/v1") {
             None
         } else if is_read || bulk::is_authorized_by_api(path) {
@@ -85,24 +85,24 @@ impl Gate {
         }
     }
 
-    /// Like [`Gate::check`], for responses that contain secrets: the token is always required.
+    /// Like [`AdminAuth::check`], for responses that contain secrets: the token is always required.
     #[expect(
         clippy::result_large_err,
         reason = "the refusal is the response itself"
     )]
     pub(super) fn check_secret(&self, headers: &HeaderMap) -> Result<(), Response> {
-        if self.is_shown(headers) {
+        if self.has_token(headers) {
             return Ok(());
         }
         Err(unauthorized(NEEDS_TOKEN))
     }
 
     /// Whether the token is in these headers.
-    pub(super) fn is_shown(&self, headers: &HeaderMap) -> bool {
-        let (AdminToken::Configured(token) | AdminToken::Drawn(token)) = &self.0;
+    pub(super) fn has_token(&self, headers: &HeaderMap) -> bool {
+        let (AdminToken::Configured(token) | AdminToken::Generated(token)) = &self.0;
         headers
             .get(header::AUTHORIZATION)
-            .and_then(|value| shown(value.as_bytes()))
+            .and_then(|value| token_from_header(value.as_bytes()))
             .is_some_and(|shown| shown.ct_eq(token.expose().as_bytes()).into())
     }
 }
@@ -131,7 +131,7 @@ fn is_local(request: &Parts) -> bool {
     })
 }
 
-fn shown(value: &[u8]) -> Option<Vec<u8>> {
+fn token_from_header(value: &[u8]) -> Option<Vec<u8>> {
     let (scheme, rest) = value.split_at_checked(value.iter().position(|byte| *byte == b' ')?)?;
     let rest = rest.trim_ascii();
     if scheme.eq_ignore_ascii_case(b"bearer") {
@@ -150,15 +150,18 @@ mod tests {
     use super::*;
     use axum::http::Request;
 
-    fn asked(name: header::HeaderName, value: &str) -> Parts {
+    fn request_with(name: header::HeaderName, value: &str) -> Parts {
         let request = Request::get("/").header(name, value).body(());
         request.expect("valid").into_parts().0
     }
 
     #[test]
     fn only_the_token_opens_the_gate() {
-        let gate = Gate::new(AdminToken::Configured(Secret::new("s3cret".to_owned())));
-        let allowed = |value: &str| gate.check(&asked(header::AUTHORIZATION, value)).is_ok();
+        let gate = AdminAuth::new(AdminToken::Configured(Secret::new("s3cret".to_owned())));
+        let allowed = |value: &str| {
+            gate.check(&request_with(header::AUTHORIZATION, value))
+                .is_ok()
+        };
         let basic = |text: &str| format!("Basic {}", STANDARD.encode(text));
         assert!(allowed("Bearer s3cret"));
         assert!(allowed("bearer  s3cret "));
@@ -176,12 +179,15 @@ mod tests {
         assert!(!allowed(&basic("s3cret")));
         assert!(!allowed(&basic("s3cret:")));
         assert!(!allowed("Basic ???"));
-        assert!(gate.check(&asked(header::HOST, "127.0.0.1")).is_err());
+        assert!(
+            gate.check(&request_with(header::HOST, "127.0.0.1"))
+                .is_err()
+        );
     }
 
     #[test]
     fn without_a_configured_token_only_a_local_name_is_let_in() {
-        let gate = Gate::new(AdminToken::Drawn(Secret::new("d4awn".to_owned())));
+        let gate = AdminAuth::new(AdminToken::Generated(Secret::new("d4awn".to_owned())));
         for (host, allowed) in [
             ("127.0.0.1:6386", true),
             ("[::1]:6386", true),
@@ -192,7 +198,7 @@ mod tests {
             ("127.0.0.1.evil.example", false),
             ("", false),
         ] {
-            let request = asked(header::HOST, host);
+            let request = request_with(header::HOST, host);
             assert_eq!(gate.check(&request).is_ok(), allowed, "{host}");
             assert!(gate.check_secret(&request.headers).is_err());
         }
@@ -200,7 +206,7 @@ mod tests {
             .body(())
             .expect("valid");
         assert!(gate.check(&request.into_parts().0).is_err());
-        let with = asked(header::AUTHORIZATION, "Bearer d4awn");
+        let with = request_with(header::AUTHORIZATION, "Bearer d4awn");
         assert!(gate.check_secret(&with.headers).is_ok());
     }
 }

@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use baton_model::hardware::{HardwareType, Slot, bmc_target};
 use baton_model::ids::{ConductorId, NodeId, WallMs};
 use baton_model::json::Json;
-use baton_model::machine::{Answer, Call};
+use baton_model::machine::{Call, CallResponse};
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::power::{PoolReport, RefusedBmc, SlowNode};
@@ -33,17 +33,17 @@ const TRY_LIMIT: Duration = Duration::from_secs(30);
 /// `GET /admin/v1/bmcs`.
 pub(super) async fn report(State(admin): State<Arc<Admin>>) -> Reply {
     let reports = admin.power.get(&admin).await;
-    let told: Vec<(ConductorId, &PoolReport)> = reports
+    let pool_reports: Vec<(ConductorId, &PoolReport)> = reports
         .iter()
-        .filter_map(|(id, told)| Some((*id, &told.as_ref().ok()?.pool)))
+        .filter_map(|(id, result)| Some((*id, &result.as_ref().ok()?.pool)))
         .collect();
-    let mut slowest: Vec<(ConductorId, SlowNode)> = told
+    let mut slowest: Vec<(ConductorId, SlowNode)> = pool_reports
         .iter()
         .flat_map(|(id, pool)| pool.slowest.iter().map(|slow| (*id, *slow)))
         .collect();
     slowest.sort_by_key(|(_, slow)| (std::cmp::Reverse(slow.rtt_us), slow.node));
     slowest.truncate(ROWS_MAX);
-    let mut refused: Vec<(ConductorId, &RefusedBmc)> = told
+    let mut refused: Vec<(ConductorId, &RefusedBmc)> = pool_reports
         .iter()
         .flat_map(|(id, pool)| pool.auth_broken.iter().map(|broken| (*id, broken)))
         .collect();
@@ -54,7 +54,7 @@ pub(super) async fn report(State(admin): State<Arc<Admin>>) -> Reply {
     let name = |node: NodeId| state.node(node).and_then(|node| node.name.clone());
     let pools: Vec<Value> = reports
         .iter()
-        .map(|(id, told)| match told {
+        .map(|(id, result)| match result {
             Ok(report) => {
                 let pool = &report.pool;
                 json!({
@@ -91,7 +91,7 @@ pub(super) async fn report(State(admin): State<Arc<Admin>>) -> Reply {
 /// The body of a login test: the driver and the BMC's address and credentials.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Wanted {
+struct LoginTestRequest {
     driver: Box<str>,
     driver_info: Map<String, Value>,
 }
@@ -102,7 +102,7 @@ pub(super) async fn try_login(
     State(admin): State<Arc<Admin>>,
     body: Bytes,
 ) -> Result<Reply, AdminError> {
-    let wanted: Wanted = serde_json::from_slice(&body).map_err(|error| {
+    let wanted: LoginTestRequest = serde_json::from_slice(&body).map_err(|error| {
         let text = format!("Send \"driver\" and \"driver_info\": {error}");
         AdminError::new(StatusCode::BAD_REQUEST, text)
     })?;
@@ -116,12 +116,12 @@ pub(super) async fn try_login(
     node.driver_info = Json::from_map(&wanted.driver_info);
     let target = bmc_target(&node)
         .map_err(|error| AdminError::new(StatusCode::UNPROCESSABLE_ENTITY, error.to_string()))?;
-    let _turn = admin.tries.acquire().await;
+    let _permit = admin.login_tests.acquire().await;
     let machines = &admin.ports.machines;
-    let answer = machines.call(&target, &Call::ReadPower, TRY_LIMIT).await;
+    let response = machines.call(&target, &Call::ReadPower, TRY_LIMIT).await;
     machines.forget(&target).await;
-    match answer {
-        Ok(Answer::Power(read)) => {
+    match response {
+        Ok(CallResponse::Power(read)) => {
             let state = PowerState::from_reading(read.power);
             Ok(Reply::of(&json!({"power_state": state})))
         }

@@ -20,7 +20,7 @@ use uuid::Uuid;
 const EVENTS_MAX: usize = 1000;
 
 fn event(event: &OutboxEvent, now: WallMs) -> Value {
-    let (status, at, why) = match event.status {
+    let (status, at, reason) = match event.status {
         EventStatus::Waiting => ("waiting", None, None),
         EventStatus::Told { at, how } => ("told", Some(at), Some(how.as_str().to_owned())),
         EventStatus::Dead { at, why } => ("dead", Some(at), Some(why.to_string())),
@@ -34,12 +34,12 @@ fn event(event: &OutboxEvent, now: WallMs) -> Value {
         "age_ms": now.0.saturating_sub(event.at.0),
         "status": status,
         "status_at": at.and_then(time),
-        "status_reason": why,
+        "status_reason": reason,
     })
 }
 
 /// Describes the latest power event of an instance.
-pub(super) fn told(state: &ClusterState, instance: Uuid) -> Value {
+pub(super) fn last_event(state: &ClusterState, instance: Uuid) -> Value {
     match state.event_of(instance) {
         Some(known) => event(known, known.at),
         None => json!({"instance": instance, "status": "nothing to tell yet"}),
@@ -103,7 +103,7 @@ pub(super) async fn dead(State(admin): State<Arc<Admin>>) -> Reply {
 /// The body of a request to resend or drop dead letters.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Wish {
+struct DeadLetterRequest {
     /// A list of instance UUIDs, or the string `all`.
     instances: Instances,
 }
@@ -130,7 +130,7 @@ pub(super) async fn resend(
 }
 
 /// `POST /admin/v1/compute/dead/drop`.
-pub(super) async fn forget(
+pub(super) async fn drop_dead(
     State(admin): State<Arc<Admin>>,
     body: Bytes,
 ) -> Result<Reply, AdminError> {
@@ -138,7 +138,7 @@ pub(super) async fn forget(
 }
 
 async fn decide(admin: &Admin, body: &Bytes, decision: Decision) -> Result<Reply, AdminError> {
-    let wish: Wish = serde_json::from_slice(body).map_err(|error| {
+    let request: DeadLetterRequest = serde_json::from_slice(body).map_err(|error| {
         let text = format!(
             "Send {{\"instances\": [<instance>, …]}} or {{\"instances\": \"all\"}}: {error}"
         );
@@ -148,7 +148,7 @@ async fn decide(admin: &Admin, body: &Bytes, decision: Decision) -> Result<Reply
         let state = admin.ports.state.read();
         let is_meant = |event: &&OutboxEvent| {
             event.is_dead()
-                && match &wish.instances {
+                && match &request.instances {
                     Instances::All(All::All) => true,
                     Instances::These(these) => these.contains(&event.instance),
                 }

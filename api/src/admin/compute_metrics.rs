@@ -12,18 +12,18 @@ use std::sync::Arc;
 
 /// Registers the notifier's metrics.
 pub fn register_notifier_metrics(registry: &mut Registry, notifier: Arc<dyn Notifier>) {
-    registry.register_collector(Box::new(Numbers(notifier)));
+    registry.register_collector(Box::new(NotifierCollector(notifier)));
 }
 
-struct Numbers(Arc<dyn Notifier>);
+struct NotifierCollector(Arc<dyn Notifier>);
 
-impl fmt::Debug for Numbers {
+impl fmt::Debug for NotifierCollector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Numbers")
     }
 }
 
-impl Collector for Numbers {
+impl Collector for NotifierCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         let stats = self.0.stats();
         let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);

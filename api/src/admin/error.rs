@@ -30,8 +30,8 @@ impl AdminError {
     }
 
     /// Returns the error for an invalid `select` parameter.
-    pub(super) fn of_select(why: impl std::fmt::Display) -> Self {
-        Self::new(StatusCode::BAD_REQUEST, format!("select: {why}"))
+    pub(super) fn of_select(reason: impl std::fmt::Display) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, format!("select: {reason}"))
     }
 }
 

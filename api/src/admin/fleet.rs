@@ -4,7 +4,7 @@
 use super::Admin;
 use super::error::AdminError;
 use super::select::Selector;
-use super::trouble::Trouble;
+use super::trouble::NodeProblem;
 use crate::http::reply::Reply;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -27,10 +27,10 @@ pub(super) struct SelectQuery {
 
 /// Interns strings that many nodes share, so that each is sent only once.
 #[derive(Default)]
-struct Words(BTreeMap<Box<str>, u32>);
+struct StringTable(BTreeMap<Box<str>, u32>);
 
-impl Words {
-    fn place(&mut self, word: &str) -> u32 {
+impl StringTable {
+    fn index_of(&mut self, word: &str) -> u32 {
         if let Some(place) = self.0.get(word) {
             return *place;
         }
@@ -85,8 +85,8 @@ pub(super) fn name(node: &NodeRecord) -> Box<str> {
 }
 
 /// Returns the node's attention level: 0 none, 1 locked, 2 in maintenance, 3 needs attention.
-pub(super) fn care(node: &NodeRecord) -> u8 {
-    if Trouble::of(node).next().is_some() {
+pub(super) fn attention_level(node: &NodeRecord) -> u8 {
+    if NodeProblem::of(node).next().is_some() {
         3
     } else if node.maintenance {
         2
@@ -125,12 +125,12 @@ fn each_selected(
     let (mut expected, mut total) = (selector.expected(), 0);
     each_node(&admin.ports.state, |state, node| {
         total += 1;
-        expected.see(state, node);
-        if selector.fits(state, node, now) {
+        expected.observe(state, node);
+        if selector.matches(state, node, now) {
             visit(state, node);
         }
     });
-    if let Some(text) = expected.misread() {
+    if let Some(text) = expected.ambiguity() {
         return Err(AdminError::of_select(text));
     }
     if let Some(text) = expected.missing() {
@@ -162,7 +162,7 @@ pub(super) async fn list(
     Query(query): Query<SelectQuery>,
 ) -> Result<Reply, AdminError> {
     let mut fleet = Fleet::default();
-    let [mut states, mut conductors, mut groups, mut racks] = <[Words; 4]>::default();
+    let [mut states, mut conductors, mut groups, mut racks] = <[StringTable; 4]>::default();
     let (total, warning) = each_selected(&admin, &query.select, |state, node| {
         if node.maintenance {
             fleet.in_maintenance.push(fleet.name.len());
@@ -173,19 +173,19 @@ pub(super) async fn list(
         fleet.name.push(name(node));
         fleet
             .state
-            .push(states.place(node.provision_state.as_str()));
+            .push(states.index_of(node.provision_state.as_str()));
         let conductor = state.owner(node).map(|conductor| state.host_of(conductor));
         fleet
             .conductor
-            .push(conductors.place(conductor.as_deref().unwrap_or_default()));
-        fleet.group.push(groups.place(&node.conductor_group));
-        fleet.rack.push(racks.place(&node.rack()));
+            .push(conductors.index_of(conductor.as_deref().unwrap_or_default()));
+        fleet.group.push(groups.index_of(&node.conductor_group));
+        fleet.rack.push(racks.index_of(&node.rack()));
         fleet.power.push(match node.power_state {
             Some(PowerState::On) => 2,
             Some(PowerState::Off) => 1,
             _ => 0,
         });
-        fleet.care.push(care(node));
+        fleet.care.push(attention_level(node));
     })?;
     fleet.total = total;
     fleet.states = states.list();

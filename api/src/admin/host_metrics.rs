@@ -104,14 +104,14 @@ mod tests {
         config.api.cert_file = issue("api", 2030, IsCa::NoCa);
         let mut registry = Registry::default();
         register_host_metrics(&mut registry, &config);
-        let tells = |wanted: &str| {
+        let assert_contains = |wanted: &str| {
             let mut text = String::new();
             prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
             assert!(text.contains(wanted), "{text}");
         };
-        tells("\nbaton_disk_available_bytes ");
-        tells("_seconds 1893456000");
+        assert_contains("\nbaton_disk_available_bytes ");
+        assert_contains("_seconds 1893456000");
         issue("api", 2050, IsCa::NoCa);
-        tells("_seconds 2208988800");
+        assert_contains("_seconds 2208988800");
     }
 }

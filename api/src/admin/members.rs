@@ -21,7 +21,7 @@ use std::task::{Context, Poll};
 /// A request to remove a member, given by id or host name.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Named {
+struct RemoveRequest {
     conductor: String,
     #[serde(default)]
     force: bool,
@@ -30,7 +30,7 @@ struct Named {
 /// A request to transfer leadership. The new leader is optional.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Anybody {
+struct TransferRequest {
     conductor: Option<String>,
 }
 
@@ -65,7 +65,7 @@ pub(super) async fn remove(
     State(admin): State<Arc<Admin>>,
     body: Bytes,
 ) -> Result<Reply, AdminError> {
-    let Named { conductor, force } = read(&body)?;
+    let RemoveRequest { conductor, force } = read(&body)?;
     let id = find(&admin, &conductor)?;
     admin.ports.members.remove(id, force).await?;
     Ok(Reply::of(&json!({"removed": id})))
@@ -76,8 +76,8 @@ pub(super) async fn transfer(
     State(admin): State<Arc<Admin>>,
     body: Bytes,
 ) -> Result<Reply, AdminError> {
-    let Anybody { conductor } = if body.is_empty() {
-        Anybody::default()
+    let TransferRequest { conductor } = if body.is_empty() {
+        TransferRequest::default()
     } else {
         read(&body)?
     };
@@ -112,7 +112,7 @@ pub(super) async fn backup(
     admin.gate.check_secret(&headers)?;
     let backup = admin.ports.members.backup(stale).await;
     let parts = backup.map_err(|error| AdminError::from(error).into_response())?;
-    let mut response = Response::new(Body::new(Parts(Mutex::new(parts))));
+    let mut response = Response::new(Body::new(BackupBody(Mutex::new(parts))));
     response.headers_mut().insert(
         header::CONTENT_TYPE,
         HeaderValue::from_static("application/octet-stream"),
@@ -122,9 +122,9 @@ pub(super) async fn backup(
 
 /// A response body that produces each part after the client has taken the previous one. The mutex
 /// is never contended; it only makes the type `Sync`.
-struct Parts(Mutex<BackupParts>);
+struct BackupBody(Mutex<BackupParts>);
 
-impl hyper::body::Body for Parts {
+impl hyper::body::Body for BackupBody {
     type Data = Bytes;
     type Error = Infallible;
 

@@ -118,8 +118,8 @@ struct Admin {
     power: staleness::Cache,
     watchers: Arc<Semaphore>,
     bulk_actions: Arc<Semaphore>,
-    tries: Semaphore,
-    gate: Arc<auth::Gate>,
+    login_tests: Semaphore,
+    gate: Arc<auth::AdminAuth>,
 }
 
 impl Admin {
@@ -133,7 +133,7 @@ impl Admin {
             );
             found.cloned()
         };
-        named.or_else(|| self.meant(ident)).ok_or_else(|| {
+        named.or_else(|| self.single_match(ident)).ok_or_else(|| {
             let text = format!("Node {ident} could not be found.");
             AdminError::new(StatusCode::NOT_FOUND, text)
         })
@@ -141,7 +141,7 @@ impl Admin {
 
     /// Returns the only node that `word` selects. Patterns are rejected, even if they currently
     /// match only one node.
-    fn meant(&self, word: &str) -> Option<Arc<NodeRecord>> {
+    fn single_match(&self, word: &str) -> Option<Arc<NodeRecord>> {
         let is_one =
             !word.contains(['*', '=', '<', '>', ',']) && !word.contains(char::is_whitespace);
         let selector = Selector::parse(word).ok();
@@ -149,7 +149,7 @@ impl Admin {
         let now = self.ports.env.clock.wall();
         let mut found = Vec::new();
         each_node(&self.ports.state, |state, node| {
-            if found.len() < 2 && selector.fits(state, node, now) {
+            if found.len() < 2 && selector.matches(state, node, now) {
                 found.push(Arc::clone(node));
             }
         });
@@ -167,7 +167,7 @@ impl Admin {
     }
 
     fn request_id(&self) -> RequestId {
-        let id = request_id::draw(&*self.ports.env.entropy);
+        let id = request_id::generate(&*self.ports.env.entropy);
         RequestId(id.to_str().unwrap_or_default().into())
     }
 }
@@ -176,7 +176,7 @@ impl Admin {
 #[derive(Clone)]
 pub struct AdminApi {
     router: Router,
-    gate: Arc<auth::Gate>,
+    gate: Arc<auth::AdminAuth>,
 }
 
 impl AdminApi {
@@ -184,7 +184,7 @@ impl AdminApi {
     /// process.
     #[must_use]
     pub fn new(ports: ApiPorts, token: AdminToken, registry: Arc<Mutex<Registry>>) -> Self {
-        let gate = Arc::new(auth::Gate::new(token));
+        let gate = Arc::new(auth::AdminAuth::new(token));
         cluster_metrics::register(
             &mut registry.lock().unwrap_or_else(PoisonError::into_inner),
             &ports,
@@ -195,7 +195,7 @@ impl AdminApi {
             power: staleness::Cache::default(),
             watchers: Arc::new(Semaphore::new(watch::WATCHERS_MAX)),
             bulk_actions: Arc::new(Semaphore::new(bulk::RUNNING_MAX)),
-            tries: Semaphore::new(bmcs::TRIES_MAX),
+            login_tests: Semaphore::new(bmcs::TRIES_MAX),
             gate: Arc::clone(&gate),
         });
         let router = Router::new()
@@ -228,7 +228,7 @@ impl AdminApi {
     ) -> Result<Request<B>, Response> {
         let (mut parts, body) = request.into_parts();
         self.gate.check(&parts)?;
-        if is_open || self.gate.is_shown(&parts.headers) {
+        if is_open || self.gate.has_token(&parts.headers) {
             parts.extensions.insert(Identity::Admin(None));
         }
         Ok(Request::from_parts(parts, body))
@@ -259,8 +259,8 @@ impl AdminApi {
                 .into_response();
             }
         };
-        let asked = AuditedCall {
-            who: parts
+        let audited = AuditedCall {
+            identity: parts
                 .extensions
                 .get()
                 .cloned()
@@ -270,7 +270,7 @@ impl AdminApi {
         let request = Request::from_parts(parts, Body::from(body));
         match self.router.clone().oneshot(request).await {
             Ok(mut response) => {
-                response.extensions_mut().insert(asked);
+                response.extensions_mut().insert(audited);
                 response
             }
             Err(never) => match never {},

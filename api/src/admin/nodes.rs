@@ -8,10 +8,10 @@ use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
-use baton_model::machine::{Answer, Call, Health};
+use baton_model::machine::{Call, CallResponse, Health};
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::{OwnedBy, owner_of, without_route};
-use baton_model::port::node::{NodeAnswer, NodeLive, NodeRequest};
+use baton_model::port::node::{NodeLive, NodeRequest, NodeResponse};
 use baton_model::state::ClusterState;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -53,19 +53,19 @@ pub(super) async fn show(
     Path(ident): Path<String>,
 ) -> Result<Reply, AdminError> {
     let node = admin.node(&ident)?;
-    let asked = admin
+    let response = admin
         .ports
         .nodes
         .request(node.id, admin.request_id(), NodeRequest::Inspect)
         .await;
-    let (known, unknown_because) = match asked {
-        Ok(NodeAnswer::Live(known)) => (Some(live(&known)), None),
+    let (known, unknown_because) = match response {
+        Ok(NodeResponse::Live(known)) => (Some(live(&known)), None),
         Ok(
-            NodeAnswer::Accepted
-            | NodeAnswer::Done
-            | NodeAnswer::Machine(_)
-            | NodeAnswer::Probed(_)
-            | NodeAnswer::Console(_),
+            NodeResponse::Accepted
+            | NodeResponse::Done
+            | NodeResponse::Machine(_)
+            | NodeResponse::Probed(_)
+            | NodeResponse::Console(_),
         ) => (None, Some("no response".to_owned())),
         Err(error) => (None, Some(error.to_string())),
     };
@@ -109,7 +109,7 @@ pub(super) async fn show(
         "unreachable_from": Vec::from_iter(without_route(state.conductors(), &node).map(|(host, _)| host)),
         "unfenced_session": node.unfenced.as_ref().map(|write| write.session.to_string()),
         "lock": node.intent.as_ref().map(|intent| lock(&state, &node, intent, now)),
-        "compute": node.instance_uuid.map(|instance| super::compute::told(&state, instance)),
+        "compute": node.instance_uuid.map(|instance| super::compute::last_event(&state, instance)),
         "live": known,
         "live_unknown_because": unknown_because,
     });
@@ -120,11 +120,11 @@ pub(super) async fn show(
 /// Query parameters: the Redfish path to read.
 #[derive(Deserialize)]
 #[serde(default)]
-pub(super) struct Place {
+pub(super) struct ResourceQuery {
     path: Box<str>,
 }
 
-impl Default for Place {
+impl Default for ResourceQuery {
     fn default() -> Self {
         let path = "/redfish/v1".into();
         Self { path }
@@ -136,18 +136,18 @@ impl Default for Place {
 pub(super) async fn resource(
     State(admin): State<Arc<Admin>>,
     Path(ident): Path<String>,
-    Query(Place { path }): Query<Place>,
+    Query(ResourceQuery { path }): Query<ResourceQuery>,
 ) -> Result<Reply, AdminError> {
     if !path.starts_with("/redfish/") {
         let text = format!("{path} is not below /redfish/.");
         return Err(AdminError::new(StatusCode::BAD_REQUEST, text));
     }
     let node = admin.node(&ident)?;
-    let question = NodeRequest::Ask(Call::ReadResource(path.clone()));
+    let request = NodeRequest::Ask(Call::ReadResource(path.clone()));
     let nodes = &admin.ports.nodes;
-    let answer = nodes.request(node.id, admin.request_id(), question).await?;
-    if let NodeAnswer::Machine(answer) = answer
-        && let Answer::Resource(found) = *answer
+    let response = nodes.request(node.id, admin.request_id(), request).await?;
+    if let NodeResponse::Machine(response) = response
+        && let CallResponse::Resource(found) = *response
         && !found.is_empty()
     {
         return Ok(Reply::of(&found.to_map()));

@@ -70,21 +70,21 @@ pub(super) fn operation(
     query: &str,
     purpose: &str,
     body: &Value,
-    answer: &Value,
+    response: &Value,
 ) -> Value {
-    let parameter = |place: &str, name: &str| {
-        let is_in_path = place == "path";
-        json!({"name": name, "in": place, "required": is_in_path, "schema": {"type": "string"}})
+    let parameter = |location: &str, name: &str| {
+        let is_in_path = location == "path";
+        json!({"name": name, "in": location, "required": is_in_path, "schema": {"type": "string"}})
     };
     let in_path = path.split(['{', '}']).skip(1).step_by(2);
     let in_query = query.split('&').filter(|name| !name.is_empty());
     let parameters = in_path.map(|name| parameter("path", name));
     let parameters = parameters.chain(in_query.map(|name| parameter("query", name)));
     let error = json!({"error": "text"});
-    let done = if answer.is_null() {
+    let done = if response.is_null() {
         json!({"202": {"description": "The request was accepted."}})
     } else {
-        json!({"200": {"description": "The request succeeded.", "content": content(answer)}})
+        json!({"200": {"description": "The request succeeded.", "content": content(response)}})
     };
     let mut operation = json!({
         "summary": purpose,

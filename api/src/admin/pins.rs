@@ -23,7 +23,7 @@ const PINS_MAX: usize = 1000;
 /// The body of a request to pin a node.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Wish {
+struct PinRequest {
     conductor: String,
 }
 
@@ -60,12 +60,12 @@ pub(super) async fn set(
     Path(ident): Path<String>,
     body: Bytes,
 ) -> Result<Reply, AdminError> {
-    let wish: Wish = serde_json::from_slice(&body).map_err(|error| {
+    let request: PinRequest = serde_json::from_slice(&body).map_err(|error| {
         let text = format!("Send {{\"conductor\": \"<host>\"}}: {error}");
         AdminError::new(StatusCode::BAD_REQUEST, text)
     })?;
     let node = admin.node(&ident)?;
-    let (conductor, ..) = conductors::find(&admin, &wish.conductor)?;
+    let (conductor, ..) = conductors::find(&admin, &request.conductor)?;
     let group = admin
         .ports
         .state
@@ -76,11 +76,11 @@ pub(super) async fn set(
     if group != node.conductor_group {
         let text = format!(
             "Conductor {} serves the group '{group}' and node {} is in '{}'.",
-            wish.conductor, node.id, node.conductor_group
+            request.conductor, node.id, node.conductor_group
         );
         return Err(AdminError::new(StatusCode::CONFLICT, text));
     }
-    edit(&admin, node.id, Some(wish.conductor.into())).await
+    edit(&admin, node.id, Some(request.conductor.into())).await
 }
 
 /// `DELETE /admin/v1/nodes/{node}/pin`.

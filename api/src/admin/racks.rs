@@ -3,7 +3,7 @@
 use super::Admin;
 use super::error::AdminError;
 use super::fleet::{each_node, selected};
-use super::trouble::Trouble;
+use super::trouble::NodeProblem;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use axum::extract::State;
@@ -43,7 +43,7 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
         rack.on += u64::from(node.power_state == Some(PowerState::On));
         rack.off += u64::from(node.power_state == Some(PowerState::Off));
         rack.queued += u64::from(node.queued.is_some());
-        rack.attention += u64::from(Trouble::of(node).next().is_some());
+        rack.attention += u64::from(NodeProblem::of(node).next().is_some());
     });
     let racks = racks.into_iter().map(|(name, rack)| Rack { name, ..rack });
     Reply::of(&json!({"racks": racks.collect::<Vec<_>>()}))

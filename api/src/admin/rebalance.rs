@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// Query parameters: comma-separated host names.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Wish {
+pub(super) struct RebalanceQuery {
     /// Conductors assumed to drain or leave.
     without: Option<String>,
     /// Conductors assumed to be up again.
@@ -29,12 +29,12 @@ pub(super) struct Wish {
 /// `GET /admin/v1/rebalance?without=host-1,host-2&with=host-3`.
 pub(super) async fn preview(
     State(admin): State<Arc<Admin>>,
-    Query(wish): Query<Wish>,
+    Query(query): Query<RebalanceQuery>,
 ) -> Result<Reply, AdminError> {
     let mut supposed = admin.ports.state.read().conductors().clone();
     let changes = [
-        (wish.without, ConductorStatus::Down),
-        (wish.with, ConductorStatus::Up),
+        (query.without, ConductorStatus::Down),
+        (query.with, ConductorStatus::Up),
     ];
     for (hosts, status) in changes {
         for host in hosts.iter().flat_map(|hosts| hosts.split(',')) {

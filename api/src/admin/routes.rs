@@ -32,7 +32,7 @@ impl Routes {
         method: MethodFilter,
         path: &str,
         purpose: &str,
-        [body, answer]: [Value; 2],
+        [body, response]: [Value; 2],
         handler: impl Handler<T, Arc<Admin>>,
     ) -> Self {
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
@@ -42,7 +42,7 @@ impl Routes {
             MethodFilter::DELETE => "delete",
             _ => "get",
         };
-        let operation = operation(path, query, purpose, &body, &answer);
+        let operation = operation(path, query, purpose, &body, &response);
         let known = self.paths.entry(path).or_insert_with(|| json!({}));
         known[word] = operation;
         self.router = self.router.route(path, on(method, handler));
@@ -53,11 +53,11 @@ impl Routes {
         self,
         path: &str,
         purpose: &str,
-        answer: Value,
+        response: Value,
         handler: impl Handler<T, Arc<Admin>>,
     ) -> Self {
         let method = MethodFilter::GET;
-        self.add(method, path, purpose, [Value::Null, answer], handler)
+        self.add(method, path, purpose, [Value::Null, response], handler)
     }
 
     fn post<T: 'static>(
@@ -65,11 +65,11 @@ impl Routes {
         path: &str,
         purpose: &str,
         body: Value,
-        answer: Value,
+        response: Value,
         handler: impl Handler<T, Arc<Admin>>,
     ) -> Self {
         let method = MethodFilter::POST;
-        self.add(method, path, purpose, [body, answer], handler)
+        self.add(method, path, purpose, [body, response], handler)
     }
 }
 
@@ -238,7 +238,7 @@ fn of_nodes(routes: Routes) -> Routes {
         .get("/admin/v1/compute/dead", "Failed events, which baton does not retry automatically.",
             json!({"total": "int", "events": [event]}), compute::dead)
         .post("/admin/v1/compute/dead/resend", "Retries failed events", which.clone(), dead.clone(), compute::resend)
-        .post("/admin/v1/compute/dead/drop", "Deletes failed events", which, dead, compute::forget)
+        .post("/admin/v1/compute/dead/drop", "Deletes failed events", which, dead, compute::drop_dead)
 }
 
 fn held_node() -> Value {

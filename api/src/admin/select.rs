@@ -27,8 +27,8 @@ const WORDS_MAX: usize = 2000;
 /// The deprecated key for `conductor`. In Ironic, the `owner` of a node is a project, so the key is
 /// accepted only where it cannot mean a project. Otherwise a user who expects Ironic's meaning
 /// could switch other people's machines.
-const FORMER: &str = "owner";
-const MISREAD: &str = "`owner` may mean the conductor or the project of a node; write `conductor` for the conductor. \
+const DEPRECATED_KEY: &str = "owner";
+const AMBIGUOUS_OWNER: &str = "`owner` may mean the conductor or the project of a node; write `conductor` for the conductor. \
                        `baremetal node list --owner` lists the nodes of a project";
 
 /// A parsed selector.
@@ -36,24 +36,24 @@ const MISREAD: &str = "`owner` may mean the conductor or the project of a node; 
 pub(super) struct Selector {
     names: Vec<String>,
     /// The names that could also be a MAC address, a BMC address or a UUID prefix.
-    marks: Vec<Mark>,
+    marks: Vec<MachineIdent>,
     /// Host ranges, and address blocks of BMCs. As with patterns, not every member has to exist.
     ranges: Vec<HostRange>,
     blocks: Vec<Block>,
     /// The names that are UUID patterns; computed when the first node is matched.
     of_uuids: OnceLock<Vec<String>>,
-    tests: Vec<Test>,
+    tests: Vec<NodeFilter>,
 }
 
 /// An identifier of a machine other than its node's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Mark {
+enum MachineIdent {
     Mac(String),
     Bmc(IpAddr),
     Uuid(String),
 }
 
-impl Mark {
+impl MachineIdent {
     fn parse(word: &str) -> Option<Self> {
         let is_hex = |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_hexdigit());
         let parts: Vec<&str> = word.split([':', '-']).collect();
@@ -82,19 +82,19 @@ impl Mark {
 }
 
 #[derive(Debug)]
-struct Test {
-    of: Of,
+struct NodeFilter {
+    of: FilterKey,
     /// Patterns, of which one must match.
     wanted: Vec<String>,
     /// The patterns that contain host ranges.
     ranges: Vec<HostRange>,
     is_negated: bool,
     /// Whether the filter uses the deprecated key for `conductor`.
-    is_former: bool,
+    is_deprecated: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Of {
+enum FilterKey {
     State,
     Power,
     Fault,
@@ -115,7 +115,7 @@ enum Of {
     Age(Duration),
 }
 
-impl Of {
+impl FilterKey {
     /// Returns the key as written in a selector.
     fn key(self) -> &'static str {
         let known = KEYS.iter().find(|(_, of)| *of == self);
@@ -123,7 +123,7 @@ impl Of {
     }
 
     /// Whether the values are free-form instead of a fixed set.
-    const fn is_free(self) -> bool {
+    const fn is_free_form(self) -> bool {
         matches!(
             self,
             Self::Rack | Self::Conductor | Self::Group | Self::Class | Self::Driver
@@ -207,23 +207,23 @@ impl Of {
     }
 }
 
-const KEYS: [(&str, Of); 16] = [
-    ("state", Of::State),
-    ("power", Of::Power),
-    ("fault", Of::Fault),
-    ("health", Of::Health),
-    ("event", Of::Event),
-    ("maintenance", Of::Maintenance),
-    ("locked", Of::Locked),
-    ("held", Of::Held),
-    ("login", Of::Login),
-    ("route", Of::Route),
-    ("rack", Of::Rack),
-    ("conductor", Of::Conductor),
-    ("group", Of::Group),
-    ("class", Of::Class),
-    ("driver", Of::Driver),
-    ("error", Of::Error),
+const KEYS: [(&str, FilterKey); 16] = [
+    ("state", FilterKey::State),
+    ("power", FilterKey::Power),
+    ("fault", FilterKey::Fault),
+    ("health", FilterKey::Health),
+    ("event", FilterKey::Event),
+    ("maintenance", FilterKey::Maintenance),
+    ("locked", FilterKey::Locked),
+    ("held", FilterKey::Held),
+    ("login", FilterKey::Login),
+    ("route", FilterKey::Route),
+    ("rack", FilterKey::Rack),
+    ("conductor", FilterKey::Conductor),
+    ("group", FilterKey::Group),
+    ("class", FilterKey::Class),
+    ("driver", FilterKey::Driver),
+    ("error", FilterKey::Error),
 ];
 
 impl Selector {
@@ -239,7 +239,7 @@ impl Selector {
         let mut selector = Self::default();
         for word in words {
             if word.contains(['=', '<', '>']) {
-                selector.tests.push(Test::parse(word)?);
+                selector.tests.push(NodeFilter::parse(word)?);
             } else {
                 let word = word.to_lowercase();
                 // Lists are printed with a comma after each name.
@@ -255,7 +255,7 @@ impl Selector {
     }
 
     fn add_name(&mut self, name: &str) -> Result<(), String> {
-        let mark = Mark::parse(name);
+        let mark = MachineIdent::parse(name);
         if name.is_empty() {
             return Err("a list of names has an empty one".to_owned());
         } else if let Some(block) = Block::parse(name) {
@@ -288,15 +288,15 @@ impl Selector {
         let names = self.names.iter().filter(|name| !name.contains('*'));
         let marks = names
             .clone()
-            .filter_map(|name| Some((name.clone(), Mark::parse(name)?)));
+            .filter_map(|name| Some((name.clone(), MachineIdent::parse(name)?)));
         let tests = self
             .tests
             .iter()
-            .filter(|test| test.is_negated && test.of.is_free());
+            .filter(|test| test.is_negated && test.of.is_free_form());
         let values = tests.flat_map(|test| test.wanted.iter().map(|wanted| (test.of, wanted)));
         // `none` is valid even if no node has it, as in `conductor=none`.
         let values = values.filter(|(_, wanted)| *wanted != "none");
-        let former = self.tests.iter().filter(|test| test.is_former);
+        let former = self.tests.iter().filter(|test| test.is_deprecated);
         Expected {
             names: names.cloned().collect(),
             marks: marks.collect(),
@@ -308,8 +308,8 @@ impl Selector {
 
     /// Returns a warning if the selector uses the deprecated key.
     pub(super) fn warning(&self) -> Option<String> {
-        let is_former = self.tests.iter().any(|test| test.is_former);
-        is_former.then(|| format!("`{FORMER}=` is now called `conductor=`"))
+        let is_former = self.tests.iter().any(|test| test.is_deprecated);
+        is_former.then(|| format!("`{DEPRECATED_KEY}=` is now called `conductor=`"))
     }
 
     /// Returns the patterns that apply to UUIDs. A pattern does so only if it matches no name:
@@ -324,7 +324,7 @@ impl Selector {
             };
             let fits_no_name = |word: &&String| {
                 let mut names = state.nodes().filter_map(|node| node.name.as_deref());
-                !names.any(|name| is_like(word, &name.to_lowercase()))
+                !names.any(|name| glob_matches(word, &name.to_lowercase()))
             };
             self.names
                 .iter()
@@ -336,11 +336,11 @@ impl Selector {
     }
 
     /// Whether the selector matches this node.
-    pub(super) fn fits(&self, state: &ClusterState, node: &NodeRecord, now: WallMs) -> bool {
+    pub(super) fn matches(&self, state: &ClusterState, node: &NodeRecord, now: WallMs) -> bool {
         let is_named = || {
             let name = node.name.as_deref().unwrap_or_default().to_lowercase();
             let is_one =
-                |words: &[String], text: &str| words.iter().any(|word| is_like(word, text));
+                |words: &[String], text: &str| words.iter().any(|word| glob_matches(word, text));
             is_one(&self.names, &name)
                 || is_one(self.of_uuids(state), &node.id.to_string())
                 || self.marks.iter().any(|mark| mark.is_of(state, node))
@@ -352,7 +352,7 @@ impl Selector {
     }
 }
 
-impl Test {
+impl NodeFilter {
     fn parse(word: &str) -> Result<Self, String> {
         if let Some((is_older, span)) = ["age>", "age<"]
             .iter()
@@ -360,18 +360,18 @@ impl Test {
         {
             let span = parse_duration(span)?;
             return Ok(Self {
-                of: Of::Age(span),
+                of: FilterKey::Age(span),
                 wanted: Vec::new(),
                 ranges: Vec::new(),
                 is_negated: !is_older,
-                is_former: false,
+                is_deprecated: false,
             });
         }
         let (key, value) = word.split_once('=').unwrap_or((word, ""));
         let (key, is_negated) = key
             .strip_suffix('!')
             .map_or((key, false), |key| (key, true));
-        let is_former = key == FORMER;
+        let is_former = key == DEPRECATED_KEY;
         let key = if is_former { "conductor" } else { key };
         let known = KEYS.iter().find(|(name, _)| *name == key);
         let (_, of) = *known.ok_or_else(|| {
@@ -394,7 +394,7 @@ impl Test {
         }
         let values = of.values();
         let wrong = wanted.iter().find(|wanted| {
-            !values.is_empty() && !values.iter().any(|value| is_like(wanted, value))
+            !values.is_empty() && !values.iter().any(|value| glob_matches(wanted, value))
         });
         if let Some(wrong) = wrong {
             let values = values.join(", ");
@@ -403,19 +403,19 @@ impl Test {
         if is_former && is_negated && wanted.iter().any(|wanted| wanted == "none") {
             // Read as the conductor, this matches nearly every node; read as the project, perhaps
             // none.
-            return Err(MISREAD.to_owned());
+            return Err(AMBIGUOUS_OWNER.to_owned());
         }
         Ok(Self {
             of,
             wanted,
             ranges,
             is_negated,
-            is_former,
+            is_deprecated: is_former,
         })
     }
 
     fn fits(&self, state: &ClusterState, node: &NodeRecord, now: WallMs) -> bool {
-        if let Of::Age(span) = self.of {
+        if let FilterKey::Age(span) = self.of {
             let since = node.provision_updated_at.unwrap_or(node.created_at);
             let age = Duration::from_millis(now.0.saturating_sub(since.0));
             return (age > span) != self.is_negated;
@@ -425,7 +425,7 @@ impl Test {
 
     fn matches(&self, has: &str) -> bool {
         let has = has.to_lowercase();
-        self.wanted.iter().any(|wanted| is_like(wanted, &has))
+        self.wanted.iter().any(|wanted| glob_matches(wanted, &has))
             || self.ranges.iter().any(|range| range.matches(&has))
     }
 }
@@ -434,8 +434,8 @@ impl Test {
 pub(super) struct Expected {
     names: HashSet<String>,
     /// The names that could also be a MAC address, a BMC address or a UUID prefix.
-    marks: Vec<(String, Mark)>,
-    values: Vec<(Of, String)>,
+    marks: Vec<(String, MachineIdent)>,
+    values: Vec<(FilterKey, String)>,
     /// Values given with the deprecated key for `conductor`.
     former: Vec<String>,
     is_misread: bool,
@@ -443,7 +443,7 @@ pub(super) struct Expected {
 
 impl Expected {
     /// Removes the names and values that this node has.
-    pub(super) fn see(&mut self, state: &ClusterState, node: &NodeRecord) {
+    pub(super) fn observe(&mut self, state: &ClusterState, node: &NodeRecord) {
         if !self.names.is_empty() {
             let name = node.name.as_deref().unwrap_or_default().to_lowercase();
             self.names.remove(&name);
@@ -458,19 +458,20 @@ impl Expected {
         self.values.retain(|(of, wanted)| {
             let has = of.value(state, node).to_lowercase();
             let range = HostRange::parse(wanted).ok().flatten();
-            !is_like(wanted, &has) && !range.is_some_and(|range| range.matches(&has))
+            !glob_matches(wanted, &has) && !range.is_some_and(|range| range.matches(&has))
         });
         if let Some(project) = node.owner.as_deref().filter(|_| !self.former.is_empty()) {
             let project = project.to_lowercase();
             // Where some nodes have projects, `none` may mean those that have none.
             let mut former = self.former.iter();
-            self.is_misread |= former.any(|wanted| wanted == "none" || is_like(wanted, &project));
+            self.is_misread |=
+                former.any(|wanted| wanted == "none" || glob_matches(wanted, &project));
         }
     }
 
     /// Returns an error message if `owner` is ambiguous in this selector.
-    pub(super) fn misread(&self) -> Option<&'static str> {
-        self.is_misread.then_some(MISREAD)
+    pub(super) fn ambiguity(&self) -> Option<&'static str> {
+        self.is_misread.then_some(AMBIGUOUS_OWNER)
     }
 
     /// Returns an error message for a name or value that no node had.
@@ -485,7 +486,7 @@ impl Expected {
 }
 
 /// Whether a text fits a pattern, in which `*` is any text.
-fn is_like(pattern: &str, text: &str) -> bool {
+fn glob_matches(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('*') else {
         return pattern == text;
     };
@@ -547,7 +548,7 @@ mod tests {
         node.driver_info = Json::parse("{\"ipmi_address\": \"10.3.4.17\"}").expect("JSON");
         let fits = |text: &str| {
             let selector = Selector::parse(text).expect(text);
-            selector.fits(&ClusterState::default(), &node, WallMs(600_000))
+            selector.matches(&ClusterState::default(), &node, WallMs(600_000))
         };
         for text in [
             "",

@@ -7,27 +7,27 @@ use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::{Path, State};
 use baton_model::hardware::PowerDriver;
-use baton_model::machine::{Answer, Call, Health, Measure, SensorReport, SensorSource, Unit};
+use baton_model::machine::{Call, CallResponse, Health, Measure, SensorReport, SensorSource, Unit};
 use baton_model::node::record::NodeRecord;
-use baton_model::port::node::{NodeAnswer, NodeRequest};
+use baton_model::port::node::{NodeRequest, NodeResponse};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// Fetches the report from the node's conductor, or returns the reason why there is none.
-async fn ask(admin: &Admin, node: &NodeRecord) -> Result<SensorReport, Box<str>> {
+async fn fetch_report(admin: &Admin, node: &NodeRecord) -> Result<SensorReport, Box<str>> {
     if !PowerDriver::of(node).has_bmc() {
         return Err("the node has no BMC".into());
     }
     if admin.ports.state.read().level() < 2 {
         return Err("sensors are shown once all conductors are upgraded".into());
     }
-    let question = NodeRequest::Ask(Call::ReadSensors(SensorSource::All));
-    let asked = admin
+    let request = NodeRequest::Ask(Call::ReadSensors(SensorSource::All));
+    let pending = admin
         .ports
         .nodes
-        .request(node.id, admin.request_id(), question);
-    if let NodeAnswer::Machine(answer) = asked.await.map_err(|error| error.to_string())?
-        && let Answer::Sensors(report) = *answer
+        .request(node.id, admin.request_id(), request);
+    if let NodeResponse::Machine(response) = pending.await.map_err(|error| error.to_string())?
+        && let CallResponse::Sensors(report) = *response
     {
         return Ok(*report);
     }
@@ -50,7 +50,7 @@ pub(super) async fn show(
     Path(ident): Path<String>,
 ) -> Result<Reply, AdminError> {
     let node = admin.node(&ident)?;
-    let report = ask(&admin, &node)
+    let report = fetch_report(&admin, &node)
         .await
         .unwrap_or_else(|problem| SensorReport {
             problem: Some(problem),

@@ -10,8 +10,8 @@ use crate::http::reply::Reply;
 use axum::extract::{Query, State};
 use baton_model::freshness::{Ages, FreshnessReport, StaleNode};
 use baton_model::ids::ConductorId;
-use baton_model::port::node::{NodeAnswer, NodeLive, NodeRequest};
-use baton_model::port::power::Told;
+use baton_model::port::node::{NodeLive, NodeRequest, NodeResponse};
+use baton_model::port::power::PowerReportResult;
 use futures_util::StreamExt;
 use futures_util::stream;
 use serde::Deserialize;
@@ -28,7 +28,7 @@ const WORST: usize = 20;
 /// Maximum number of concurrent requests for details of the listed nodes.
 const IN_FLIGHT_MAX: usize = 32;
 /// Timeout of one request for details.
-const PATIENCE: Duration = Duration::from_secs(2);
+const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a report serves later requests, so that many open dashboards cost one.
 const CACHE_FOR: Duration = Duration::from_secs(2);
 /// Upper bounds of the histogram buckets, in seconds.
@@ -39,7 +39,7 @@ const EDGES_S: [u64; 10] = [5, 15, 30, 60, 120, 240, 600, 1800, 3600, 86_400];
 pub(super) struct Cache(Mutex<Option<(Instant, Reports)>>);
 
 /// The report of each conductor, or the error in fetching it.
-pub(super) type Reports = Arc<Vec<(ConductorId, Told)>>;
+pub(super) type Reports = Arc<Vec<(ConductorId, PowerReportResult)>>;
 
 impl Cache {
     /// The reports, at most [`CACHE_FOR`] old.
@@ -60,43 +60,50 @@ impl Cache {
 
 /// Query parameters.
 #[derive(Deserialize)]
-pub(super) struct Wish {
+pub(super) struct StalenessQuery {
     worst: Option<usize>,
 }
 
 /// `GET /admin/v1/staleness?worst=20`.
-pub(super) async fn report(State(admin): State<Arc<Admin>>, Query(wish): Query<Wish>) -> Reply {
+pub(super) async fn report(
+    State(admin): State<Arc<Admin>>,
+    Query(query): Query<StalenessQuery>,
+) -> Reply {
     let reports = admin.power.get(&admin).await;
-    let told: Vec<(ConductorId, &FreshnessReport)> = reports
+    let freshness: Vec<(ConductorId, &FreshnessReport)> = reports
         .iter()
-        .filter_map(|(id, told)| Some((*id, &told.as_ref().ok()?.freshness)))
+        .filter_map(|(id, result)| Some((*id, &result.as_ref().ok()?.freshness)))
         .collect();
     let mut ages = Ages::default();
-    for (_, report) in &told {
+    for (_, report) in &freshness {
         ages.merge(&report.ages);
     }
-    let sum =
-        |of: fn(&FreshnessReport) -> u64| told.iter().map(|(_, report)| of(report)).sum::<u64>();
-    let oldest_ms = told.iter().filter_map(|(_, report)| report.oldest_ms).max();
-    let mut rows: Vec<(ConductorId, StaleNode)> = told
+    let sum = |of: fn(&FreshnessReport) -> u64| {
+        freshness.iter().map(|(_, report)| of(report)).sum::<u64>()
+    };
+    let oldest_ms = freshness
+        .iter()
+        .filter_map(|(_, report)| report.oldest_ms)
+        .max();
+    let mut rows: Vec<(ConductorId, StaleNode)> = freshness
         .iter()
         .flat_map(|(id, report)| report.worst.iter().map(|row| (*id, *row)))
         .collect();
     rows.sort_by_key(|(_, row)| (row.confirmed, std::cmp::Reverse(row.age_ms), row.node));
-    rows.truncate(wish.worst.unwrap_or(WORST).min(WORST_MAX));
-    let worst = shown(&admin, rows).await;
+    rows.truncate(query.worst.unwrap_or(WORST).min(WORST_MAX));
+    let worst = render_rows(&admin, rows).await;
     let state = admin.ports.state.read();
     let conductors: Vec<Value> = reports
         .iter()
-        .map(|(id, told)| {
+        .map(|(id, result)| {
             let host = state.host_of(*id);
-            match told {
+            match result {
                 Ok(report) => {
                     let fresh = &report.freshness;
                     json!({
                         "id": id, "host": host, "error": null, "stale": fresh.stale,
                         "synced": fresh.ages.count() + fresh.unconfirmed,
-                        "never_confirmed": fresh.unconfirmed, "age_ms": of(&fresh.ages, fresh.oldest_ms),
+                        "never_confirmed": fresh.unconfirmed, "age_ms": age_quantiles(&fresh.ages, fresh.oldest_ms),
                     })
                 }
                 Err(error) => json!({"id": id, "host": host, "error": error}),
@@ -114,7 +121,7 @@ pub(super) async fn report(State(admin): State<Arc<Admin>>, Query(wish): Query<W
         "never_confirmed": sum(|report| report.unconfirmed),
         "recovering": sum(|report| report.recovering),
         "not_read": sum(|report| report.unwatched),
-        "age_ms": of(&ages, oldest_ms),
+        "age_ms": age_quantiles(&ages, oldest_ms),
         "histogram": histogram,
         "stale_after_ms": u64::try_from(admin.ports.power.stale_after().as_millis()).unwrap_or(u64::MAX),
         "stale": stale,
@@ -124,13 +131,13 @@ pub(super) async fn report(State(admin): State<Arc<Admin>>, Query(wish): Query<W
     }))
 }
 
-fn of(ages: &Ages, oldest_ms: Option<u64>) -> Value {
+fn age_quantiles(ages: &Ages, oldest_ms: Option<u64>) -> Value {
     let at = |permille| ages.at(permille).map(|age_s| age_s.saturating_mul(1000));
     json!({"p50": at(500), "p90": at(900), "p99": at(990), "max": oldest_ms})
 }
 
 /// Renders the rows with data from the node records and live state from the nodes' conductors.
-async fn shown(admin: &Admin, rows: Vec<(ConductorId, StaleNode)>) -> Vec<Value> {
+async fn render_rows(admin: &Admin, rows: Vec<(ConductorId, StaleNode)>) -> Vec<Value> {
     let known: Vec<(ConductorId, StaleNode, Option<NodeLive>)> = stream::iter(rows)
         .map(|(owner, row)| async move { (owner, row, live(admin, &row).await) })
         .buffered(IN_FLIGHT_MAX)
@@ -157,19 +164,19 @@ async fn shown(admin: &Admin, rows: Vec<(ConductorId, StaleNode)>) -> Vec<Value>
 }
 
 async fn live(admin: &Admin, row: &StaleNode) -> Option<NodeLive> {
-    let question = admin
+    let request = admin
         .ports
         .nodes
         .request(row.node, admin.request_id(), NodeRequest::Inspect);
-    match timeout(PATIENCE, question).await {
-        Ok(Ok(NodeAnswer::Live(live))) => Some(live),
+    match timeout(DETAILS_TIMEOUT, request).await {
+        Ok(Ok(NodeResponse::Live(live))) => Some(live),
         Ok(
             Ok(
-                NodeAnswer::Accepted
-                | NodeAnswer::Done
-                | NodeAnswer::Machine(_)
-                | NodeAnswer::Probed(_)
-                | NodeAnswer::Console(_),
+                NodeResponse::Accepted
+                | NodeResponse::Done
+                | NodeResponse::Machine(_)
+                | NodeResponse::Probed(_)
+                | NodeResponse::Console(_),
             )
             | Err(_),
         )

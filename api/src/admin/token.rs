@@ -34,7 +34,7 @@ impl AdminToken {
                 "could not write the admin token; `baton cluster backup` needs this file or `[admin] token`"
             );
         }
-        Self::Drawn(Secret::new(token))
+        Self::Generated(Secret::new(token))
     }
 
     /// Returns the token that `baton cluster` sends to the conductor of this configuration; `None`

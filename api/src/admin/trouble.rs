@@ -33,7 +33,7 @@ pub(super) const fn held_for(held: &Held) -> HoldReason {
 
 /// A problem of a node that needs an operator.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Trouble {
+pub(super) enum NodeProblem {
     /// The node waits for a decision: the reason, and its current power state.
     Held(HoldReason, Option<PowerState>),
     Login,
@@ -44,18 +44,18 @@ pub(super) enum Trouble {
     Log,
 }
 
-impl Trouble {
+impl NodeProblem {
     /// Returns the node's problems: a hold, at most one management problem, and hardware problems.
     pub(super) fn of(node: &NodeRecord) -> impl Iterator<Item = Self> + use<> {
         node.awaiting_decision()
             .map(|held| Self::Held(held_for(held), node.power_state))
             .into_iter()
-            .chain(Self::in_managing(node))
+            .chain(Self::management_problem(node))
             .chain(bad_health(node).map(Self::Health))
             .chain(has_log_alarm(node).then_some(Self::Log))
     }
 
-    fn in_managing(node: &NodeRecord) -> Option<Self> {
+    fn management_problem(node: &NodeRecord) -> Option<Self> {
         let state = node.provision_state;
         if node.login_refused.is_some() {
             Some(Self::Login)
@@ -84,7 +84,7 @@ impl Trouble {
         }
     }
 
-    pub(super) fn what(self) -> String {
+    pub(super) fn description(self) -> String {
         match self {
             Self::Held(reason, power) => {
                 let power = power_word(power);

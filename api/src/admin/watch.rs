@@ -6,8 +6,8 @@
 
 use super::Admin;
 use super::error::AdminError;
-use super::fleet::care;
-use crate::cluster::changes::Told;
+use super::fleet::attention_level;
+use crate::cluster::changes::WatchUpdate;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode, header};
@@ -36,23 +36,23 @@ pub(super) async fn watch(State(admin): State<Arc<Admin>>) -> Response {
         let text = "Too many clients are watching this conductor; use another one.";
         return AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text).into_response();
     };
-    let told = admin.ports.changes.told();
+    let updates = admin.ports.changes.subscribe_updates();
     let first = Some(Bytes::from_static(b"retry: 1000\n\n"));
     let stream = unfold(
-        (admin, told, permit, first),
-        async |(admin, mut told, permit, first)| {
+        (admin, updates, permit, first),
+        async |(admin, mut updates, permit, first)| {
             if let Some(first) = first {
-                return Some((Ok::<_, Infallible>(first), (admin, told, permit, None)));
+                return Some((Ok::<_, Infallible>(first), (admin, updates, permit, None)));
             }
-            let chunk = match timeout(ALIVE_EVERY, told.recv()).await {
+            let chunk = match timeout(ALIVE_EVERY, updates.recv()).await {
                 Err(_) => Bytes::from_static(b": alive\n\n"),
-                Ok(Err(RecvError::Closed) | Ok(Told::End)) => return None,
-                Ok(Err(RecvError::Lagged(_)) | Ok(Told::Reset)) => {
+                Ok(Err(RecvError::Closed) | Ok(WatchUpdate::End)) => return None,
+                Ok(Err(RecvError::Lagged(_)) | Ok(WatchUpdate::Reset)) => {
                     Bytes::from_static(b"event: reset\ndata: {}\n\n")
                 }
-                Ok(Ok(Told::Node(id))) => event(&admin.ports.state.read(), id),
+                Ok(Ok(WatchUpdate::Node(id))) => event(&admin.ports.state.read(), id),
             };
-            Some((Ok(chunk), (admin, told, permit, None)))
+            Some((Ok(chunk), (admin, updates, permit, None)))
         },
     );
     let mut response = Response::new(Body::from_stream(stream));
@@ -81,7 +81,7 @@ fn event(state: &ClusterState, id: NodeId) -> Bytes {
         "target_power_state": node.target_power_state.map(|state| state.as_str()),
         "maintenance": node.maintenance,
         "fault": node.fault,
-        "care": care(node),
+        "care": attention_level(node),
         "last_error": node.last_error,
         "instance_uuid": node.instance_uuid,
         "reservation": holder.map(|holder| state.host_of(holder)),

@@ -11,12 +11,13 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 
-pub(crate) type Turn = Shared<Pin<Box<dyn Future<Output = Result<(), ProposeError>> + Send>>>;
+pub(crate) type SharedBarrier =
+    Shared<Pin<Box<dyn Future<Output = Result<(), ProposeError>> + Send>>>;
 
 #[derive(Default)]
 struct Queue {
     /// The newest barrier: running, finished, or waiting for its predecessor.
-    newest: Option<Turn>,
+    newest: Option<SharedBarrier>,
     /// Whether `newest` has not started yet, so that new reads can still share it.
     pending: bool,
 }
@@ -36,7 +37,7 @@ impl Barriers {
     }
 
     /// Waits until the local state has everything that was acknowledged before the call.
-    pub(crate) fn wait(&self) -> Turn {
+    pub(crate) fn wait(&self) -> SharedBarrier {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         if let (true, Some(newest)) = (queue.pending, &queue.newest) {
             return newest.clone();
@@ -44,7 +45,7 @@ impl Barriers {
         let before = queue.newest.take();
         let proposer = Arc::clone(&self.proposer);
         let shared = Arc::clone(&self.queue);
-        let turn: Turn = async move {
+        let turn: SharedBarrier = async move {
             if let Some(before) = before {
                 // Only the completion of the previous barrier matters here, not its result.
                 drop(before.await);

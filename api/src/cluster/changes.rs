@@ -12,7 +12,7 @@ const BEHIND_MAX: usize = 4096;
 
 /// An update for watchers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Told {
+pub(crate) enum WatchUpdate {
     /// This node was created, changed or deleted.
     Node(NodeId),
     /// Anything may have changed.
@@ -25,15 +25,15 @@ pub(crate) enum Told {
 /// request that waits for a lock checks again after each signal.
 #[derive(Debug)]
 pub struct Changes {
-    bell: watch::Sender<LogIndex>,
-    told: broadcast::Sender<Told>,
+    applied_index: watch::Sender<LogIndex>,
+    updates: broadcast::Sender<WatchUpdate>,
 }
 
 impl Default for Changes {
     fn default() -> Self {
         Self {
-            bell: watch::channel(LogIndex(0)).0,
-            told: broadcast::channel(BEHIND_MAX).0,
+            applied_index: watch::channel(LogIndex(0)).0,
+            updates: broadcast::channel(BEHIND_MAX).0,
         }
     }
 }
@@ -41,38 +41,38 @@ impl Default for Changes {
 impl Changes {
     /// Returns a receiver that is notified of entries applied from now on.
     pub(crate) fn listen(&self) -> watch::Receiver<LogIndex> {
-        self.bell.subscribe()
+        self.applied_index.subscribe()
     }
 
     /// Ends the streams of watchers, which would otherwise delay the shutdown.
     pub(crate) fn end(&self) {
-        drop(self.told.send(Told::End));
+        drop(self.updates.send(WatchUpdate::End));
     }
 
     /// Returns a receiver for the nodes changed from now on.
-    pub(crate) fn told(&self) -> broadcast::Receiver<Told> {
-        self.told.subscribe()
+    pub(crate) fn subscribe_updates(&self) -> broadcast::Receiver<WatchUpdate> {
+        self.updates.subscribe()
     }
 }
 
 impl ChangeSink for Changes {
     fn applied(&self, index: LogIndex, changes: &[Change]) {
         // Usually there are no receivers, and then this costs two atomic loads.
-        if self.bell.receiver_count() > 0 {
-            self.bell.send_replace(index);
+        if self.applied_index.receiver_count() > 0 {
+            self.applied_index.send_replace(index);
         }
-        if self.told.receiver_count() > 0 {
+        if self.updates.receiver_count() > 0 {
             for change in changes {
                 if let Change::Node(id) = change {
                     // The last watcher may just have gone.
-                    drop(self.told.send(Told::Node(*id)));
+                    drop(self.updates.send(WatchUpdate::Node(*id)));
                 }
             }
         }
     }
 
     fn reset(&self, index: LogIndex) {
-        self.bell.send_replace(index);
-        drop(self.told.send(Told::Reset));
+        self.applied_index.send_replace(index);
+        drop(self.updates.send(WatchUpdate::Reset));
     }
 }

@@ -72,11 +72,11 @@ impl Locks {
         held: impl Fn() -> Option<Held> + Send + Sync,
     ) -> Result<(), ApiError> {
         let permit = self.waiters.try_acquire();
-        let mut bell = self.changes.listen();
+        let mut applied = self.changes.listen();
         while let Some(held) = held() {
-            let rang =
-                permit.is_ok() && matches!(timeout_at(deadline, bell.changed()).await, Ok(Ok(())));
-            if !rang {
+            let has_changed = permit.is_ok()
+                && matches!(timeout_at(deadline, applied.changed()).await, Ok(Ok(())));
+            if !has_changed {
                 return Err(held.refuse());
             }
         }

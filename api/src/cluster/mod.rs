@@ -12,7 +12,7 @@ mod locks;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ident::{is_name, parse_uuid};
-use crate::http::policy::{Belonging, Policy};
+use crate::http::policy::{Policy, ResourceOwnership};
 use crate::options::{ApiOptions, LiveOptions};
 use axum::extract::State;
 use barrier::Barriers;
@@ -20,16 +20,16 @@ use baton_model::command::{Command, EditNode, Refusal, Reply};
 use baton_model::env::Env;
 use baton_model::hardware::check_enabled;
 use baton_model::ids::NodeId;
-use baton_model::machine::{self, Answer, BmcCommand, PowerAction};
+use baton_model::machine::{self, BmcCommand, CallResponse, PowerAction};
 use baton_model::node::core::{Rules, check_request};
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::intent::Rewiring;
 use baton_model::node::record::NodeRecord;
-use baton_model::object::request_checks::check_wish;
+use baton_model::object::request_checks::check_command;
 use baton_model::port::agent::Drives;
 use baton_model::port::cluster::Proposer;
 use baton_model::port::compute::Notifier;
-use baton_model::port::node::{NodeAnswer, NodeGateway, NodeRequest};
+use baton_model::port::node::{NodeGateway, NodeRequest, NodeResponse};
 use baton_model::state::{ClusterState, StateView};
 use changes::Changes;
 use locks::Locks;
@@ -159,7 +159,7 @@ impl Cluster {
             };
             let needs_lock = {
                 let state = self.state();
-                check_wish(&state, &change.command)?;
+                check_command(&state, &change.command)?;
                 change.needs_lock(&state)
             };
             if needs_lock && self.locks.is_held(&change.nodes) {
@@ -236,11 +236,11 @@ impl Cluster {
         work: NodeRequest,
     ) -> Result<(), ApiError> {
         match self.request(call, node, work).await? {
-            NodeAnswer::Accepted | NodeAnswer::Done => Ok(()),
-            NodeAnswer::Live(_)
-            | NodeAnswer::Machine(_)
-            | NodeAnswer::Probed(_)
-            | NodeAnswer::Console(_) => Err(ApiError::unexpected_reply()),
+            NodeResponse::Accepted | NodeResponse::Done => Ok(()),
+            NodeResponse::Live(_)
+            | NodeResponse::Machine(_)
+            | NodeResponse::Probed(_)
+            | NodeResponse::Console(_) => Err(ApiError::unexpected_reply()),
         }
     }
 
@@ -255,31 +255,31 @@ impl Cluster {
     }
 
     /// Reads from a node's BMC, through its conductor.
-    pub(crate) async fn ask(
+    pub(crate) async fn query_bmc(
         &self,
         call: &Call,
         node: &NodeRecord,
-        question: machine::Call,
-    ) -> Result<Answer, ApiError> {
-        let answer = self.request(call, node, NodeRequest::Ask(question)).await;
-        let answer = answer.map_err(|error| {
+        bmc_call: machine::Call,
+    ) -> Result<CallResponse, ApiError> {
+        let response = self.request(call, node, NodeRequest::Ask(bmc_call)).await;
+        let response = response.map_err(|error| {
             // The errors of a BMC name its address and its user, as `last_error` does.
             let reads = call
                 .access
-                .check_also("baremetal:node:get:last_error", || whose(node));
+                .check_also("baremetal:node:get:last_error", || node_tenancy(node));
             if reads.is_ok() || error.retry_after_s.is_some() {
                 return error;
             }
             let text = format!("The BMC of node {} did not carry out the request.", node.id);
             ApiError::new(error.status, text)
         });
-        match answer? {
-            NodeAnswer::Machine(answer) => Ok(*answer),
-            NodeAnswer::Accepted
-            | NodeAnswer::Done
-            | NodeAnswer::Live(_)
-            | NodeAnswer::Probed(_)
-            | NodeAnswer::Console(_) => Err(ApiError::unexpected_reply()),
+        match response? {
+            NodeResponse::Machine(response) => Ok(*response),
+            NodeResponse::Accepted
+            | NodeResponse::Done
+            | NodeResponse::Live(_)
+            | NodeResponse::Probed(_)
+            | NodeResponse::Console(_) => Err(ApiError::unexpected_reply()),
         }
     }
 
@@ -289,7 +289,7 @@ impl Cluster {
         call: &Call,
         node: &NodeRecord,
         request: NodeRequest,
-    ) -> Result<NodeAnswer, ApiError> {
+    ) -> Result<NodeResponse, ApiError> {
         let options = self.options();
         check_enabled(node, &options.enabled)?;
         let rules = Rules {
@@ -298,7 +298,7 @@ impl Cluster {
             ..Rules::default()
         };
         check_request(node, &request, rules)?;
-        note(call, node.id, &request);
+        log_power_request(call, node.id, &request);
         let mut id = call.request_id();
         if let NodeRequest::Connect(Rewiring::Detach(_)) = request {
             // A detach may roll back an attach of the same call, and must not be taken for a retry
@@ -323,7 +323,7 @@ pub(crate) fn edited(node: &NodeRecord, edits: Vec<NodeEdit>) -> Option<Change> 
 
 /// Logs who requested an action that may change a machine's power state. This happens before the
 /// request is forwarded, so the line exists even if this conductor dies meanwhile.
-fn note(call: &Call, node: NodeId, request: &NodeRequest) {
+fn log_power_request(call: &Call, node: NodeId, request: &NodeRequest) {
     let asked: &dyn Display = match request {
         NodeRequest::Power { request, .. } | NodeRequest::PacedPower((request, _)) => request,
         NodeRequest::Provision { verb, .. } => verb,
@@ -340,7 +340,7 @@ fn note(call: &Call, node: NodeId, request: &NodeRequest) {
 }
 
 /// The node of this uuid or name, if the caller may know that it exists.
-pub(crate) fn seen_node<'a>(
+pub(crate) fn visible_node<'a>(
     state: &'a ClusterState,
     call: &Call,
     ident: &str,
@@ -356,7 +356,7 @@ pub(crate) fn seen_node<'a>(
         .strip_suffix(".json")
         .filter(|_| !call.version.has(91));
     let found = bare.and_then(by).or_else(|| by(ident));
-    let found = found.filter(|node| call.access.sees(|| whose(node)));
+    let found = found.filter(|node| call.access.sees(|| node_tenancy(node)));
     let found = found.ok_or_else(|| {
         if is_name(ident) {
             Refused::no_such_node(bare.unwrap_or(ident)).into()
@@ -373,12 +373,12 @@ pub(crate) fn find_node<'a>(
     call: &Call,
     ident: &str,
 ) -> Result<&'a Arc<NodeRecord>, ApiError> {
-    let found = seen_node(state, call, ident)?;
-    call.access.check(|| whose(found))?;
+    let found = visible_node(state, call, ident)?;
+    call.access.check(|| node_tenancy(found))?;
     Ok(found)
 }
 
 /// Returns the node's owner and lessee, for policy checks.
-pub(crate) fn whose(node: &NodeRecord) -> Belonging {
-    Belonging::to(node.owner.as_deref(), node.lessee.as_deref())
+pub(crate) fn node_tenancy(node: &NodeRecord) -> ResourceOwnership {
+    ResourceOwnership::to(node.owner.as_deref(), node.lessee.as_deref())
 }

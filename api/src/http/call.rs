@@ -7,7 +7,7 @@ use super::identity::{Identity, forwarded_user};
 use super::policy::{Access, Policy};
 use super::query::{Arguments, Query, parse_json};
 use super::route::Table;
-use super::version::{Below, Gate, Version};
+use super::version::{TooOldResponse, Version, VersionGate};
 use crate::options::ApiOptions;
 use axum::extract::{FromRequestParts, MatchedPath, RawPathParams};
 use axum::http::request::Parts;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 /// The data that the outer service determines for a request before routing.
 #[derive(Clone)]
-pub(crate) struct Arrival {
+pub(crate) struct RequestInfo {
     pub(crate) version: Version,
     pub(crate) request_id: HeaderValue,
     pub(crate) identity: Identity,
@@ -65,7 +65,7 @@ impl Call {
 
     /// Returns 406 if the microversion is below 1.`since`, which introduced a filter, value or
     /// verb.
-    pub(crate) fn needs(&self, since: u16) -> Result<(), ApiError> {
+    pub(crate) fn require_version(&self, since: u16) -> Result<(), ApiError> {
         if self.version.has(since) {
             Ok(())
         } else {
@@ -110,7 +110,10 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
         let broken = || ApiError::internal("Internal server error.");
-        let arrival = parts.extensions.remove::<Arrival>().ok_or_else(broken)?;
+        let arrival = parts
+            .extensions
+            .remove::<RequestInfo>()
+            .ok_or_else(broken)?;
         let row = parts
             .extensions
             .get::<MatchedPath>()
@@ -148,14 +151,14 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
     }
 }
 
-fn check_gate(version: Version, gate: Gate) -> Result<(), ApiError> {
+fn check_gate(version: Version, gate: VersionGate) -> Result<(), ApiError> {
     if version.has(gate.since) {
         return Ok(());
     }
     Err(match gate.below {
-        Below::Missing => ApiError::not_found("Not Found"),
-        Below::MissingBecause(text) => ApiError::not_found(text),
-        Below::Refused => ApiError::no_method(),
-        Below::NotAcceptable => ApiError::needs_version(gate.since),
+        TooOldResponse::Missing => ApiError::not_found("Not Found"),
+        TooOldResponse::MissingBecause(text) => ApiError::not_found(text),
+        TooOldResponse::Refused => ApiError::no_method(),
+        TooOldResponse::NotAcceptable => ApiError::needs_version(gate.since),
     })
 }

@@ -41,7 +41,7 @@ fn is_foreign(request: &Parts, names: &[&str]) -> bool {
     }
     // A page that hides its origin sends `null`.
     let origin = origin.to_str().unwrap_or("null");
-    !names.iter().any(|name| is_of(origin, name))
+    !names.iter().any(|name| is_same_origin(origin, name))
 }
 
 /// Returns the host name that the client used for the listener; empty if it sent none.
@@ -53,7 +53,7 @@ pub(crate) fn name_of(request: &Parts) -> &str {
 }
 
 /// Whether `origin` refers to the host `name`. Browsers omit the default port and use lower case.
-fn is_of(origin: &str, name: &str) -> bool {
+fn is_same_origin(origin: &str, name: &str) -> bool {
     let (rest, port) = match origin.split_once("://") {
         Some(("http", rest)) => (rest, ":80"),
         Some(("https", rest)) => (rest, ":443"),
@@ -147,7 +147,7 @@ mod tests {
             ("null", "null", false),
             ("file://", "", false),
         ] {
-            assert_eq!(is_of(origin, name), same, "{origin} {name}");
+            assert_eq!(is_same_origin(origin, name), same, "{origin} {name}");
         }
     }
 }

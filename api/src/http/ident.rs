@@ -20,7 +20,7 @@ pub(crate) fn is_name(text: &str) -> bool {
 }
 
 /// Generates a random UUID from the process's own generator, without a system call.
-pub(crate) fn draw_uuid(entropy: &dyn Entropy) -> Uuid {
+pub(crate) fn random_uuid(entropy: &dyn Entropy) -> Uuid {
     let bits = u128::from(entropy.next_u64()) << 64 | u128::from(entropy.next_u64());
     Builder::from_random_bytes(bits.to_be_bytes()).into_uuid()
 }

@@ -82,7 +82,7 @@ impl Patch {
 
     /// Whether the patch sets a value for `key` in the object `root`, alone or with the whole
     /// object. [`MASK`] does not count: it stands for the stored value.
-    pub(crate) fn gives(&self, root: &str, key: &str) -> bool {
+    pub(crate) fn sets_value(&self, root: &str, key: &str) -> bool {
         let last = self.0.iter().rev().find_map(|operation| {
             let (Op::Add(value) | Op::Replace(value)) = &operation.op else {
                 return None;

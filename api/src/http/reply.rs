@@ -98,7 +98,7 @@ fn etag(status: StatusCode, body: &[u8]) -> Option<HeaderValue> {
 }
 
 /// Whether a client that sent `If-None-Match` has this document already.
-pub(crate) fn is_known(wanted: Option<&HeaderValue>, response: &Response) -> bool {
+pub(crate) fn is_not_modified(wanted: Option<&HeaderValue>, response: &Response) -> bool {
     let text = |value: Option<&HeaderValue>| {
         value.and_then(|value| value.to_str().ok().map(str::to_owned))
     };

@@ -1,7 +1,7 @@
 //! The id of each request: `req-<uuid>`, in two response headers, in logs, and on the work that the
 //! request starts.
 
-use super::ident::draw_uuid;
+use super::ident::random_uuid;
 use axum::http::{HeaderName, HeaderValue};
 use baton_model::env::Entropy;
 
@@ -11,10 +11,10 @@ pub(crate) const HEADER: HeaderName = HeaderName::from_static("openstack-request
 pub(crate) const HEADER_X: HeaderName = HeaderName::from_static("x-openstack-request-id");
 
 /// Generates a random request id.
-pub(crate) fn draw(entropy: &dyn Entropy) -> HeaderValue {
+pub(crate) fn generate(entropy: &dyn Entropy) -> HeaderValue {
     let mut buffer = *b"req-00000000-0000-0000-0000-000000000000";
     if let Some(tail) = buffer.get_mut(4..) {
-        draw_uuid(entropy).hyphenated().encode_lower(tail);
+        random_uuid(entropy).hyphenated().encode_lower(tail);
     }
     HeaderValue::from_bytes(&buffer).unwrap_or(HeaderValue::from_static("req-"))
 }

@@ -1,7 +1,7 @@
 //! Route metadata: policy action, minimum microversion, and level of support.
 
 use super::policy::Action;
-use super::version::Gate;
+use super::version::VersionGate;
 use axum::http::Method;
 use std::collections::HashMap;
 
@@ -25,7 +25,7 @@ pub(crate) struct Row {
     /// The policy that guards it.
     pub(crate) action: Action,
     /// The microversion that introduced the route.
-    pub(crate) gate: Option<Gate>,
+    pub(crate) gate: Option<VersionGate>,
     pub(crate) support: Support,
 }
 

@@ -3,13 +3,13 @@
 
 use super::body::{RequestBody, Unread};
 use super::budget::{Account, Budget};
-use super::call::Arrival;
+use super::call::RequestInfo;
 use super::csrf::{name_of, refuse_foreign_page};
 use super::error::ApiError;
 use super::identity::{AuthStrategy, Identity, is_public};
 use super::metrics::Metrics;
-use super::policy::{Access, Action, Belonging, Policy};
-use super::reply::is_known;
+use super::policy::{Access, Action, Policy, ResourceOwnership};
+use super::reply::is_not_modified;
 use super::request_id;
 use super::route::Table;
 use super::version::{HEADER, HEADER_MAX, HEADER_MIN, MAX, MIN, Version};
@@ -95,7 +95,8 @@ impl PublicApi {
         action: Action,
     ) -> Result<Identity, ApiError> {
         let identity = self.0.auth.identify(request).await?;
-        Access::new(&self.0.policy, &identity, action)?.check_also(action, Belonging::unknown)?;
+        Access::new(&self.0.policy, &identity, action)?
+            .check_also(action, ResourceOwnership::unknown)?;
         Ok(identity)
     }
 
@@ -106,7 +107,7 @@ impl PublicApi {
         B::Error: Into<Box<dyn Error + Send + Sync>>,
     {
         let started = Instant::now();
-        let id = request_id::draw(&*self.0.entropy);
+        let id = request_id::generate(&*self.0.entropy);
         let (parts, body) = request.into_parts();
         let body = Unread(Body::new(body));
         // As in Ironic, the health check needs neither a login nor a version.
@@ -122,10 +123,14 @@ impl PublicApi {
             .filter(|_| method == Method::GET)
             .cloned();
         let version = negotiated.as_ref().ok().copied();
-        let stumbles = stumbles_over_retry_after(&parts.headers);
-        let mut asked = None;
-        let answer = match negotiated {
-            Ok(version) => self.0.answer(parts, body, version, &id, &mut asked).await,
+        let omit_retry_after = fails_on_retry_after(&parts.headers);
+        let mut audited = None;
+        let result = match negotiated {
+            Ok(version) => {
+                self.0
+                    .respond(parts, body, version, &id, &mut audited)
+                    .await
+            }
             // An authentication error takes precedence over a version error.
             Err(error) => self
                 .0
@@ -134,11 +139,11 @@ impl PublicApi {
                 .await
                 .and_then(|_| Err(error.into())),
         };
-        let mut response = answer.unwrap_or_else(IntoResponse::into_response);
-        if let Some(asked) = asked.filter(|_| !method.is_safe()) {
-            response.extensions_mut().insert(asked);
+        let mut response = result.unwrap_or_else(IntoResponse::into_response);
+        if let Some(audited) = audited.filter(|_| !method.is_safe()) {
+            response.extensions_mut().insert(audited);
         }
-        if is_known(if_none_match.as_ref(), &response) {
+        if is_not_modified(if_none_match.as_ref(), &response) {
             let tag = response.headers_mut().remove(header::ETAG);
             response = StatusCode::NOT_MODIFIED.into_response();
             if let Some(tag) = tag {
@@ -150,7 +155,7 @@ impl PublicApi {
         if ours {
             put_version_headers(headers, version);
         }
-        if stumbles {
+        if omit_retry_after {
             headers.remove(header::RETRY_AFTER);
         }
         headers.insert(request_id::HEADER, id.clone());
@@ -173,28 +178,28 @@ impl PublicApi {
 /// that carries `Retry-After` (its `common/apiclient/exceptions.py` passes the value to
 /// constructors that do not take it). Without the header, it retries 409 and 503 on its own
 /// schedule.
-fn stumbles_over_retry_after(headers: &HeaderMap) -> bool {
+fn fails_on_retry_after(headers: &HeaderMap) -> bool {
     headers
         .get(header::USER_AGENT)
         .is_some_and(|agent| agent.as_bytes().starts_with(b"python-ironicclient"))
 }
 
 impl Inner {
-    async fn answer(
+    async fn respond(
         &self,
         mut parts: Parts,
         body: Unread,
         version: Version,
         id: &HeaderValue,
-        asked: &mut Option<AuditedCall>,
+        audited: &mut Option<AuditedCall>,
     ) -> Result<Response, ApiError> {
         // The admin endpoint may have authenticated the caller already.
         let identity = match parts.extensions.remove::<Identity>() {
             Some(identity) => identity,
             None => self.auth.identify(&parts).await?,
         };
-        let asked = asked.insert(AuditedCall {
-            who: identity.clone(),
+        let audited = audited.insert(AuditedCall {
+            identity: identity.clone(),
             body: Bytes::new(),
         });
         if parts.method == Method::OPTIONS {
@@ -224,7 +229,7 @@ impl Inner {
         if !body.is_deferred() {
             body.read().await?;
         }
-        parts.extensions.insert(Arrival {
+        parts.extensions.insert(RequestInfo {
             version,
             request_id: id.clone(),
             identity,
@@ -235,7 +240,7 @@ impl Inner {
             options: self.options.get(),
         });
         let response = self.route(parts).await;
-        asked.body = body.text();
+        audited.body = body.text();
         Ok(response)
     }
 

@@ -67,7 +67,7 @@ impl Version {
     /// Returns the version that the request's headers ask for. The common header takes precedence
     /// if it names this service.
     pub(crate) fn negotiate(headers: &HeaderMap) -> Result<Self, VersionError> {
-        let mut wish: Option<&str> = None;
+        let mut requested: Option<&str> = None;
         for value in headers.get_all(HEADER_COMMON) {
             let text = value.to_str().map_err(|_| VersionError::Garbage)?;
             for part in text.split(',') {
@@ -76,16 +76,16 @@ impl Version {
                     .next()
                     .is_some_and(|service| service.eq_ignore_ascii_case(SERVICE))
                 {
-                    wish = Some(words.next().ok_or(VersionError::Garbage)?);
+                    requested = Some(words.next().ok_or(VersionError::Garbage)?);
                 }
             }
         }
-        if wish.is_none()
+        if requested.is_none()
             && let Some(value) = headers.get(HEADER)
         {
-            wish = Some(value.to_str().map_err(|_| VersionError::Garbage)?);
+            requested = Some(value.to_str().map_err(|_| VersionError::Garbage)?);
         }
-        wish.map_or(Ok(Self(MIN)), Self::parse)
+        requested.map_or(Ok(Self(MIN)), Self::parse)
     }
 
     fn parse(text: &str) -> Result<Self, VersionError> {
@@ -114,7 +114,7 @@ impl Version {
 
 /// The response of a route to a client whose microversion is too old.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Below {
+pub(crate) enum TooOldResponse {
     /// 404 `Not Found`.
     Missing,
     /// 404 with a text.
@@ -127,18 +127,18 @@ pub(crate) enum Below {
 
 /// The minimum microversion of a route.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Gate {
+pub(crate) struct VersionGate {
     /// The first minor that has it.
     pub(crate) since: u16,
     /// The response for older versions.
-    pub(crate) below: Below,
+    pub(crate) below: TooOldResponse,
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn ask(headers: &[(&'static str, &'static str)]) -> Result<Version, VersionError> {
+    fn negotiated(headers: &[(&'static str, &'static str)]) -> Result<Version, VersionError> {
         let mut map = HeaderMap::new();
         for (name, value) in headers {
             map.append(*name, HeaderValue::from_static(value));
@@ -150,24 +150,24 @@ mod tests {
     fn negotiates_as_ironic_does() {
         let own = "x-openstack-ironic-api-version";
         let common = "openstack-api-version";
-        assert_eq!(ask(&[]), Ok(Version(1)));
-        assert_eq!(ask(&[(own, "1.72")]), Ok(Version(72)));
-        assert_eq!(ask(&[(own, "LATEST")]), Ok(Version(MAX)));
+        assert_eq!(negotiated(&[]), Ok(Version(1)));
+        assert_eq!(negotiated(&[(own, "1.72")]), Ok(Version(72)));
+        assert_eq!(negotiated(&[(own, "LATEST")]), Ok(Version(MAX)));
         assert_eq!(
-            ask(&[(own, "1.5"), (common, "baremetal 1.72")]),
+            negotiated(&[(own, "1.5"), (common, "baremetal 1.72")]),
             Ok(Version(72))
         );
         assert_eq!(
-            ask(&[(own, "1.5"), (common, "compute 2.1")]),
+            negotiated(&[(own, "1.5"), (common, "compute 2.1")]),
             Ok(Version(5))
         );
         assert_eq!(
-            ask(&[(common, "baremetal 1.9, compute 2.1, baremetal 1.10")]),
+            negotiated(&[(common, "baremetal 1.9, compute 2.1, baremetal 1.10")]),
             Ok(Version(10))
         );
-        assert_eq!(ask(&[(own, "1.999")]), Err(VersionError::Minor(999)));
-        assert_eq!(ask(&[(own, "1.0")]), Err(VersionError::Minor(0)));
-        assert_eq!(ask(&[(own, "2.1")]), Err(VersionError::Major(2, 1)));
+        assert_eq!(negotiated(&[(own, "1.999")]), Err(VersionError::Minor(999)));
+        assert_eq!(negotiated(&[(own, "1.0")]), Err(VersionError::Minor(0)));
+        assert_eq!(negotiated(&[(own, "2.1")]), Err(VersionError::Major(2, 1)));
         for garbage in [
             "",
             "1",
@@ -180,11 +180,14 @@ mod tests {
             "99999999999999999999.1",
         ] {
             assert_eq!(
-                ask(&[(own, garbage)]),
+                negotiated(&[(own, garbage)]),
                 Err(VersionError::Garbage),
                 "{garbage}"
             );
         }
-        assert_eq!(ask(&[(common, "baremetal")]), Err(VersionError::Garbage));
+        assert_eq!(
+            negotiated(&[(common, "baremetal")]),
+            Err(VersionError::Garbage)
+        );
     }
 }

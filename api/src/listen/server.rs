@@ -58,7 +58,7 @@ const HEAD_BYTES_MAX: usize = 64 << 10;
 const LINGER: Duration = Duration::from_millis(200);
 
 /// Serves requests with `handler` until `shutdown` completes, then lets running requests finish.
-pub async fn serve<F, A, S>(listener: TcpListener, answer: F, options: ServeOptions, shutdown: S)
+pub async fn serve<F, A, S>(listener: TcpListener, handler: F, options: ServeOptions, shutdown: S)
 where
     F: Fn(Request<Incoming>) -> A + Clone + Send + Sync + 'static,
     A: Future<Output = Response> + Send + 'static,
@@ -92,11 +92,11 @@ where
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "could not set TCP_NODELAY");
         }
-        let answer = answer.clone();
+        let handler = handler.clone();
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(peer);
-            let answering = answer(request);
-            async move { Ok::<_, Infallible>(answering.await) }
+            let response = handler(request);
+            async move { Ok::<_, Infallible>(response.await) }
         });
         let acceptor = options
             .tls

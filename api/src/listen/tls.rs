@@ -10,7 +10,7 @@ use tokio_rustls::TlsAcceptor;
 
 /// Minimum interval between checks of the files' modification times, which happen on new
 /// connections.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The certificate of a listener.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ pub struct Certificate {
 struct Current {
     config: Arc<ServerConfig>,
     stamp: Option<Stamp>,
-    looked: Instant,
+    checked_at: Instant,
 }
 
 impl std::fmt::Debug for Current {
@@ -46,7 +46,7 @@ impl Certificate {
         let current = Current {
             stamp: stamp(&chain, &key),
             config: read(&chain, &key)?,
-            looked: Instant::now(),
+            checked_at: Instant::now(),
         };
         Ok(Self {
             chain,
@@ -60,8 +60,8 @@ impl Certificate {
     pub(crate) fn acceptor(&self) -> TlsAcceptor {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
-        if now.duration_since(current.looked) >= LOOK_EVERY {
-            current.looked = now;
+        if now.duration_since(current.checked_at) >= FILE_CHECK_INTERVAL {
+            current.checked_at = now;
             let stamp = stamp(&self.chain, &self.key);
             if stamp.is_some() && stamp != current.stamp {
                 match read(&self.chain, &self.key) {

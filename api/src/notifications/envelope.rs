@@ -1,7 +1,7 @@
 //! Converts a notification to messages of oslo.messaging's driver `messagingv2`, one for each
 //! topic.
 
-use crate::http::ident::draw_uuid;
+use crate::http::ident::random_uuid;
 use crate::v1::payloads::payload;
 use baton_config::sections::NotificationLevel;
 use baton_model::env::Entropy;
@@ -61,7 +61,7 @@ impl Envelope {
     ) -> Vec<Message> {
         let at = Timestamp::from_millisecond(at.0.cast_signed()).unwrap_or_default();
         let mut message = json!({
-            "message_id": draw_uuid(&*self.entropy),
+            "message_id": random_uuid(&*self.entropy),
             "publisher_id": format!("ironic-{service}.{}", self.host),
             "event_type": event_type,
             "priority": level.to_uppercase(),
@@ -70,7 +70,7 @@ impl Envelope {
         });
         let for_topic = |topic| {
             // A listener skips a message with the id of a recent one, also from another topic.
-            message["_unique_id"] = draw_uuid(&*self.entropy).simple().to_string().into();
+            message["_unique_id"] = random_uuid(&*self.entropy).simple().to_string().into();
             let mut body =
                 json!({"oslo.version": "2.0", "oslo.message": message.to_string()}).to_string();
             // The backlog limit counts lengths, so spare capacity is freed.

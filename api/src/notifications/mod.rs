@@ -159,9 +159,9 @@ impl ChangeSink for Notifications {
 impl SensorSink for Notifications {
     fn sensed(&self, node: &Arc<NodeRecord>, at: WallMs, sensors: &[Sensor]) {
         if self.sensor_topics > 0
-            && let Ok(place) = self.readings.try_reserve()
+            && let Ok(permit) = self.readings.try_reserve()
         {
-            place.send(SensorData {
+            permit.send(SensorData {
                 node: node.clone(),
                 at,
                 sensors: sensors.into(),
@@ -259,12 +259,12 @@ impl Backlog {
                         .iter()
                         .flat_map(|read| read.messages(&self.sensor_envelope)),
                 );
-                let told = broker.publish(&batch).await;
-                if let (Err(error), None) = (&told, paused) {
+                let result = broker.publish(&batch).await;
+                if let (Err(error), None) = (&result, paused) {
                     tracing::warn!(event = "notifications_failing", %error, "could not send sensor readings to RabbitMQ");
                 }
-                paused = told.is_err().then(|| Instant::now() + PAUSE_MAX);
-                told.unwrap_or(batch.len())
+                paused = result.is_err().then(|| Instant::now() + PAUSE_MAX);
+                result.unwrap_or(batch.len())
             };
             self.metrics.dropped.inc_by(lost as u64);
             self.metrics.sent.inc_by((batch.len() - lost) as u64);

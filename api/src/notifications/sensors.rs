@@ -1,7 +1,7 @@
 //! Sensor readings in the form of Ironic's notification `hardware.DRIVER.metrics`.
 
 use super::envelope::Envelope;
-use crate::http::ident::draw_uuid;
+use crate::http::ident::random_uuid;
 use baton_model::ids::WallMs;
 use baton_model::machine::{Health, Measure, Sensor, SensorId, SensorKind, Unit};
 use baton_model::node::record::NodeRecord;
@@ -41,7 +41,7 @@ impl SensorData {
         let event_type = format!("hardware.{}.metrics", node.driver);
         let at = Timestamp::from_millisecond(self.at.0.cast_signed()).unwrap_or_default();
         let payload = json!({
-            "message_id": draw_uuid(&*envelope.entropy),
+            "message_id": random_uuid(&*envelope.entropy),
             "event_type": format!("{event_type}.update"),
             "timestamp": at.strftime("%Y-%m-%dT%H:%M:%S%.6f").to_string(),
             "node_uuid": node.id.0, "node_name": node.name, "instance_uuid": node.instance_uuid,

@@ -1,10 +1,10 @@
 //! The only place that records the author of a change, and refuses changes to values that are
 //! reserved for operators.
 
-use crate::cluster::{Change, Cluster, whose};
+use crate::cluster::{Change, Cluster, node_tenancy};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::policy::{Action, Belonging};
+use crate::http::policy::{Action, ResourceOwnership};
 use axum::http::StatusCode;
 use baton_model::authority::attribute;
 use baton_model::authority::reserved::{Reason, Reserved};
@@ -22,7 +22,10 @@ pub(super) fn authorize(
     let project = call.access.project()?;
     let state = cluster.state();
     let node = change.nodes.last().and_then(|id| state.node(*id));
-    let of = node.map_or_else(|| Belonging::made_by(project), |node| whose(node));
+    let of = node.map_or_else(
+        || ResourceOwnership::made_by(project),
+        |node| node_tenancy(node),
+    );
     attribute(&state, &mut change.command, project)
         .iter()
         .filter(|one| one.reason != Reason::Instance || cluster.notifier.is_sending())
@@ -30,7 +33,11 @@ pub(super) fn authorize(
 }
 
 /// Checks that a caller who acts for a project may set this reserved value.
-pub(crate) fn check_reserved(call: &Call, one: &Reserved, of: &Belonging) -> Result<(), ApiError> {
+pub(crate) fn check_reserved(
+    call: &Call,
+    one: &Reserved,
+    of: &ResourceOwnership,
+) -> Result<(), ApiError> {
     let path = &one.path;
     let (action, what) = match one.reason {
         Reason::Switch => ("baremetal:reserved:switch", "a switch port or VLAN"),

@@ -9,12 +9,12 @@ use super::field::Field;
 use super::form::unexpected_key;
 use super::item::{Editable, Item};
 use super::select::Selection;
-use super::table::{Resource, Wish};
+use super::table::{ItemEdit, Resource};
 use crate::cluster::{Change, Cluster, find_node};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::patch::Patch;
-use crate::http::policy::Belonging;
+use crate::http::policy::ResourceOwnership;
 use crate::http::reply::Reply;
 use serde_json::{Map, Value};
 
@@ -24,10 +24,10 @@ pub(crate) async fn show<T: Item>(
     call: &Call,
     resource: &'static Resource<T>,
 ) -> Result<Reply, ApiError> {
-    let what = Selection::of_one(call, resource)?;
+    let selection = Selection::of_one(call, resource)?;
     let mut item = item(cluster, call, resource).await?;
     item.complete(cluster, call).await;
-    Ok(Reply::json(what.document(call, &item)))
+    Ok(Reply::json(selection.document(call, &item)))
 }
 
 /// The item that the first segment of the path names.
@@ -102,10 +102,10 @@ pub(crate) async fn draft<T: Editable>(
     // Null is treated as absent.
     given.retain(|_, value| !value.is_null());
     if resource.field(OWNER).is_some() {
-        own(call, resource, &mut given)?;
+        assign_owner(call, resource, &mut given)?;
     }
     cluster.fresh().await?;
-    let mut wish = Wish {
+    let mut edit = ItemEdit {
         cluster,
         call,
         patch: None,
@@ -113,11 +113,11 @@ pub(crate) async fn draft<T: Editable>(
         stored: &|_| None,
         after: given,
     };
-    (resource.check)(&mut wish)?;
+    (resource.check)(&mut edit)?;
     let mut draft = T::blank(cluster, &resource.source);
     for field in resource.fields {
-        match wish.after.get(field.name) {
-            Some(value) => field.set(&mut draft, taken(call, resource, field, value)?),
+        match edit.after.get(field.name) {
+            Some(value) => field.set(&mut draft, validated(call, resource, field, value)?),
             None if field.required => {
                 let text = format!("'{}' is a required property", field.name);
                 return Err(resource.schema(&text));
@@ -129,13 +129,13 @@ pub(crate) async fn draft<T: Editable>(
     Ok(draft)
 }
 
-fn taken<T: Item>(
+fn validated<T: Item>(
     call: &Call,
     resource: &Resource<T>,
     field: &Field<T>,
     value: &Value,
 ) -> Result<Value, ApiError> {
-    let taken = field.form.take(call, field.name, value);
+    let taken = field.form.validate(call, field.name, value);
     taken.map_err(|text| resource.schema(&text))
 }
 
@@ -185,7 +185,7 @@ const OWNER: &str = "owner";
 
 /// Makes a project-scoped caller the owner of a new item, and checks the policy of each guarded
 /// field that the body sets.
-fn own<T: Editable>(
+fn assign_owner<T: Editable>(
     call: &Call,
     resource: &Resource<T>,
     given: &mut Map<String, Value>,
@@ -194,9 +194,9 @@ fn own<T: Editable>(
         return Ok(());
     };
     let owner = given.insert(OWNER.to_owned(), Value::from(project));
-    let is_his = owner.is_none_or(|owner| owner == project);
-    let of = || Belonging::made_by(Some(project));
-    let mut guards = given.keys().filter(|key| *key != OWNER || !is_his);
+    let is_own = owner.is_none_or(|owner| owner == project);
+    let of = || ResourceOwnership::made_by(Some(project));
+    let mut guards = given.keys().filter(|key| *key != OWNER || !is_own);
     guards.try_for_each(|key| {
         let guard = T::guard(&resource.source, key);
         guard.map_or(Ok(()), |action| call.access.check_also(action, of))
@@ -215,7 +215,7 @@ fn check_nodes<T: Item>(
     }
     let state = cluster.state();
     if change.nodes.is_empty() {
-        return call.access.check(Belonging::nobodys);
+        return call.access.check(ResourceOwnership::unowned);
     }
     for node in &change.nodes {
         find_node(&state, call, &node.to_string())?;
@@ -252,7 +252,7 @@ fn patched<T: Editable>(
         let guard = |root: &&str| T::guard(&resource.source, root);
         for action in roots.iter().filter_map(guard) {
             call.access
-                .check_also(action, || T::whose(&state, old.record()))?;
+                .check_also(action, || T::ownership(&state, old.record()))?;
         }
     }
     let named = |field: &&Field<T>| roots.contains(field.name);
@@ -268,7 +268,7 @@ fn patched<T: Editable>(
             field.unmask(new, stored);
         }
     }
-    let mut wish = Wish {
+    let mut edit = ItemEdit {
         cluster,
         call,
         patch: Some(patch),
@@ -276,12 +276,12 @@ fn patched<T: Editable>(
         stored: &|name| Some(resource.field(name)?.value(old)),
         after,
     };
-    (resource.check)(&mut wish)?;
+    (resource.check)(&mut edit)?;
     let mut draft = old.draft();
     for field in fields {
-        let value = match wish.after.get(field.name) {
-            same if same == wish.before.get(field.name) => continue,
-            Some(value) if !value.is_null() => taken(call, resource, field, value)?,
+        let value = match edit.after.get(field.name) {
+            same if same == edit.before.get(field.name) => continue,
+            Some(value) if !value.is_null() => validated(call, resource, field, value)?,
             Some(_) | None if field.required => {
                 return Err(ApiError::bad(format!(
                     "'/{}' is a mandatory field and can not be removed.",

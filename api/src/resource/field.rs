@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 /// The context for rendering a document: the client's version, links and permissions.
 #[derive(Clone, Copy)]
-pub(crate) struct Look<'a> {
+pub(crate) struct RenderContext<'a> {
     /// The client's version.
     pub(crate) version: Version,
     /// Base of links.
@@ -24,7 +24,7 @@ pub(crate) struct Look<'a> {
     pub(crate) brief: bool,
 }
 
-impl Look<'_> {
+impl RenderContext<'_> {
     /// For internal use: nothing is masked.
     const PLAIN: Self = Self {
         version: Version(MAX),
@@ -58,7 +58,7 @@ impl Look<'_> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Show {
     /// Full documents, and documents that request the field with `fields=`.
-    Asked,
+    Selectable,
     /// Full documents only.
     Full,
     /// No document: the field is input only.
@@ -66,7 +66,7 @@ pub(crate) enum Show {
 }
 
 /// Writes a value.
-type Write<T> = for<'a> fn(&'a mut Out, &T, &Look<'_>) -> &'a mut Out;
+type Write<T> = for<'a> fn(&'a mut Out, &T, &RenderContext<'_>) -> &'a mut Out;
 /// Puts a checked value where it is stored; null is "unset".
 type Set<T> = fn(&mut <T as Item>::Draft, Value);
 /// Whether a caller may write the value.
@@ -110,7 +110,7 @@ impl<T: Item> Field<T> {
             since,
             form,
             default: "null",
-            show: Show::Asked,
+            show: Show::Selectable,
             sortable: true,
             create: false,
             patch: false,
@@ -194,13 +194,13 @@ impl<T: Item> Field<T> {
     }
 
     /// Writes its value.
-    pub(crate) fn write(&self, out: &mut Out, item: &T, look: &Look<'_>) {
+    pub(crate) fn write(&self, out: &mut Out, item: &T, render: &RenderContext<'_>) {
         let start = out.len();
         match self.write {
-            Some(write) => write(out, item, look),
+            Some(write) => write(out, item, render),
             None => out.raw(item.kept(self.name).unwrap_or(self.default)),
         };
-        if let (Some(is_author), Some(access)) = (self.secrets, look.access) {
+        if let (Some(is_author), Some(access)) = (self.secrets, render.access) {
             out.mask_from(start, || {
                 if is_author(item, access) {
                     Audience::Author
@@ -214,7 +214,7 @@ impl<T: Item> Field<T> {
     /// Returns the field's unmasked value.
     pub(crate) fn value(&self, item: &T) -> Value {
         let mut out = Out::with_capacity(256);
-        self.write(&mut out, item, &Look::PLAIN);
+        self.write(&mut out, item, &RenderContext::PLAIN);
         // Every writer makes valid JSON; null would read as "unset".
         serde_json::from_slice(&out.into_bytes()).unwrap_or(Value::Null)
     }
@@ -224,7 +224,7 @@ impl<T: Item> Field<T> {
         /// More digits than any number has.
         const DIGITS: usize = 20;
         let mut out = Out::with_capacity(40);
-        self.write(&mut out, item, &Look::PLAIN);
+        self.write(&mut out, item, &RenderContext::PLAIN);
         let bytes = out.into_bytes();
         match bytes.first().copied() {
             Some(b'"') => bytes[1..bytes.len() - 1].to_vec(),

@@ -10,7 +10,7 @@ use baton_model::state::ClusterState;
 type Test<T> = Box<dyn Fn(&ClusterState, &<T as Item>::Record) -> bool + Send + Sync>;
 
 /// The active filters of a list request.
-pub(crate) struct Sieve<T: Item> {
+pub(crate) struct FilterSet<T: Item> {
     /// The records to scan.
     pub(crate) source: T::Source,
     /// The complete result, if a filter has determined it. All other filters are then ignored.
@@ -19,14 +19,14 @@ pub(crate) struct Sieve<T: Item> {
 }
 
 /// A filter parameter of a request, with its value.
-pub(crate) struct Asked<'a> {
+pub(crate) struct FilterParam<'a> {
     pub(crate) state: &'a ClusterState,
     pub(crate) call: &'a Call,
     pub(crate) key: &'static str,
     pub(crate) value: &'a str,
 }
 
-impl<'a> Asked<'a> {
+impl<'a> FilterParam<'a> {
     /// Returns the values of a filter that takes a list.
     pub(crate) fn list(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         self.call.query.list(self.key)
@@ -42,14 +42,14 @@ pub(crate) struct Filter<T: Item> {
     otherwise: Option<&'static str>,
     /// At most one of the filters so marked may be given.
     alone: bool,
-    read: fn(&mut Sieve<T>, &Asked<'_>) -> Result<(), ApiError>,
+    read: fn(&mut FilterSet<T>, &FilterParam<'_>) -> Result<(), ApiError>,
 }
 
 impl<T: Item> Filter<T> {
     pub(crate) const fn new(
         key: &'static str,
         since: u16,
-        read: fn(&mut Sieve<T>, &Asked<'_>) -> Result<(), ApiError>,
+        read: fn(&mut FilterSet<T>, &FilterParam<'_>) -> Result<(), ApiError>,
     ) -> Self {
         Self {
             key,
@@ -71,7 +71,7 @@ impl<T: Item> Filter<T> {
     }
 }
 
-impl<T: Item> Sieve<T> {
+impl<T: Item> FilterSet<T> {
     /// Creates a set without filters, which matches every record.
     pub(crate) const fn all(source: T::Source) -> Self {
         Self {
@@ -92,18 +92,18 @@ impl<T: Item> Sieve<T> {
         for filter in filters {
             let given = call.query.get(filter.key);
             if given.is_some() {
-                call.needs(filter.since)?;
+                call.require_version(filter.since)?;
                 alone += u32::from(filter.alone);
             }
             if let Some(value) = given.or(filter.otherwise) {
                 let key = filter.key;
-                let asked = Asked {
+                let param = FilterParam {
                     state,
                     call,
                     key,
                     value,
                 };
-                (filter.read)(self, &asked)?;
+                (filter.read)(self, &param)?;
             }
         }
         if alone > 1 {
@@ -124,10 +124,10 @@ impl<T: Item> Sieve<T> {
     /// Adds a filter that compares a string field with the parameter.
     pub(crate) fn text(
         &mut self,
-        asked: &Asked<'_>,
+        param: &FilterParam<'_>,
         of: fn(&T::Record) -> Option<&str>,
     ) -> Result<(), ApiError> {
-        let wanted = asked.value.to_owned();
+        let wanted = param.value.to_owned();
         self.test(move |_, record| of(record) == Some(&*wanted));
         Ok(())
     }
@@ -135,10 +135,10 @@ impl<T: Item> Sieve<T> {
     /// Adds a filter that compares a boolean field with the parameter.
     pub(crate) fn flag(
         &mut self,
-        asked: &Asked<'_>,
+        param: &FilterParam<'_>,
         of: fn(&T::Record) -> bool,
     ) -> Result<(), ApiError> {
-        let wanted = parse_flag(asked.key, asked.value)?;
+        let wanted = parse_flag(param.key, param.value)?;
         self.test(move |_, record| of(record) == wanted);
         Ok(())
     }

@@ -46,7 +46,7 @@ pub(crate) enum Form {
 impl Form {
     /// Validates a non-null value and normalizes it for storage. The error completes
     /// `Schema error for …: `.
-    pub(crate) fn take(self, call: &Call, name: &str, value: &Value) -> Result<Value, String> {
+    pub(crate) fn validate(self, call: &Call, name: &str, value: &Value) -> Result<Value, String> {
         let text = || text(name, value);
         let fits = |fits: bool, what: &str| {
             if fits {

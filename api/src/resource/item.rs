@@ -4,7 +4,7 @@ use crate::cluster::{Change, Cluster};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::patch::Patch;
-use crate::http::policy::{Access, Action, Belonging};
+use crate::http::policy::{Access, Action, ResourceOwnership};
 use baton_model::state::ClusterState;
 use serde_json::Value;
 
@@ -48,8 +48,8 @@ pub(crate) trait Item: Sized + Send + Sync + 'static {
     fn kept(&self, name: &str) -> Option<&str>;
 
     /// Returns the ownership of a record, for policy checks.
-    fn whose(_: &ClusterState, _: &Self::Record) -> Belonging {
-        Belonging::nobodys()
+    fn ownership(_: &ClusterState, _: &Self::Record) -> ResourceOwnership {
+        ResourceOwnership::unowned()
     }
 
     fn record(&self) -> &Self::Record;

@@ -4,7 +4,7 @@
 //! in Ironic, a page is therefore not a consistent snapshot.
 
 use super::field::Field;
-use super::filter::Sieve;
+use super::filter::FilterSet;
 use super::item::Item;
 use super::page::{PARAMETERS, Page};
 use super::select::Selection;
@@ -13,7 +13,7 @@ use crate::cluster::Cluster;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ident::parse_uuid;
-use crate::http::policy::Belonging;
+use crate::http::policy::ResourceOwnership;
 use crate::http::reply::Reply;
 use baton_model::state::ClusterState;
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ pub(crate) async fn list<T: Item>(
     cluster: &Cluster,
     call: &Call,
     resource: &'static Resource<T>,
-    mut sieve: Sieve<T>,
+    mut filters: FilterSet<T>,
 ) -> Result<Reply, ApiError> {
     let whole = call.path.ends_with("/detail");
     let mut known: Vec<&str> = resource.filters.iter().map(|filter| filter.key).collect();
@@ -63,7 +63,7 @@ pub(crate) async fn list<T: Item>(
         }
     }
     call.query.only(&known)?;
-    let what = if whole {
+    let selection = if whole {
         Selection::full(call, resource)
     } else {
         Selection::of_list(call, resource)?
@@ -73,26 +73,31 @@ pub(crate) async fn list<T: Item>(
     cluster.fresh().await?;
     let marker = {
         let state = cluster.state();
-        sieve.read(&state, call, resource.filters)?;
+        filters.read(&state, call, resource.filters)?;
         page.marker
             .as_deref()
             .map(|marker| marked(&state, call, resource, marker))
             .transpose()?
     };
-    if let Some(mut items) = sieve.only.take() {
+    if let Some(mut items) = filters.only.take() {
         let state = cluster.state();
-        items.retain(|item| call.access.sees(|| T::whose(&state, item.record())));
+        items.retain(|item| call.access.sees(|| T::ownership(&state, item.record())));
         drop(state);
-        return Ok(Reply::json(what.list(call, resource.key, &items, None)));
+        return Ok(Reply::json(selection.list(
+            call,
+            resource.key,
+            &items,
+            None,
+        )));
     }
     let items = if sort.is_none() && !page.descending {
         let after = marker.as_ref().map(Item::serial);
-        matching(cluster, call, &sieve, after, page.limit)
+        matching(cluster, call, &filters, after, page.limit)
     } else {
-        let all = matching(cluster, call, &sieve, None, usize::MAX);
+        let all = matching(cluster, call, &filters, None, usize::MAX);
         sorted(call, all, sort, &page, marker.as_ref())
     };
-    let list = what.list(call, resource.key, &items, Some(&page));
+    let list = selection.list(call, resource.key, &items, Some(&page));
     Ok(Reply::json(list))
 }
 
@@ -130,7 +135,7 @@ fn marked<T: Item>(
 fn matching<T: Item>(
     cluster: &Cluster,
     call: &Call,
-    sieve: &Sieve<T>,
+    filters: &FilterSet<T>,
     after: Option<u64>,
     limit: usize,
 ) -> Vec<T> {
@@ -138,13 +143,13 @@ fn matching<T: Item>(
     // Caches visibility by ownership: a fleet belongs to few projects, and a lookup is faster than
     // evaluating the rule.
     let mut known = BTreeMap::new();
-    let mut sees = |of: Belonging| {
-        let judge = |of: &Belonging| call.access.sees(|| of.clone());
+    let mut sees = |of: ResourceOwnership| {
+        let judge = |of: &ResourceOwnership| call.access.sees(|| of.clone());
         *known.entry(of).or_insert_with_key(judge)
     };
     let sees_all = !call.access.is_limited();
-    scan::<T>(cluster, &sieve.source, after, |state, serial, record| {
-        if sieve.passes(state, record) && (sees_all || sees(T::whose(state, record))) {
+    scan::<T>(cluster, &filters.source, after, |state, serial, record| {
+        if filters.passes(state, record) && (sees_all || sees(T::ownership(state, record))) {
             items.push(T::of(state, serial, record));
         }
         items.len() < limit
@@ -163,7 +168,7 @@ fn sorted<T: Item>(
     let key = |item: &T| {
         // The sort order must not reveal hidden values.
         let is_hidden = |field: &Field<T>| {
-            call.access.is_kept_from_fields() && item.withheld(field.name, &call.access).is_some()
+            call.access.has_restricted_fields() && item.withheld(field.name, &call.access).is_some()
         };
         let sort = sort.filter(|field| !is_hidden(field));
         let value = sort.map(|field| field.sort_key(item));

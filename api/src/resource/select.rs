@@ -1,6 +1,6 @@
 //! Selection of fields, and rendering of documents with these fields.
 
-use super::field::{Field, Look, Show};
+use super::field::{Field, RenderContext, Show};
 use super::item::Item;
 use super::page::Page;
 use super::table::{Detail, Resource};
@@ -31,27 +31,27 @@ impl<T: Item> Selection<T> {
 
     /// Selects the named fields that exist in the client's version.
     pub(crate) fn only(call: &Call, resource: &'static Resource<T>, names: &[&str]) -> Self {
-        let mut what = Self::full(call, resource);
-        what.fields.retain(|field| names.contains(&field.name));
-        what
+        let mut selection = Self::full(call, resource);
+        selection.fields.retain(|field| names.contains(&field.name));
+        selection
     }
 
     /// Selects the fields in `fields=`; `None` if that parameter is absent.
-    pub(crate) fn asked(
+    pub(crate) fn requested(
         call: &Call,
         resource: &'static Resource<T>,
     ) -> Result<Option<Self>, ApiError> {
         if call.query.get("fields").is_none() {
             return Ok(None);
         }
-        call.needs(8)?;
+        call.require_version(8)?;
         let mut fields: Vec<&'static Field<T>> = Vec::new();
         let (mut unknown, mut too_new) = (Vec::new(), false);
         for name in call.query.list("fields") {
             let name = name.to_ascii_lowercase();
             match resource
                 .field(&name)
-                .filter(|field| field.show == Show::Asked)
+                .filter(|field| field.show == Show::Selectable)
             {
                 Some(field) if !call.version.has(field.since) => too_new = true,
                 Some(field) if fields.iter().all(|known| known.name != name) => fields.push(field),
@@ -84,7 +84,7 @@ impl<T: Item> Selection<T> {
     /// Selects the fields for a `GET` of one item.
     pub(crate) fn of_one(call: &Call, resource: &'static Resource<T>) -> Result<Self, ApiError> {
         call.query.only(&["fields"])?;
-        let asked = Self::asked(call, resource)?;
+        let asked = Self::requested(call, resource)?;
         Ok(asked.unwrap_or_else(|| Self::full(call, resource)))
     }
 
@@ -99,7 +99,7 @@ impl<T: Item> Selection<T> {
             }
             _ => call.query.flag("detail")?.unwrap_or(false),
         };
-        match Self::asked(call, resource)? {
+        match Self::requested(call, resource)? {
             Some(_) if detail => Err(ApiError::bad(
                 "Can not specify ?detail=True and fields in the same request.",
             )),
@@ -145,14 +145,14 @@ impl<T: Item> Selection<T> {
     }
 
     fn write(&self, out: &mut Out, call: &Call, item: &T) {
-        let look = Look {
+        let render = RenderContext {
             version: call.version,
             base: &call.base,
             path: self.path,
             access: Some(&call.access),
             brief: self.brief,
         };
-        let is_kept_from = call.access.is_kept_from_fields();
+        let is_kept_from = call.access.has_restricted_fields();
         for (at, field) in self.fields.iter().enumerate() {
             out.raw(if at == 0 { "{\"" } else { ",\"" });
             out.raw(field.name).raw("\":");
@@ -161,7 +161,7 @@ impl<T: Item> Selection<T> {
                 Some(instead) => {
                     out.raw(instead);
                 }
-                None => field.write(out, item, &look),
+                None => field.write(out, item, &render),
             }
         }
         out.raw("}");

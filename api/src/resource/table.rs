@@ -1,7 +1,7 @@
 //! The declaration of a resource: its table of fields and its metadata.
 
 use super::field::Field;
-use super::filter::{Filter, Sieve};
+use super::filter::{Filter, FilterSet};
 use super::item::Item;
 use crate::cluster::Cluster;
 use crate::http::call::Call;
@@ -46,7 +46,7 @@ macro_rules! actions {
 pub(crate) use actions;
 
 /// A requested creation or patch of an item, before its values are validated individually.
-pub(crate) struct Wish<'a> {
+pub(crate) struct ItemEdit<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) call: &'a Call,
     /// The patch; `None` for a new item.
@@ -80,13 +80,13 @@ pub(crate) struct Resource<T: Item> {
     /// Query parameters of its PATCH.
     pub(crate) parameters: &'static [&'static str],
     /// Validates rules that span several fields, and may also fill in values.
-    pub(crate) check: fn(&mut Wish<'_>) -> Result<(), ApiError>,
+    pub(crate) check: fn(&mut ItemEdit<'_>) -> Result<(), ApiError>,
     /// Its policies.
     pub(crate) actions: Actions,
 }
 
 /// A `check` function that accepts every edit.
-pub(crate) fn anything(_: &mut Wish<'_>) -> Result<(), ApiError> {
+pub(crate) fn no_check(_: &mut ItemEdit<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
@@ -97,8 +97,8 @@ impl<T: Item> Resource<T> {
     }
 
     /// Returns a filter set that matches all items.
-    pub(crate) fn all(&self) -> Sieve<T> {
-        Sieve::all(self.source.clone())
+    pub(crate) fn all(&self) -> FilterSet<T> {
+        FilterSet::all(self.source.clone())
     }
 
     /// Returns 400 for an invalid value. Messages that are already complete sentences of Ironic get

@@ -22,7 +22,7 @@ use baton_model::json::{Json, members};
 use baton_model::machine::Inventory;
 use baton_model::mask::{Audience, MASK, mask};
 use baton_model::node::edit::NodeEdit;
-use baton_model::node::inspected::{Evidence, bmc_of, discovered};
+use baton_model::node::inspected::{InspectionInput, bmc_of, discovered};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk, allows_lookup};
 use baton_model::node::record::NodeRecord;
@@ -57,7 +57,7 @@ fn for_lookup(field: &Json) -> Value {
     shown
 }
 
-fn nobody() -> ApiError {
+fn resource_not_found() -> ApiError {
     ApiError::not_found("Resource could not be found.")
 }
 
@@ -79,7 +79,7 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
         ));
     }
     cluster.fresh().await?;
-    let node = find(&cluster, uuid, &macs).ok_or_else(nobody)?;
+    let node = find(&cluster, uuid, &macs).ok_or_else(resource_not_found)?;
     let token = Ramdisk::of(&node)
         .and_then(|ramdisk| ramdisk.token_to_give(&node).map(str::to_owned))
         .filter(|_| call.version.has(TOKENS) && origin.may_be_agent(&cluster));
@@ -88,9 +88,15 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
         let id = node.id;
         cluster
             .change(format!("node {id}"), || {
-                let node = cluster.state().node(id).cloned().ok_or_else(nobody)?;
-                let ramdisk = Ramdisk::of(&node).ok_or_else(nobody)?;
-                ramdisk.token_to_give(&node).ok_or_else(nobody)?;
+                let node = cluster
+                    .state()
+                    .node(id)
+                    .cloned()
+                    .ok_or_else(resource_not_found)?;
+                let ramdisk = Ramdisk::of(&node).ok_or_else(resource_not_found)?;
+                ramdisk
+                    .token_to_give(&node)
+                    .ok_or_else(resource_not_found)?;
                 Ok(edited(&node, vec![NodeEdit::TokenGiven]))
             })
             .await?;
@@ -165,7 +171,7 @@ pub(crate) async fn heartbeat(cluster: Handle, call: Call) -> Result<Reply, ApiE
     // Heartbeats are also accepted while no work is running: see `fast_track`.
     let node = named
         .filter(|node| Ramdisk::of(node).is_some())
-        .ok_or_else(nobody)?;
+        .ok_or_else(resource_not_found)?;
     let url = arguments.text("callback_url")?;
     let is_secure = url.starts_with("https://");
     if !is_secure && !url.starts_with("http://") {
@@ -203,7 +209,7 @@ pub(crate) async fn continue_inspection(
 ) -> Result<Reply, ApiError> {
     call.query.only(&["node_uuid"])?;
     if !origin.may_be_agent(&cluster) {
-        return Err(nobody());
+        return Err(resource_not_found());
     }
     cluster.fresh().await?;
     let uuid = call.query.get("node_uuid");
@@ -222,7 +228,7 @@ pub(crate) async fn continue_inspection(
             node.id
         }
         (None, Some(found)) => discover(&cluster, &found, &call).await?,
-        (None, None) => return Err(nobody()),
+        (None, None) => return Err(resource_not_found()),
     };
     Ok(Reply::of(&json!({ "uuid": id })))
 }
@@ -275,12 +281,12 @@ fn parts(body: &[u8]) -> Result<impl Iterator<Item = (String, &str)>, ApiError> 
 
 /// Parses the members other than `inventory` and `logs`; `None` if they are malformed or too large.
 fn collected(body: &[u8]) -> Option<Map<String, Value>> {
-    let mut room = BODY_BYTES_MAX;
+    let mut bytes_left = BODY_BYTES_MAX;
     parts(body)
         .ok()?
         .filter(|(name, _)| name != "inventory" && name != "logs")
         .map(|(name, part)| {
-            room = room.checked_sub(name.len() + part.len())?;
+            bytes_left = bytes_left.checked_sub(name.len() + part.len())?;
             Some((name, parse_json(part.as_bytes()).ok()?))
         })
         .collect()
@@ -309,7 +315,7 @@ const DISCOVERED_BYTES_MAX: usize = 256 << 10;
 /// Creates a node for an unknown machine, if auto-discovery is enabled.
 async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<NodeId, ApiError> {
     let driver = cluster.options().discovery_driver.clone();
-    let driver = driver.ok_or_else(nobody)?;
+    let driver = driver.ok_or_else(resource_not_found)?;
     let Some(port) = found.ports.first() else {
         return Err(ApiError::bad("The inventory names no network card."));
     };
@@ -318,7 +324,7 @@ async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<N
         return Err(ApiError::bad(text));
     }
     if has_port(cluster, found) {
-        return Err(nobody());
+        return Err(resource_not_found());
     }
     let rules: Vec<_> = {
         let state = cluster.state();
@@ -335,12 +341,12 @@ async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<N
     if let Some(other) = with_bmc(cluster, found, |_| true).first() {
         // Two nodes would switch the machine on and off in turns.
         tracing::warn!(node = %other, address = %port.mac, "an unknown machine has the BMC of a node; create its ports");
-        return Err(nobody());
+        return Err(resource_not_found());
     }
     let node = unknown_machine(cluster, driver)?;
     let options = &cluster.options().inspection;
     let collected = &report::kept(collected(&call.body));
-    let evidence = Evidence {
+    let evidence = InspectionInput {
         options,
         objects: &rules,
         found,

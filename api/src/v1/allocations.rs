@@ -3,9 +3,9 @@
 
 use super::nodes::node::Node;
 use super::object::{
-    CREATED, Draft, LINKS, Row, Source, Thing, UPDATED, UUID, by, input, name, object, shown,
+    CREATED, Draft, LINKS, ObjectItem, Row, Source, UPDATED, UUID, by, input, name, object, shown,
 };
-use crate::cluster::{Change, Cluster, Handle, find_node, seen_node};
+use crate::cluster::{Change, Cluster, Handle, find_node, visible_node};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
@@ -15,7 +15,7 @@ use crate::resource::form::Form;
 use crate::resource::item::{Editable, Item as _};
 use crate::resource::list::scan;
 use crate::resource::select::Selection;
-use crate::resource::table::{Detail, Resource, Wish, actions};
+use crate::resource::table::{Detail, ItemEdit, Resource, actions};
 use baton_model::command::Command;
 use baton_model::ids::NodeId;
 use baton_model::node::record::NodeRecord;
@@ -25,7 +25,7 @@ use baton_model::state::ClusterState;
 use serde_json::Value;
 use std::sync::Arc;
 
-pub(crate) static ALLOCATIONS: Resource<Thing> = Resource {
+pub(crate) static ALLOCATIONS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::Allocation).named_since(1),
     path: "allocations",
     key: "allocations",
@@ -56,8 +56,8 @@ pub(crate) static ALLOCATIONS: Resource<Thing> = Resource {
     detail: Detail::Whole,
     filters: &[
         // An unknown node gives 400 here, as it does in a body.
-        Filter::new("node", 1, |sieve, asked| {
-            sieve.source.node = Some(known(asked.state, asked.call, asked.value)?);
+        Filter::new("node", 1, |filters, param| {
+            filters.source.node = Some(resolve_node(param.state, param.call, param.value)?);
             Ok(())
         }),
         by("resource_class", 1),
@@ -75,22 +75,22 @@ const fn at_creation(name: &'static str, since: u16, form: Form) -> Row {
 }
 
 /// Resolves a node's name or UUID; an unknown node gives 400.
-fn known(state: &ClusterState, call: &Call, ident: &str) -> Result<NodeId, ApiError> {
+fn resolve_node(state: &ClusterState, call: &Call, ident: &str) -> Result<NodeId, ApiError> {
     find_node(state, call, ident)
         .map(|node| node.id)
         .map_err(|error| ApiError::bad(error.text))
 }
 
 /// Replaces the names of candidate nodes with UUIDs.
-fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
-    let Some(Value::Array(candidates)) = wish.after.get_mut("candidate_nodes") else {
+fn check(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
+    let Some(Value::Array(candidates)) = edit.after.get_mut("candidate_nodes") else {
         return Ok(());
     };
-    let state = wish.cluster.state();
+    let state = edit.cluster.state();
     let mut unknown = Vec::new();
     for candidate in candidates.iter_mut() {
         let ident = candidate.as_str().unwrap_or_default();
-        match find_node(&state, wish.call, ident) {
+        match find_node(&state, edit.call, ident) {
             Ok(node) => *candidate = Value::from(node.id.to_string()),
             Err(_) => unknown.push(ident.to_owned()),
         }
@@ -111,16 +111,17 @@ fn backfilled(
     ident: &str,
 ) -> Result<NodeId, ApiError> {
     let state = cluster.state();
-    let id = known(&state, call, ident)?;
+    let id = resolve_node(&state, call, ident)?;
     let Some(node) = state.node(id) else {
         return Ok(id);
     };
-    let wish = allocation::Wish::of(&draft.body);
-    let has_class = wish.resource_class.is_none() || wish.resource_class == node.resource_class;
-    let is_candidate = wish.candidates.is_empty() || wish.candidates.contains(&id);
+    let criteria = allocation::AllocationCriteria::of(&draft.body);
+    let has_class =
+        criteria.resource_class.is_none() || criteria.resource_class == node.resource_class;
+    let is_candidate = criteria.candidates.is_empty() || criteria.candidates.contains(&id);
     for (fits, what) in [
         (has_class, "resource class"),
-        (wish.fits_traits(node), "traits"),
+        (criteria.fits_traits(node), "traits"),
         (is_candidate, "candidate nodes"),
     ] {
         if !fits {
@@ -155,14 +156,14 @@ pub(crate) async fn create(cluster: Handle, call: Call) -> Result<Reply, ApiErro
             ));
         }
     };
-    let wish = allocation::Wish::of(&draft.body);
+    let criteria = allocation::AllocationCriteria::of(&draft.body);
     let object = draft.finish();
     cluster
         .change(format!("allocation {}", object.id), || {
             // The search is repeated if other allocations took all of the found nodes.
             let (choices, failure) = match backfill {
                 Some(_) => (Vec::new(), Box::from("")),
-                None => search(&cluster, &call, &object, &wish),
+                None => search(&cluster, &call, &object, &criteria),
             };
             let allocate = Allocate {
                 object: object.clone(),
@@ -182,7 +183,7 @@ pub(crate) async fn create(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     } else {
         None
     };
-    let made = Thing::from(made.unwrap_or_else(|| Arc::new(object)));
+    let made = ObjectItem::from(made.unwrap_or_else(|| Arc::new(object)));
     Ok(created(&call, &ALLOCATIONS, &made))
 }
 
@@ -191,32 +192,32 @@ fn search(
     cluster: &Cluster,
     call: &Call,
     object: &Object,
-    wish: &allocation::Wish,
+    criteria: &allocation::AllocationCriteria,
 ) -> (Vec<NodeId>, Box<str>) {
     let (mut of_class, mut fitting) = (0_usize, Vec::<NodeId>::new());
     let mut namesake = None;
-    let mut look = |node: &NodeRecord| {
-        if !wish.fits_class(node) {
+    let mut consider = |node: &NodeRecord| {
+        if !criteria.fits_class(node) {
             return;
         }
         of_class += 1;
-        if wish.fits_traits(node) {
+        if criteria.fits_traits(node) {
             if node.name.is_some() && node.name == object.name {
                 namesake = Some(node.id);
             }
             fitting.push(node.id);
         }
     };
-    if wish.candidates.is_empty() {
+    if criteria.candidates.is_empty() {
         scan::<Node>(cluster, &(), None, |_, _, node| {
-            look(node);
+            consider(node);
             true
         });
     } else {
         let state = cluster.state();
-        for id in &wish.candidates {
+        for id in &criteria.candidates {
             if let Some(node) = state.node(*id) {
-                look(node);
+                consider(node);
             }
         }
     }
@@ -232,40 +233,40 @@ fn search(
         fitting.retain(|other| *other != id);
         fitting.insert(0, id);
     }
-    let class = wish.resource_class.as_deref().unwrap_or_default();
-    let why = if of_class > 0 {
+    let class = criteria.resource_class.as_deref().unwrap_or_default();
+    let reason = if of_class > 0 {
         format!(
             "no suitable nodes have the requested traits {}",
-            wish.traits.join(", ")
+            criteria.traits.join(", ")
         )
-    } else if wish.candidates.is_empty() {
+    } else if criteria.candidates.is_empty() {
         format!("no available nodes match the resource class {class}")
     } else {
         format!("none of the requested nodes are available and match the resource class {class}")
     };
-    let failure = format!("Failed to process allocation {}: {why}.", object.id);
+    let failure = format!("Failed to process allocation {}: {reason}.", object.id);
     (fitting, failure.into())
 }
 
-async fn of_node(cluster: &Cluster, call: &Call) -> Result<Thing, ApiError> {
+async fn of_node(cluster: &Cluster, call: &Call) -> Result<ObjectItem, ApiError> {
     cluster.fresh().await?;
     let state = cluster.state();
-    let node = seen_node(&state, call, call.segment(0))?;
+    let node = visible_node(&state, call, call.segment(0))?;
     let found = node.allocation_uuid;
     let found = found
         .and_then(|id| state.objects().get(Kind::Allocation, id))
         .ok_or_else(|| {
             ApiError::not_found(format!("Allocation for node {} was not found", node.id))
         })?;
-    call.access.check(|| Thing::whose(&state, found))?;
-    Ok(Thing::from(Arc::clone(found)))
+    call.access.check(|| ObjectItem::ownership(&state, found))?;
+    Ok(ObjectItem::from(Arc::clone(found)))
 }
 
 /// `GET /v1/nodes/{node}/allocation`.
 pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
-    let what = Selection::of_one(&call, &ALLOCATIONS)?;
+    let selection = Selection::of_one(&call, &ALLOCATIONS)?;
     let allocation = of_node(&cluster, &call).await?;
-    Ok(Reply::json(what.document(&call, &allocation)))
+    Ok(Reply::json(selection.document(&call, &allocation)))
 }
 
 /// `DELETE /v1/nodes/{node}/allocation`.

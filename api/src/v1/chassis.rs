@@ -1,7 +1,7 @@
 //! `/v1/chassis`: a grouping of nodes.
 
 use super::nodes::fields::NODES;
-use super::object::{CREATED, LINKS, Source, Thing, UPDATED, UUID, below, body, object};
+use super::object::{CREATED, LINKS, ObjectItem, Source, UPDATED, UUID, below, body, object};
 use crate::cluster::Handle;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -9,10 +9,10 @@ use crate::http::reply::Reply;
 use crate::resource::edit::item;
 use crate::resource::form::Form;
 use crate::resource::list::list;
-use crate::resource::table::{Detail, Resource, actions, anything};
+use crate::resource::table::{Detail, Resource, actions, no_check};
 use baton_model::object::Kind;
 
-pub(crate) static CHASSIS: Resource<Thing> = Resource {
+pub(crate) static CHASSIS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::Chassis),
     path: "chassis",
     key: "chassis",
@@ -25,23 +25,23 @@ pub(crate) static CHASSIS: Resource<Thing> = Resource {
         body("description", 1, Form::Text(255)),
         object("extra", 1),
         // A list in a list, as Ironic has always sent it.
-        below("nodes", 1, |o, chassis, look| {
+        below("nodes", 1, |o, chassis, render| {
             o.raw("[");
-            look.uuid_links(o, chassis.id, "/nodes").raw("]")
+            render.uuid_links(o, chassis.id, "/nodes").raw("]")
         }),
     ],
     summary: &["uuid", "description"],
     detail: Detail::Gated,
     filters: &[],
     parameters: &[],
-    check: anything,
+    check: no_check,
     actions: actions!("chassis", "get"),
 };
 
 /// `GET /v1/chassis/{chassis}/nodes`, and `…/nodes/detail`.
 pub(crate) async fn nodes(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let chassis = item(&cluster, &call, &CHASSIS).await?.id;
-    let mut sieve = NODES.all();
-    sieve.test(move |_, node| node.chassis_uuid == Some(chassis));
-    list(&cluster, &call, &NODES, sieve).await
+    let mut filters = NODES.all();
+    filters.test(move |_, node| node.chassis_uuid == Some(chassis));
+    list(&cluster, &call, &NODES, filters).await
 }

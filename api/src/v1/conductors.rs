@@ -4,7 +4,7 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::resource::field::Field;
 use crate::resource::item::Item;
-use crate::resource::table::{Detail, Resource, actions, anything};
+use crate::resource::table::{Detail, Resource, actions, no_check};
 use baton_model::state::{ClusterState, ConductorRecord, ConductorStatus};
 
 /// A conductor as clients see it.
@@ -34,13 +34,16 @@ pub(crate) static CONDUCTORS: Resource<Conductor> = Resource {
             o.opt_time(Some(c.record.updated_at))
         }),
         Row::own("drivers", 49, |o, c, _| o.strs(&c.record.drivers)).unsortable(),
-        Row::own("links", 49, |o, c, look| look.links(o, &c.record.host, "")).unsortable(),
+        Row::own("links", 49, |o, c, render| {
+            render.links(o, &c.record.host, "")
+        })
+        .unsortable(),
     ],
     summary: &["hostname", "conductor_group", "alive"],
     detail: Detail::Always,
     filters: &[],
     parameters: &[],
-    check: anything,
+    check: no_check,
     actions: actions!("conductor", "get"),
 };
 

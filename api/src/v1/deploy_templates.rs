@@ -1,16 +1,16 @@
 //! `/v1/deploy_templates`: deploy steps under the name of a trait.
 
-use super::object::{CREATED, LINKS, Source, Thing, UPDATED, UUID, body, name, object};
+use super::object::{CREATED, LINKS, ObjectItem, Source, UPDATED, UUID, body, name, object};
 use super::steps::{Kind as Steps, stored};
 use crate::http::call::Call;
-use crate::http::policy::{Access, Belonging};
+use crate::http::policy::{Access, ResourceOwnership};
 use crate::resource::form::Form;
-use crate::resource::table::{Detail, Resource, actions, anything};
+use crate::resource::table::{Detail, Resource, actions, no_check};
 use baton_model::driver::python;
 use baton_model::object::Kind;
 use serde_json::Value;
 
-pub(crate) static TEMPLATES: Resource<Thing> = Resource {
+pub(crate) static TEMPLATES: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::DeployTemplate).named_since(1),
     path: "deploy_templates",
     key: "deploy_templates",
@@ -31,13 +31,15 @@ pub(crate) static TEMPLATES: Resource<Thing> = Resource {
     detail: Detail::Always,
     filters: &[],
     parameters: &[],
-    check: anything,
+    check: no_check,
     actions: actions!("deploy_template", "get"),
 };
 
-fn may_update(_: &Thing, access: &Access) -> bool {
+fn may_update(_: &ObjectItem, access: &Access) -> bool {
     let action = "baremetal:deploy_template:update";
-    access.check_also(action, Belonging::nobodys).is_ok()
+    access
+        .check_also(action, ResourceOwnership::unowned)
+        .is_ok()
 }
 
 fn steps(_: &Call, name: &str, value: &Value) -> Result<Value, String> {

@@ -92,7 +92,7 @@ fn select(call: &Call, mut document: Map<String, Value>) -> Result<Map<String, V
     if wanted.is_empty() {
         return Ok(document);
     }
-    call.needs(77)?;
+    call.require_version(77)?;
     if let Some(unknown) = wanted.iter().find(|name| !document.contains_key(**name)) {
         return Err(ApiError::bad(format!(
             "Field(s) \"{unknown}\" are not valid"
@@ -108,7 +108,7 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     let kind = call.query.get("type");
     let detail = call.query.flag("detail")?;
     if kind.is_some() || detail.is_some() {
-        call.needs(30)?;
+        call.require_version(30)?;
     }
     let detail = detail.unwrap_or(false);
     if detail && call.query.get("fields").is_some() {

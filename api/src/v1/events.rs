@@ -42,7 +42,7 @@ pub(crate) async fn take(cluster: Handle, call: Call) -> Result<Reply, ApiError>
             return Err(ApiError::bad(format!("Invalid event type: {name}")));
         }
     }
-    let tell = |event: &Value| {
+    let timeline_entry = |event: &Value| {
         let address = event["mac_address"].as_str()?.to_ascii_lowercase();
         let port = parse_uuid(event["port_id"].as_str()?)?;
         let status = STATES.into_iter().find(|known| event["status"] == *known)?;
@@ -54,8 +54,12 @@ pub(crate) async fn take(cluster: Handle, call: Call) -> Result<Reply, ApiError>
             format!("Neutron reports its port {port}: {status}"),
         ))
     };
-    let told: Vec<_> = events.iter().filter_map(tell).take(EVENTS_MAX).collect();
-    for (node, what) in told {
+    let entries: Vec<_> = events
+        .iter()
+        .filter_map(timeline_entry)
+        .take(EVENTS_MAX)
+        .collect();
+    for (node, what) in entries {
         if cluster
             .work(&call, &node, NodeRequest::Seen(what.into()))
             .await

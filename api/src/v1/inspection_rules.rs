@@ -1,22 +1,22 @@
 //! `/v1/inspection_rules`: what to do with the findings of an inspection.
 
-use super::object::{CREATED, LINKS, Source, Thing, UPDATED, UUID, body, by};
+use super::object::{CREATED, LINKS, ObjectItem, Source, UPDATED, UUID, body, by};
 use crate::cluster::Handle;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::out::Out;
 use crate::http::reply::Reply;
-use crate::resource::field::Look;
+use crate::resource::field::RenderContext;
 use crate::resource::form::{Form, list, show, unexpected_key};
 use crate::resource::item::{Editable, Item};
 use crate::resource::list::scan;
-use crate::resource::table::{Detail, Resource, Wish, actions};
+use crate::resource::table::{Detail, ItemEdit, Resource, actions};
 use axum::http::StatusCode;
 use baton_model::inspection_rules::{check_action, check_condition};
 use baton_model::object::Kind;
 use serde_json::{Map, Value};
 
-pub(crate) static RULES: Resource<Thing> = Resource {
+pub(crate) static RULES: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::InspectionRule),
     path: "inspection_rules",
     key: "inspection_rules",
@@ -32,11 +32,11 @@ pub(crate) static RULES: Resource<Thing> = Resource {
         body("sensitive", 1, Form::Flag).default("false"),
         body("conditions", 1, Form::Own(conditions))
             .default("[]")
-            .written(|o, rule, look| unless_sensitive(o, rule, look, "conditions"))
+            .written(|o, rule, render| unless_sensitive(o, rule, render, "conditions"))
             .unsortable(),
         body("actions", 1, Form::Own(rule_actions))
             .required()
-            .written(|o, rule, look| unless_sensitive(o, rule, look, "actions"))
+            .written(|o, rule, render| unless_sensitive(o, rule, render, "actions"))
             .unsortable(),
     ],
     summary: &["uuid", "priority", "phase", "description"],
@@ -53,28 +53,28 @@ const PRIORITIES: std::ops::RangeInclusive<i64> = 0..=9999;
 /// Writes the conditions or actions of a rule, or null if the rule is sensitive.
 fn unless_sensitive<'a>(
     out: &'a mut Out,
-    rule: &Thing,
-    look: &Look<'_>,
+    rule: &ObjectItem,
+    render: &RenderContext<'_>,
     name: &str,
 ) -> &'a mut Out {
-    let is_hidden = look.access.is_some() && rule.kept("sensitive") == Some("true");
+    let is_hidden = render.access.is_some() && rule.kept("sensitive") == Some("true");
     let value = rule.kept(name).filter(|_| !is_hidden);
     out.raw(value.unwrap_or("null"))
 }
 
-fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
-    let priority = wish.after.get("priority").and_then(Value::as_i64);
+fn check(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
+    let priority = edit.after.get("priority").and_then(Value::as_i64);
     if !priority.is_none_or(|priority| PRIORITIES.contains(&priority)) {
         return Err(ApiError::bad(
             "Priority must be between 0 and 9999 for user-defined rules.",
         ));
     }
-    let actions = wish.after.get("actions").and_then(Value::as_array);
+    let actions = edit.after.get("actions").and_then(Value::as_array);
     let mut names = actions
         .into_iter()
         .flatten()
         .filter_map(|action| action["op"].as_str());
-    if wish.cluster.state().level() < 2
+    if edit.cluster.state().level() < 2
         && let Some(name) =
             names.find(|name| *name == "api-call" || name.ends_with("-port-attribute"))
     {
@@ -84,7 +84,7 @@ fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
     }
     let is_sensitive =
         |fields: &Map<String, Value>| fields.get("sensitive") == Some(&Value::Bool(true));
-    if is_sensitive(&wish.before) && !is_sensitive(&wish.after) {
+    if is_sensitive(&edit.before) && !is_sensitive(&edit.after) {
         return Err(ApiError::bad(
             "The sensitive flag of an inspection rule can not be unset.",
         ));
@@ -124,8 +124,8 @@ pub(crate) async fn delete_all(cluster: Handle, call: Call) -> Result<Reply, Api
     call.query.only(&[])?;
     cluster.fresh().await?;
     let mut all = Vec::new();
-    scan::<Thing>(&cluster, &RULES.source, None, |state, serial, rule| {
-        all.push(Thing::of(state, serial, rule));
+    scan::<ObjectItem>(&cluster, &RULES.source, None, |state, serial, rule| {
+        all.push(ObjectItem::of(state, serial, rule));
         true
     });
     for rule in all {

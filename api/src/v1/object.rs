@@ -1,16 +1,16 @@
 //! `ObjectItem`: every resource other than nodes and conductors as an item of the resource
 //! framework, and the fields and filters that these resources share.
 
-use crate::cluster::{Change, Cluster, find_node, whose};
+use crate::cluster::{Change, Cluster, find_node, node_tenancy};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::ident::{draw_uuid, is_name, parse_uuid};
+use crate::http::ident::{is_name, parse_uuid, random_uuid};
 use crate::http::out::Out;
 use crate::http::patch::Patch;
-use crate::http::policy::{Access, Action, Belonging, TARGETS};
+use crate::http::policy::{Access, Action, ResourceOwnership, TARGETS};
 use crate::resource::authority::CHOOSE_UUID;
-use crate::resource::field::{Field, Look, Show};
-use crate::resource::filter::{Asked, Filter, Sieve};
+use crate::resource::field::{Field, RenderContext, Show};
+use crate::resource::filter::{Filter, FilterParam, FilterSet};
 use crate::resource::form::{Form, is_mac};
 use crate::resource::item::{Editable, Item};
 use baton_model::command::Command;
@@ -28,7 +28,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 /// An object as clients see it.
-pub(crate) struct Thing {
+pub(crate) struct ObjectItem {
     object: Arc<Object>,
     /// The fields of its body, as JSON texts.
     texts: BTreeMap<String, Box<str>>,
@@ -88,7 +88,7 @@ impl Draft {
     }
 }
 
-impl Deref for Thing {
+impl Deref for ObjectItem {
     type Target = Object;
 
     fn deref(&self) -> &Object {
@@ -96,7 +96,7 @@ impl Deref for Thing {
     }
 }
 
-impl From<Arc<Object>> for Thing {
+impl From<Arc<Object>> for ObjectItem {
     fn from(object: Arc<Object>) -> Self {
         Self {
             // Every constructor of a body checked that it is an object.
@@ -108,9 +108,9 @@ impl From<Arc<Object>> for Thing {
     }
 }
 
-impl Thing {
+impl ObjectItem {
     /// The item that an ident names, if the caller may know that it exists.
-    pub(crate) fn seen(
+    pub(crate) fn find_visible(
         state: &ClusterState,
         source: &Source,
         call: &Call,
@@ -128,14 +128,14 @@ impl Thing {
             (None, Some(since)) if call.version.has(since) => state.objects().by_name(kind, ident),
             (None, Some(_)) => None,
         };
-        let found = found.filter(|object| call.access.sees(|| Self::whose(state, object)));
+        let found = found.filter(|object| call.access.sees(|| Self::ownership(state, object)));
         let found = found
             .ok_or_else(|| ApiError::not_found(format!("{kind} {ident} could not be found.")))?;
         Ok(Arc::clone(found).into())
     }
 }
 
-impl Item for Thing {
+impl Item for ObjectItem {
     type Record = Arc<Object>;
     type Source = Source;
     type Draft = Draft;
@@ -171,8 +171,9 @@ impl Item for Thing {
         call: &Call,
         ident: &str,
     ) -> Result<Self, ApiError> {
-        let found = Self::seen(state, source, call, ident)?;
-        call.access.check(|| Self::whose(state, found.record()))?;
+        let found = Self::find_visible(state, source, call, ident)?;
+        call.access
+            .check(|| Self::ownership(state, found.record()))?;
         Ok(found)
     }
 
@@ -181,27 +182,30 @@ impl Item for Thing {
     }
 
     /// Returns the ownership of the object itself, or else that of its node.
-    fn whose(state: &ClusterState, object: &Arc<Object>) -> Belonging {
+    fn ownership(state: &ClusterState, object: &Arc<Object>) -> ResourceOwnership {
         if matches!(object.kind, Kind::Allocation | Kind::Runbook) {
             let body = object.body.to_map();
             let owner = body.get("owner").and_then(Value::as_str);
             return match object.kind {
-                Kind::Runbook => {
-                    Belonging::runbook(owner, body.get("public") == Some(&Value::Bool(true)))
-                }
-                _ => Belonging::allocation(owner),
+                Kind::Runbook => ResourceOwnership::runbook(
+                    owner,
+                    body.get("public") == Some(&Value::Bool(true)),
+                ),
+                _ => ResourceOwnership::allocation(owner),
             };
         }
-        object.node.map_or_else(Belonging::nobodys, |node| {
+        object.node.map_or_else(ResourceOwnership::unowned, |node| {
             let node = state.node(node);
-            node.map_or_else(Belonging::unknown, |node| whose(node))
+            node.map_or_else(ResourceOwnership::unknown, |node| node_tenancy(node))
         })
     }
 
     fn withheld(&self, field: &str, access: &Access) -> Option<&'static str> {
         let is_hidden = self.kind == Kind::VolumeTarget
             && field == "properties"
-            && access.check_also(TARGETS, Belonging::nobodys).is_err();
+            && access
+                .check_also(TARGETS, ResourceOwnership::unowned)
+                .is_err();
         is_hidden.then_some(
             "{\"redacted_contents\":\"** Value redacted: Requires permission baremetal:volume:view_target_properties access. \
              Permission denied. **\"}",
@@ -221,9 +225,9 @@ impl Item for Thing {
     }
 }
 
-impl Editable for Thing {
+impl Editable for ObjectItem {
     fn blank(cluster: &Cluster, source: &Source) -> Draft {
-        let id = draw_uuid(&*cluster.env.entropy);
+        let id = random_uuid(&*cluster.env.entropy);
         Draft {
             object: Object::new(source.kind, id, cluster.env.clock.wall()),
             body: Map::new(),
@@ -317,7 +321,7 @@ impl Editable for Thing {
 // Rows -----------------------------------------------------------------------------------------
 
 /// A field of an object.
-pub(crate) type Row = Field<Thing>;
+pub(crate) type Row = Field<ObjectItem>;
 
 /// Declares a field that clients may set at creation and patch.
 pub(crate) const fn body(name: &'static str, since: u16, form: Form) -> Row {
@@ -354,7 +358,7 @@ pub(crate) const fn name(since: u16, form: Form) -> Row {
 /// Validates the name of a physical network. An empty name would match no network (Ironic
 /// `api/controllers/v1/port.py`).
 pub(crate) fn physical_network(call: &Call, name: &str, value: &Value) -> Result<Value, String> {
-    match Form::Text(64).take(call, name, value)? {
+    match Form::Text(64).validate(call, name, value)? {
         Value::String(text) if text.is_empty() => {
             Err(format!("A non-empty value is required when setting {name}"))
         }
@@ -363,8 +367,10 @@ pub(crate) fn physical_network(call: &Call, name: &str, value: &Value) -> Result
 }
 
 /// Returns a predicate for descriptions that contain the parameter's value, ignoring case.
-pub(crate) fn contains(asked: &Asked<'_>) -> impl Fn(Option<&str>) -> bool + Send + Sync + 'static {
-    let part = asked.value.to_lowercase();
+pub(crate) fn contains(
+    param: &FilterParam<'_>,
+) -> impl Fn(Option<&str>) -> bool + Send + Sync + 'static {
+    let part = param.value.to_lowercase();
     move |text| text.is_some_and(|text| text.to_lowercase().contains(&part))
 }
 
@@ -372,7 +378,7 @@ pub(crate) fn contains(asked: &Asked<'_>) -> impl Fn(Option<&str>) -> bool + Sen
 pub(crate) const fn below(
     name: &'static str,
     since: u16,
-    write: for<'a> fn(&'a mut Out, &Thing, &Look<'_>) -> &'a mut Out,
+    write: for<'a> fn(&'a mut Out, &ObjectItem, &RenderContext<'_>) -> &'a mut Out,
 ) -> Row {
     Row::own(name, since, write).shown(Show::Full).unsortable()
 }
@@ -388,8 +394,8 @@ pub(crate) const CREATED: Row = Row::own("created_at", 1, |o, thing, _| {
 });
 pub(crate) const UPDATED: Row =
     Row::own("updated_at", 1, |o, thing, _| o.opt_time(thing.updated_at));
-pub(crate) const LINKS: Row = Row::own("links", 1, |o, thing, look| {
-    look.uuid_links(o, thing.id, "")
+pub(crate) const LINKS: Row = Row::own("links", 1, |o, thing, render| {
+    render.uuid_links(o, thing.id, "")
 })
 .unsortable();
 /// The node that an object belongs to.
@@ -407,44 +413,45 @@ pub(crate) const NODE: Row = Row::own("node_uuid", 1, |o, thing, _| {
 // Filters --------------------------------------------------------------------------------------
 
 /// Filters by node, given by UUID or name.
-pub(crate) const fn by_node(key: &'static str) -> Filter<Thing> {
-    Filter::new(key, 1, |sieve, asked| {
-        sieve.source.node = Some(find_node(asked.state, asked.call, asked.value)?.id);
+pub(crate) const fn by_node(key: &'static str) -> Filter<ObjectItem> {
+    Filter::new(key, 1, |filters, param| {
+        filters.source.node = Some(find_node(param.state, param.call, param.value)?.id);
         Ok(())
     })
 }
 
 /// By MAC address.
-pub(crate) const BY_ADDRESS: Filter<Thing> = Filter::new("address", 1, |sieve, asked| {
-    if !is_mac(asked.value, &[':', '-']) {
-        let text = format!("Expected valid MAC address for address: {}", asked.value);
+pub(crate) const BY_ADDRESS: Filter<ObjectItem> = Filter::new("address", 1, |filters, param| {
+    if !is_mac(param.value, &[':', '-']) {
+        let text = format!("Expected valid MAC address for address: {}", param.value);
         return Err(ApiError::bad(text));
     }
-    sieve.source.address = Some(asked.value.to_ascii_lowercase().replace('-', ":"));
+    filters.source.address = Some(param.value.to_ascii_lowercase().replace('-', ":"));
     Ok(())
 });
 
 /// Filters by the node's shard, which must be in the given list.
-pub(crate) const fn by_shard(since: u16) -> Filter<Thing> {
-    Filter::new("shard", since, |sieve, asked| {
-        let wanted = asked.list().map(|shard| Value::from(shard).to_string());
+pub(crate) const fn by_shard(since: u16) -> Filter<ObjectItem> {
+    Filter::new("shard", since, |filters, param| {
+        let wanted = param.list().map(|shard| Value::from(shard).to_string());
         let wanted = wanted.collect();
-        of_nodes(sieve, wanted, |node| node.kept.get("shard"))
+        of_nodes(filters, wanted, |node| node.kept.get("shard"))
     })
 }
 
 /// Filters by the node's conductor group, which must be in the given list.
-pub(crate) const BY_GROUP: Filter<Thing> = Filter::new("conductor_groups", 1, |sieve, asked| {
-    let wanted = asked.list().map(str::to_lowercase).collect();
-    of_nodes(sieve, wanted, |node| Some(&node.conductor_group))
-});
+pub(crate) const BY_GROUP: Filter<ObjectItem> =
+    Filter::new("conductor_groups", 1, |filters, param| {
+        let wanted = param.list().map(str::to_lowercase).collect();
+        of_nodes(filters, wanted, |node| Some(&node.conductor_group))
+    });
 
 fn of_nodes(
-    sieve: &mut Sieve<Thing>,
+    filters: &mut FilterSet<ObjectItem>,
     wanted: Vec<String>,
     of: fn(&NodeRecord) -> Option<&str>,
 ) -> Result<(), ApiError> {
-    sieve.test(move |state, object| {
+    filters.test(move |state, object| {
         let node = object.node.and_then(|id| state.node(id));
         node.and_then(|node| of(node))
             .is_some_and(|has| wanted.iter().any(|one| one == has))
@@ -453,19 +460,19 @@ fn of_nodes(
 }
 
 /// Filters by the string field of the body that has the filter's name.
-pub(crate) const fn by(key: &'static str, since: u16) -> Filter<Thing> {
-    Filter::new(key, since, |sieve, asked| {
-        has(sieve, asked.key, asked.value.to_owned())
+pub(crate) const fn by(key: &'static str, since: u16) -> Filter<ObjectItem> {
+    Filter::new(key, since, |filters, param| {
+        has(filters, param.key, param.value.to_owned())
     })
 }
 
 /// Adds a filter for objects whose body field `name` equals `wanted`.
 pub(crate) fn has(
-    sieve: &mut Sieve<Thing>,
+    filters: &mut FilterSet<ObjectItem>,
     name: &'static str,
     wanted: String,
 ) -> Result<(), ApiError> {
-    sieve.test(move |_, object| {
+    filters.test(move |_, object| {
         object
             .body
             .to_map()

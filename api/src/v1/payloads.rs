@@ -6,7 +6,7 @@
 //! reader.
 
 use super::nodes::fields::NODES;
-use super::object::Thing;
+use super::object::ObjectItem;
 use super::{allocations, chassis, deploy_templates, portgroups, ports, runbooks, volume};
 use crate::resource::item::Item;
 use crate::resource::table::Resource;
@@ -108,7 +108,7 @@ fn of_node(action: Action) -> (&'static str, &'static str, &'static str, Value) 
 
 /// Class, version, table and further fields.
 #[rustfmt::skip] // one kind per row
-fn of_object(kind: Kind) -> Option<(&'static str, &'static str, &'static Resource<Thing>, &'static str)> {
+fn of_object(kind: Kind) -> Option<(&'static str, &'static str, &'static Resource<ObjectItem>, &'static str)> {
     Some(match kind {
         Kind::Port => ("Port", "1.8", &ports::PORTS,
             "name description address node_uuid portgroup_uuid local_link_connection physical_network pxe_enabled is_smartnic vendor \

@@ -1,8 +1,8 @@
 //! `/v1/portgroups`: several ports of a node used as one.
 
 use super::object::{
-    BY_ADDRESS, BY_GROUP, CREATED, LINKS, NODE, Source, Thing, UPDATED, UUID, below, body, by_node,
-    by_shard, has, name, object, physical_network, shown,
+    BY_ADDRESS, BY_GROUP, CREATED, LINKS, NODE, ObjectItem, Source, UPDATED, UUID, below, body,
+    by_node, by_shard, has, name, object, physical_network, shown,
 };
 use super::ports::PORTS;
 use crate::cluster::Handle;
@@ -13,10 +13,10 @@ use crate::resource::edit::item;
 use crate::resource::form::Form;
 use crate::resource::item::Item;
 use crate::resource::list::list;
-use crate::resource::table::{Detail, Resource, Wish, actions};
+use crate::resource::table::{Detail, ItemEdit, Resource, actions};
 use baton_model::object::Kind;
 
-pub(crate) static PORTGROUPS: Resource<Thing> = Resource {
+pub(crate) static PORTGROUPS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::Portgroup).named_since(1),
     path: "portgroups",
     key: "portgroups",
@@ -37,8 +37,8 @@ pub(crate) static PORTGROUPS: Resource<Thing> = Resource {
         body("physical_network", 102, Form::Own(physical_network)),
         body("category", 103, Form::Text(80)),
         shown("dynamic_portgroup", 111).default("false"),
-        below("ports", 24, |o, group, look| {
-            look.uuid_links(o, group.id, "/ports")
+        below("ports", 24, |o, group, render| {
+            render.uuid_links(o, group.id, "/ports")
         }),
     ],
     summary: &["uuid", "address", "name"],
@@ -50,9 +50,9 @@ pub(crate) static PORTGROUPS: Resource<Thing> = Resource {
 };
 
 /// Refuses to remove mandatory fields. They can only be set to null, which restores the default.
-fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
+fn check(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
     for name in ["mode", "standalone_ports_supported"] {
-        if wish.before.contains_key(name) && !wish.after.contains_key(name) {
+        if edit.before.contains_key(name) && !edit.after.contains_key(name) {
             return Err(ApiError::bad(format!(
                 "'/{name}' is a mandatory field and can not be removed."
             )));
@@ -64,8 +64,8 @@ fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
 /// `GET /v1/portgroups/{group}/ports`, and `…/ports/detail`.
 pub(crate) async fn ports(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let group = item(&cluster, &call, &PORTGROUPS).await?;
-    let mut sieve = PORTS.all();
-    sieve.source.node = group.node;
-    has(&mut sieve, "portgroup_uuid", group.ident())?;
-    list(&cluster, &call, &PORTS, sieve).await
+    let mut filters = PORTS.all();
+    filters.source.node = group.node;
+    has(&mut filters, "portgroup_uuid", group.ident())?;
+    list(&cluster, &call, &PORTS, filters).await
 }

@@ -1,7 +1,7 @@
 //! `/v1/ports`: the network ports of nodes.
 
 use super::object::{
-    BY_ADDRESS, BY_GROUP, CREATED, LINKS, NODE, Source, Thing, UPDATED, UUID, body, by_node,
+    BY_ADDRESS, BY_GROUP, CREATED, LINKS, NODE, ObjectItem, Source, UPDATED, UUID, body, by_node,
     by_shard, contains, has, input, name, object, physical_network, shown,
 };
 use crate::cluster::find_node;
@@ -11,12 +11,12 @@ use crate::http::ident::parse_uuid;
 use crate::resource::filter::Filter;
 use crate::resource::form::{Form, is_mac, unexpected_key, wrong_type};
 use crate::resource::item::Item as _;
-use crate::resource::table::{Detail, Resource, Wish, actions};
+use crate::resource::table::{Detail, ItemEdit, Resource, actions};
 use baton_model::object::{Kind, Object};
 use serde_json::Value;
 use std::sync::Arc;
 
-pub(crate) static PORTS: Resource<Thing> = Resource {
+pub(crate) static PORTS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::Port).named_since(88),
     path: "ports",
     key: "ports",
@@ -49,28 +49,28 @@ pub(crate) static PORTS: Resource<Thing> = Resource {
     filters: &[
         by_node("node").alone(),
         by_node("node_uuid").alone(),
-        Filter::<Thing>::new("portgroup", 24, |sieve, asked| {
-            let objects = asked.state.objects();
-            let found = match parse_uuid(asked.value) {
+        Filter::<ObjectItem>::new("portgroup", 24, |filters, param| {
+            let objects = param.state.objects();
+            let found = match parse_uuid(param.value) {
                 Some(id) => objects.get(Kind::Portgroup, id),
-                None => objects.by_name(Kind::Portgroup, asked.value),
+                None => objects.by_name(Kind::Portgroup, param.value),
             };
             let sees = |group: &&Arc<Object>| {
-                let access = &asked.call.access;
-                access.sees(|| Thing::whose(asked.state, group))
+                let access = &param.call.access;
+                access.sees(|| ObjectItem::ownership(param.state, group))
             };
             let found = found.filter(sees).ok_or_else(|| {
-                ApiError::not_found(format!("Portgroup {} could not be found.", asked.value))
+                ApiError::not_found(format!("Portgroup {} could not be found.", param.value))
             })?;
-            has(sieve, "portgroup_uuid", found.id.to_string())
+            has(filters, "portgroup_uuid", found.id.to_string())
         })
         .alone(),
         by_shard(82).alone(),
         BY_ADDRESS,
         BY_GROUP,
-        Filter::new("description_contains", 1, |sieve, asked| {
-            let contains = contains(asked);
-            sieve.test(move |_, port| {
+        Filter::new("description_contains", 1, |filters, param| {
+            let contains = contains(param);
+            filters.test(move |_, port| {
                 let body = port.body.to_map();
                 contains(body.get("description").and_then(Value::as_str))
             });
@@ -83,20 +83,20 @@ pub(crate) static PORTS: Resource<Thing> = Resource {
 };
 
 /// Resolves `node_ident` to `node_uuid`; only one of them may be given.
-fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
-    let Some(ident) = wish.after.remove("node_ident") else {
+fn check(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
+    let Some(ident) = edit.after.remove("node_ident") else {
         return Ok(());
     };
-    if wish.after.contains_key("node_uuid") {
+    if edit.after.contains_key("node_uuid") {
         return Err(ApiError::bad(
             "Only one of \"node_uuid\" and \"node_ident\" may be given.",
         ));
     }
     let ident = ident.as_str().unwrap_or_default();
-    let state = wish.cluster.state();
-    let node = find_node(&state, wish.call, ident).map_err(|error| ApiError::bad(error.text))?;
+    let state = edit.cluster.state();
+    let node = find_node(&state, edit.call, ident).map_err(|error| ApiError::bad(error.text))?;
     let id = Value::from(node.id.to_string());
-    wish.after.insert("node_uuid".to_owned(), id);
+    edit.after.insert("node_uuid".to_owned(), id);
     Ok(())
 }
 
@@ -115,7 +115,7 @@ const LINK_KEYS: [&str; 8] = [
 /// How a port is wired to its switch: `switch_id` and `port_id`, or `port_id` and `hostname`, or an
 /// unmanaged network.
 fn local_link(call: &Call, name: &str, value: &Value) -> Result<Value, String> {
-    let wrong = |why: &str| Err(format!("Schema error for {name}: {why}"));
+    let wrong = |reason: &str| Err(format!("Schema error for {name}: {reason}"));
     let Value::Object(link) = value else {
         return wrong(&wrong_type(name, value, "'object'"));
     };

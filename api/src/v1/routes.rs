@@ -11,7 +11,7 @@ use super::deploy_templates::TEMPLATES;
 use super::inspection_rules::{self, RULES};
 use super::nodes::fields::NODES;
 use super::nodes::history::{self, HISTORY};
-use super::object::Thing;
+use super::object::ObjectItem;
 use super::portgroups::{self, PORTGROUPS};
 use super::ports::PORTS;
 use super::runbooks::{self, RUNBOOKS};
@@ -23,9 +23,9 @@ use crate::http::error::ApiError;
 use crate::http::policy::{Action, PUBLIC};
 use crate::http::route::{Row, Support, Table};
 use crate::http::service::NotRouted;
-use crate::http::version::{Below, Gate, MAX, MIN};
+use crate::http::version::{MAX, MIN, TooOldResponse, VersionGate};
 use crate::resource::edit;
-use crate::resource::filter::Sieve;
+use crate::resource::filter::FilterSet;
 use crate::resource::item::{Editable, Item};
 use crate::resource::list::list;
 use crate::resource::table::Resource;
@@ -49,7 +49,7 @@ impl Routes {
         method: Method,
         path: &'static str,
         action: Action,
-        gate: Option<Gate>,
+        gate: Option<VersionGate>,
         support: Support,
         handler: H,
     ) -> Self
@@ -79,7 +79,7 @@ impl Routes {
         self,
         resource: &'static Resource<T>,
         path: &'static str,
-        gate: Option<Gate>,
+        gate: Option<VersionGate>,
         support: Support,
     ) -> Self {
         let handler = async move |cluster: Handle, call: Call| {
@@ -92,13 +92,13 @@ impl Routes {
     /// A collection below a node.
     fn of_node(
         self,
-        resource: &'static Resource<Thing>,
+        resource: &'static Resource<ObjectItem>,
         path: &'static str,
-        gate: Option<Gate>,
+        gate: Option<VersionGate>,
     ) -> Self {
         let handler = async move |cluster: Handle, call: Call| {
             let node = cluster.node(&call).await?.id;
-            let all = Sieve::all(resource.source.of_node(node));
+            let all = FilterSet::all(resource.source.of_node(node));
             list(&cluster, &call, resource, all).await
         };
         let action = resource.actions.get;
@@ -109,7 +109,7 @@ impl Routes {
         self,
         resource: &'static Resource<T>,
         path: &'static str,
-        gate: Option<Gate>,
+        gate: Option<VersionGate>,
         support: Support,
     ) -> Self {
         let handler =
@@ -122,7 +122,7 @@ impl Routes {
         self,
         resource: &'static Resource<T>,
         path: &'static str,
-        gate: Option<Gate>,
+        gate: Option<VersionGate>,
         support: Support,
     ) -> Self {
         let handler =
@@ -135,7 +135,7 @@ impl Routes {
         self,
         resource: &'static Resource<T>,
         path: &'static str,
-        gate: Option<Gate>,
+        gate: Option<VersionGate>,
         support: Support,
     ) -> Self {
         let handler =
@@ -148,7 +148,7 @@ impl Routes {
         self,
         resource: &'static Resource<T>,
         path: &'static str,
-        gate: Option<Gate>,
+        gate: Option<VersionGate>,
         support: Support,
     ) -> Self {
         let handler =
@@ -196,15 +196,15 @@ impl Routes {
 /// The minimum microversions of a resource's routes.
 #[derive(Clone, Copy)]
 struct Gates {
-    read: Option<Gate>,
-    write: Option<Gate>,
-    patch: Option<Gate>,
+    read: Option<VersionGate>,
+    write: Option<VersionGate>,
+    patch: Option<VersionGate>,
 }
 
 impl Gates {
     const ALWAYS: Self = Self::all(None);
 
-    const fn all(gate: Option<Gate>) -> Self {
+    const fn all(gate: Option<VersionGate>) -> Self {
         Self {
             read: gate,
             write: gate,
@@ -213,11 +213,11 @@ impl Gates {
     }
 
     /// Below version `since`, reads get the response `below`, and other methods get 405.
-    const fn since(since: u16, below: Below) -> Self {
+    const fn since(since: u16, below: TooOldResponse) -> Self {
         Self {
             read: gate(since, below),
-            write: gate(since, Below::Refused),
-            patch: gate(since, Below::Refused),
+            write: gate(since, TooOldResponse::Refused),
+            patch: gate(since, TooOldResponse::Refused),
         }
     }
 }
@@ -228,27 +228,32 @@ async fn no_route() -> Response {
     response
 }
 
-const fn gate(since: u16, below: Below) -> Option<Gate> {
-    Some(Gate { since, below })
+const fn gate(since: u16, below: TooOldResponse) -> Option<VersionGate> {
+    Some(VersionGate { since, below })
 }
 
-const fn hidden(since: u16) -> Option<Gate> {
-    gate(since, Below::Missing)
+const fn hidden(since: u16) -> Option<VersionGate> {
+    gate(since, TooOldResponse::Missing)
 }
 
-const ALLOCATIONS_GATE: Below = Below::MissingBecause("The API version does not allow allocations");
-const TEMPLATES_GATE: Below =
-    Below::MissingBecause("The API version does not allow deploy templates");
-const RUNBOOKS_GATE: Below = Below::MissingBecause("The API version does not allow runbooks");
+const ALLOCATIONS_GATE: TooOldResponse =
+    TooOldResponse::MissingBecause("The API version does not allow allocations");
+const TEMPLATES_GATE: TooOldResponse =
+    TooOldResponse::MissingBecause("The API version does not allow deploy templates");
+const RUNBOOKS_GATE: TooOldResponse =
+    TooOldResponse::MissingBecause("The API version does not allow runbooks");
 /// The level of support for BIOS settings.
 const BIOS: Support =
     Support::Partly("Redfish only; read when the node becomes manageable and after each change");
 /// The level of support for indicators.
 const LIGHTS: Support =
     Support::Partly("Redfish only: indicators of system and chassis, not of drives");
-const RULES_GATE: Below = Below::MissingBecause("The API version does not allow inspection rules");
-const SHARDS: Below = Below::MissingBecause("The API version does not allow shards");
-const NOT_YET: Below = Below::MissingBecause("The API is not supported for this version");
+const RULES_GATE: TooOldResponse =
+    TooOldResponse::MissingBecause("The API version does not allow inspection rules");
+const SHARDS: TooOldResponse =
+    TooOldResponse::MissingBecause("The API version does not allow shards");
+const NOT_YET: TooOldResponse =
+    TooOldResponse::MissingBecause("The API is not supported for this version");
 
 /// Returns all routes of the Bare Metal API.
 #[rustfmt::skip] // one row per endpoint, one line per row
@@ -284,7 +289,7 @@ pub(crate) fn routes() -> Routes {
         .add(PUT, "/nodes/{node}/states/power", "baremetal:node:set_power_state", None, Full, nodes::power::set)
         .add(PUT, "/nodes/{node}/states/provision", "baremetal:node:set_provision_state", None,
             Partly("deployment needs `deploy_interface` direct or ramdisk"), nodes::provision::set)
-        .add(PUT, "/nodes/{node}/states/raid", "baremetal:node:set_raid_state", gate(12, Below::NotAcceptable),
+        .add(PUT, "/nodes/{node}/states/raid", "baremetal:node:set_raid_state", gate(12, TooOldResponse::NotAcceptable),
             Partly("the step that creates the volumes checks the optional keys"), nodes::raid::set)
         .add(GET, "/nodes/{node}/states/console", "baremetal:node:get_console", None,
             Partly("a graphical console is a link to the BMC, or its VNC server"), nodes::console::show)
@@ -305,10 +310,10 @@ pub(crate) fn routes() -> Routes {
         .add(GET, "/nodes/{node}/management/indicators/{indicator}", "baremetal:node:get_indicator_state", None, LIGHTS, nodes::indicators::show)
         .add(PUT, "/nodes/{node}/management/indicators/{indicator}", "baremetal:node:set_indicator_state", None, LIGHTS, nodes::indicators::set)
         .add(PUT, "/nodes/{node}/management/inject_nmi", "baremetal:node:inject_nmi", hidden(29), Full, nodes::power::inject_nmi)
-        .add(GET, "/nodes/{node}/traits", "baremetal:node:traits:list", gate(37, Below::NotAcceptable), Full, nodes::traits::list)
-        .add(PUT, "/nodes/{node}/traits", "baremetal:node:traits:set", gate(37, Below::Refused), Full, nodes::traits::replace)
+        .add(GET, "/nodes/{node}/traits", "baremetal:node:traits:list", gate(37, TooOldResponse::NotAcceptable), Full, nodes::traits::list)
+        .add(PUT, "/nodes/{node}/traits", "baremetal:node:traits:set", gate(37, TooOldResponse::Refused), Full, nodes::traits::replace)
         .add(DELETE, "/nodes/{node}/traits", "baremetal:node:traits:delete", hidden(37), Full, nodes::traits::clear)
-        .add(PUT, "/nodes/{node}/traits/{trait}", "baremetal:node:traits:set", gate(37, Below::Refused), Full, nodes::traits::add)
+        .add(PUT, "/nodes/{node}/traits/{trait}", "baremetal:node:traits:set", gate(37, TooOldResponse::Refused), Full, nodes::traits::add)
         .add(DELETE, "/nodes/{node}/traits/{trait}", "baremetal:node:traits:delete", hidden(37), Full, nodes::traits::remove)
         .add(GET, "/nodes/{node}/vifs", "baremetal:node:vif:list", hidden(28), Full, nodes::vifs::list)
         .add(POST, "/nodes/{node}/vifs", "baremetal:node:vif:attach", hidden(28),
@@ -344,7 +349,7 @@ pub(crate) fn routes() -> Routes {
         .add(GET, "/drivers/{driver}", "baremetal:driver:get", None, Full, drivers::show)
         .add(GET, "/drivers/{driver}/properties", "baremetal:driver:get_properties", None, Full, drivers::properties)
         .add(GET, "/drivers/{driver}/raid/logical_disk_properties", "baremetal:driver:get_raid_logical_disk_properties",
-            gate(12, Below::NotAcceptable), Full, drivers::raid_properties)
+            gate(12, TooOldResponse::NotAcceptable), Full, drivers::raid_properties)
         .add(GET, "/drivers/{driver}/vendor_passthru/methods", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor_methods)
         .add(GET, "/drivers/{driver}/vendor_passthru", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor)
         .add(POST, "/drivers/{driver}/vendor_passthru", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor)
@@ -378,9 +383,9 @@ pub(crate) fn routes() -> Routes {
         .resource(&TARGETS, ["/volume/targets", "/volume/targets/{target}"], Gates::all(hidden(32)), Full)
         .of_node(&TARGETS, "/nodes/{node}/volume/targets", hidden(32))
         .list(&ALLOCATIONS, "/allocations", gate(52, ALLOCATIONS_GATE), Full)
-        .add(POST, "/allocations", ALLOCATIONS.actions.create, gate(52, Below::Refused), Full, allocations::create)
+        .add(POST, "/allocations", ALLOCATIONS.actions.create, gate(52, TooOldResponse::Refused), Full, allocations::create)
         .one(&ALLOCATIONS, "/allocations/{allocation}", Gates {
-            patch: gate(57, Below::Refused),
+            patch: gate(57, TooOldResponse::Refused),
             ..Gates::since(52, ALLOCATIONS_GATE)
         }, Full)
         .add(GET, "/nodes/{node}/allocation", "baremetal:allocation:get", hidden(52), Full, allocations::show)
@@ -394,7 +399,7 @@ pub(crate) fn routes() -> Routes {
         .add(DELETE, "/runbooks/{runbook}/traits/{trait}", "baremetal:runbook:update", hidden(112), Full, runbooks::remove_trait)
         .resource(&RULES, ["/inspection_rules", "/inspection_rules/{rule}"], Gates::since(96, RULES_GATE),
             Partly("`api-call` has no proxies and no retries"))
-        .add(DELETE, "/inspection_rules", "baremetal:inspection_rule:delete", gate(96, Below::Refused), Full, inspection_rules::delete_all)
+        .add(DELETE, "/inspection_rules", "baremetal:inspection_rule:delete", gate(96, TooOldResponse::Refused), Full, inspection_rules::delete_all)
         .of_node(&HISTORY, "/nodes/{node}/history", hidden(78))
         .add(GET, "/nodes/{node}/history/{event}", "baremetal:node:history:get", hidden(78), Full, history::event)
         .add(GET, "/nodes/{node}/inventory", "baremetal:node:inventory:get", hidden(81),

@@ -2,22 +2,22 @@
 //! them.
 
 use super::nodes::traits::{check, wanted};
-use super::object::{CREATED, LINKS, Source, Thing, UPDATED, UUID, body, name, object};
+use super::object::{CREATED, LINKS, ObjectItem, Source, UPDATED, UUID, body, name, object};
 use super::steps::{Kind as Steps, stored};
 use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::policy::{Access, Belonging};
+use crate::http::policy::{Access, ResourceOwnership};
 use crate::http::reply::Reply;
 use crate::resource::edit::{find, item};
 use crate::resource::filter::Filter;
 use crate::resource::form::{Form, is_free_name, is_trait, show, text};
 use crate::resource::item::{Editable, Item};
-use crate::resource::table::{Detail, Resource, actions, anything};
+use crate::resource::table::{Detail, Resource, actions, no_check};
 use baton_model::object::Kind;
 use serde_json::{Map, Value, json};
 
-pub(crate) static RUNBOOKS: Resource<Thing> = Resource {
+pub(crate) static RUNBOOKS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::Runbook).named_since(1),
     path: "runbooks",
     key: "runbooks",
@@ -42,9 +42,9 @@ pub(crate) static RUNBOOKS: Resource<Thing> = Resource {
     summary: &["uuid", "name"],
     detail: Detail::Always,
     // Matches the project's own runbooks and public runbooks.
-    filters: &[Filter::new("project", 1, |sieve, asked| {
-        let project = asked.value.to_owned();
-        sieve.test(move |_, runbook| {
+    filters: &[Filter::new("project", 1, |filters, param| {
+        let project = param.value.to_owned();
+        filters.test(move |_, runbook| {
             let body = runbook.body.to_map();
             let is = |key: &str, value: Value| body.get(key) == Some(&value);
             is("public", Value::Bool(true)) || is("owner", Value::from(&*project))
@@ -52,14 +52,15 @@ pub(crate) static RUNBOOKS: Resource<Thing> = Resource {
         Ok(())
     })],
     parameters: &[],
-    check: anything,
+    check: no_check,
     actions: actions!("runbook", "list_all"),
 };
 
-fn may_update(runbook: &Thing, access: &Access) -> bool {
+fn may_update(runbook: &ObjectItem, access: &Access) -> bool {
     let owner = runbook.kept("owner");
     let owner = owner.and_then(|text| serde_json::from_str::<String>(text).ok());
-    let whose = || Belonging::runbook(owner.as_deref(), runbook.kept("public") == Some("true"));
+    let whose =
+        || ResourceOwnership::runbook(owner.as_deref(), runbook.kept("public") == Some("true"));
     access.check_also("baremetal:runbook:update", whose).is_ok()
 }
 
@@ -106,7 +107,7 @@ where
             decide(&mut traits)?;
             traits.sort_unstable();
             traits.dedup();
-            Thing::keep(&mut draft, "traits", Value::from(traits));
+            ObjectItem::keep(&mut draft, "traits", Value::from(traits));
             old.replace(cluster, call, draft)
         })
         .await?;

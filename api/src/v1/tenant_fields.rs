@@ -5,7 +5,7 @@ use super::nodes::fields::NODES;
 use super::volume::{CONNECTORS, TARGETS};
 use super::{chassis, deploy_templates, inspection_rules, portgroups, ports, runbooks};
 use crate::http::identity::{Identity, Person};
-use crate::http::policy::{Access, Belonging, Policy};
+use crate::http::policy::{Access, Policy, ResourceOwnership};
 use crate::resource::item::Editable;
 use crate::resource::table::Resource;
 use std::collections::BTreeSet;
@@ -31,7 +31,7 @@ fn writable<T: Editable>(resource: &'static Resource<T>) -> Vec<Entry> {
         let Ok(access) = Access::new(&Policy::default(), &caller, action) else {
             return false;
         };
-        let own = || Belonging::made_by(Some("red"));
+        let own = || ResourceOwnership::made_by(Some("red"));
         // What a project creates gets that project as its owner.
         let is_own = field == "owner" && action == resource.actions.create;
         let guard = T::guard(&resource.source, field).filter(|_| !is_own);

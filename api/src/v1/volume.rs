@@ -1,18 +1,20 @@
 //! `/v1/volume`: how nodes reach remote storage.
 
-use super::object::{CREATED, LINKS, NODE, Source, Thing, UPDATED, UUID, body, by_node, object};
+use super::object::{
+    CREATED, LINKS, NODE, ObjectItem, Source, UPDATED, UUID, body, by_node, object,
+};
 use crate::cluster::Handle;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::policy::{Access, Belonging};
+use crate::http::policy::{Access, ResourceOwnership};
 use crate::http::reply::Reply;
 use crate::resource::form::Form;
-use crate::resource::table::{Detail, Resource, actions, anything};
+use crate::resource::table::{Detail, Resource, actions, no_check};
 use baton_model::object::Kind;
 use serde_json::json;
 
 /// `/v1/volume/connectors`
-pub(crate) static CONNECTORS: Resource<Thing> = Resource {
+pub(crate) static CONNECTORS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::VolumeConnector),
     path: "volume/connectors",
     key: "connectors",
@@ -31,12 +33,12 @@ pub(crate) static CONNECTORS: Resource<Thing> = Resource {
     detail: Detail::Always,
     filters: &[by_node("node")],
     parameters: &[],
-    check: anything,
+    check: no_check,
     actions: actions!("volume", "list_all"),
 };
 
 /// `/v1/volume/targets`
-pub(crate) static TARGETS: Resource<Thing> = Resource {
+pub(crate) static TARGETS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::VolumeTarget),
     path: "volume/targets",
     key: "targets",
@@ -63,13 +65,15 @@ pub(crate) static TARGETS: Resource<Thing> = Resource {
     detail: Detail::Always,
     filters: &[by_node("node")],
     parameters: &[],
-    check: anything,
+    check: no_check,
     actions: actions!("volume", "list_all"),
 };
 
-fn may_update(_: &Thing, access: &Access) -> bool {
+fn may_update(_: &ObjectItem, access: &Access) -> bool {
     let action = "baremetal:volume:update";
-    access.check_also(action, Belonging::unknown).is_ok()
+    access
+        .check_also(action, ResourceOwnership::unknown)
+        .is_ok()
 }
 
 fn links(call: &Call, path: &str) -> Reply {

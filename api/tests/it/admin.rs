@@ -1,17 +1,18 @@
 //! The admin endpoint.
 
 use crate::auth::{basic, users};
-use crate::world::{Customs, ME, Told, World, env};
+use crate::world::{FakeDrives, FakeNotifier, ME, World, env};
 use axum::body::Bytes;
 use axum::http::{Method, Request, StatusCode};
-use baton_api::{AdminApi, AdminToken, ApiPorts, Auth, Policy, answer_operator};
+use baton_api::{AdminApi, AdminToken, ApiPorts, Auth, Policy, handle_admin_request};
 use baton_model::command::Command;
 use baton_model::driver::BmcTarget;
 use baton_model::env::Mono;
 use baton_model::freshness::{Freshness, FreshnessReport, Watch};
 use baton_model::ids::{ConductorId, LogIndex};
 use baton_model::machine::{
-    Answer as MachineAnswer, BmcError, Call, PowerRead, PowerReading, SensorCounts, SensorDigest,
+    BmcError, Call, CallResponse as MachineAnswer, PowerRead, PowerReading, SensorCounts,
+    SensorDigest,
 };
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{
@@ -60,12 +61,15 @@ impl PowerReports for Reports {
                 Watch::Sync
             };
             let read_at = Mono(8500);
-            all.note(read_at, node.id, watch, Some(read_at));
+            all.update(read_at, node.id, watch, Some(read_at));
         }
         all.report(now, worst, self.stale_after())
     }
 
-    fn everywhere(&self, worst: usize) -> BoxFuture<'_, Vec<(ConductorId, power::Told)>> {
+    fn everywhere(
+        &self,
+        worst: usize,
+    ) -> BoxFuture<'_, Vec<(ConductorId, power::PowerReportResult)>> {
         let node = self.0.read().nodes().next().map(|node| node.id);
         let slowest = node
             .map(|node| SlowNode { node, rtt_us: 900 })
@@ -122,9 +126,9 @@ impl Machines for SameBmc {
     }
 }
 
-struct Alone;
+struct SingleMemberCluster;
 
-impl ClusterStatus for Alone {
+impl ClusterStatus for SingleMemberCluster {
     fn report(&self) -> ClusterReport {
         ClusterReport {
             cluster: uuid::Uuid::nil(),
@@ -150,9 +154,9 @@ impl ClusterStatus for Alone {
 }
 
 /// A lease with half a second left.
-struct Half;
+struct HalfSecondLease;
 
-impl OwnLease for Half {
+impl OwnLease for HalfSecondLease {
     fn remaining(&self) -> Duration {
         Duration::from_millis(500)
     }
@@ -160,17 +164,17 @@ impl OwnLease for Half {
 
 /// Records the membership operations that were requested.
 #[derive(Default)]
-struct Asked(Mutex<Vec<String>>);
+struct RecordingMembers(Mutex<Vec<String>>);
 
-impl Asked {
-    fn note(&self, what: String) {
+impl RecordingMembers {
+    fn record(&self, what: String) {
         self.0.lock().expect("fine").push(what);
     }
 }
 
-impl Members for Asked {
+impl Members for RecordingMembers {
     fn remove(&self, id: ConductorId, force: bool) -> BoxFuture<'_, Result<(), ChangeError>> {
-        self.note(format!("remove {id} {force}"));
+        self.record(format!("remove {id} {force}"));
         Box::pin(async move {
             if force {
                 Ok(())
@@ -184,12 +188,12 @@ impl Members for Asked {
         &self,
         to: Option<ConductorId>,
     ) -> BoxFuture<'_, Result<ConductorId, ChangeError>> {
-        self.note(format!("transfer {to:?}"));
+        self.record(format!("transfer {to:?}"));
         Box::pin(async move { Ok(to.unwrap_or(ConductorId(1))) })
     }
 
     fn backup(&self, stale: bool) -> BoxFuture<'_, Result<BackupParts, ChangeError>> {
-        self.note(format!("backup {stale}"));
+        self.record(format!("backup {stale}"));
         Box::pin(async move {
             let parts = [b"one ".to_vec(), b"two".to_vec()];
             Ok(Box::new(parts.into_iter()) as BackupParts)
@@ -197,9 +201,9 @@ impl Members for Asked {
     }
 }
 
-impl Departure for Asked {
+impl Departure for RecordingMembers {
     fn leave(&self) -> Result<(), ChangeError> {
-        self.note("leave".to_owned());
+        self.record("leave".to_owned());
         Ok(())
     }
 }
@@ -207,10 +211,10 @@ impl Departure for Asked {
 #[tokio::test]
 async fn operators_change_the_members_by_name_or_number() {
     let world = World::new();
-    let asked = Arc::new(Asked::default());
-    let api = admin_with(&world, &asked, drawn());
+    let members = Arc::new(RecordingMembers::default());
+    let api = admin_with(&world, &members, generated_token());
     let post = async |path: &str, body: Value| {
-        let (status, body) = ask(&api, Method::POST, path, Some(body)).await;
+        let (status, body) = admin_request(&api, Method::POST, path, Some(body)).await;
         (status.as_u16(), String::from_utf8_lossy(&body).into_owned())
     };
     let remove = "/admin/v1/cluster/remove";
@@ -236,7 +240,7 @@ async fn operators_change_the_members_by_name_or_number() {
     assert_eq!(post("/admin/v1/cluster/leave", json!({})).await.0, 200);
     // A backup holds secrets: no local process gets it without the token.
     let backup = "/admin/v1/cluster/backup?stale=true";
-    assert_eq!(ask(&api, Method::GET, backup, None).await.0, 401);
+    assert_eq!(admin_request(&api, Method::GET, backup, None).await.0, 401);
     let request = Request::get(backup)
         .header("authorization", "Bearer d4awn")
         .body(Full::new(Bytes::new()))
@@ -245,9 +249,9 @@ async fn operators_change_the_members_by_name_or_number() {
     assert_eq!(response.status(), 200);
     let body = response.into_body().collect().await.expect("in memory");
     assert_eq!(&body.to_bytes()[..], b"one two");
-    let noted = asked.0.lock().expect("fine").clone();
+    let recorded = members.0.lock().expect("fine").clone();
     assert_eq!(
-        noted,
+        recorded,
         [
             "remove 1 false",
             "remove 1 true",
@@ -264,7 +268,7 @@ async fn a_token_closes_every_page_to_whoever_does_not_show_it() {
     let token = AdminToken::Configured(Secret::new("s3cret".to_owned()));
     let api = admin_with(&world, &Arc::default(), token);
     for path in ["/", "/metrics", "/admin/v1/cluster", "/admin/v1/nowhere"] {
-        let (status, body) = ask(&api, Method::GET, path, None).await;
+        let (status, body) = admin_request(&api, Method::GET, path, None).await;
         assert_eq!(status, 401, "{path}");
         assert!(!String::from_utf8_lossy(&body).contains("s3cret"));
     }
@@ -276,22 +280,22 @@ async fn a_token_closes_every_page_to_whoever_does_not_show_it() {
 }
 
 /// Returns the token of a conductor without `[admin] token`.
-fn drawn() -> AdminToken {
-    AdminToken::Drawn(Secret::new("d4awn".to_owned()))
+fn generated_token() -> AdminToken {
+    AdminToken::Generated(Secret::new("d4awn".to_owned()))
 }
 
 pub(crate) fn admin(world: &World) -> AdminApi {
-    admin_with(world, &Arc::default(), drawn())
+    admin_with(world, &Arc::default(), generated_token())
 }
 
-fn admin_with(world: &World, asked: &Arc<Asked>, token: AdminToken) -> AdminApi {
+fn admin_with(world: &World, members: &Arc<RecordingMembers>, token: AdminToken) -> AdminApi {
     let registry = Arc::new(Mutex::new(prometheus_client::registry::Registry::default()));
     world
         .api
         .register_metrics(&mut registry.lock().expect("fine"));
     baton_api::register_host_metrics(&mut registry.lock().expect("fine"), &Default::default());
     baton_api::NotificationMetrics::default().register(&mut registry.lock().expect("fine"));
-    let notifier = Arc::new(Told(world.cluster.state.clone()));
+    let notifier = Arc::new(FakeNotifier(world.cluster.state.clone()));
     baton_api::register_notifier_metrics(&mut registry.lock().expect("fine"), notifier.clone());
     let power = Arc::new(Reports(world.cluster.state.clone()));
     baton_api::register_power_metrics(&mut registry.lock().expect("fine"), power.clone());
@@ -299,22 +303,22 @@ fn admin_with(world: &World, asked: &Arc<Asked>, token: AdminToken) -> AdminApi 
         state: world.cluster.state.clone(),
         proposer: Arc::clone(&world.cluster) as Arc<dyn Proposer>,
         nodes: Arc::clone(&world.owner) as Arc<dyn NodeGateway>,
-        cluster: Arc::new(Alone),
-        lease: Arc::new(Half),
-        members: asked.clone(),
-        departure: asked.clone(),
+        cluster: Arc::new(SingleMemberCluster),
+        lease: Arc::new(HalfSecondLease),
+        members: members.clone(),
+        departure: members.clone(),
         notifier,
         power,
         machines: Arc::new(SameBmc),
         changes: Arc::clone(&world.cluster.changes),
         env: env(),
-        drives: Arc::new(Customs),
+        drives: Arc::new(FakeDrives),
         policy: Policy::default(),
     };
     AdminApi::new(ports, token, registry)
 }
 
-pub(crate) async fn ask(
+pub(crate) async fn admin_request(
     api: &AdminApi,
     method: Method,
     path: &str,
@@ -342,7 +346,7 @@ pub(crate) async fn ask(
 }
 
 pub(crate) async fn get(api: &AdminApi, path: &str) -> Value {
-    let (status, body) = ask(api, Method::GET, path, None).await;
+    let (status, body) = admin_request(api, Method::GET, path, None).await;
     assert_eq!(status, 200, "{path}");
     serde_json::from_slice(&body).expect("JSON")
 }
@@ -401,15 +405,15 @@ async fn it_shows_the_cluster_and_the_fleet() {
     );
     assert_eq!(node["live"]["confirmed_age_ms"], 1500);
     assert_eq!(node["lock"]["holder"], "rack-1");
-    let (status, body) = ask(&api, Method::GET, "/metrics", None).await;
+    let (status, body) = admin_request(&api, Method::GET, "/metrics", None).await;
     assert_eq!(status, 200);
     assert!(
         String::from_utf8_lossy(&body)
             .contains("baton_api_requests_total{method=\"POST\",status=\"201\"} 2")
     );
-    let (status, _) = ask(&api, Method::POST, "/admin/v1/nodes/one/sync", None).await;
+    let (status, _) = admin_request(&api, Method::POST, "/admin/v1/nodes/one/sync", None).await;
     assert_eq!(status, 202);
-    let (status, _) = ask(&api, Method::GET, "/admin/v1/nodes/none", None).await;
+    let (status, _) = admin_request(&api, Method::GET, "/admin/v1/nodes/none", None).await;
     assert_eq!(status, 404);
 }
 
@@ -417,7 +421,7 @@ async fn it_shows_the_cluster_and_the_fleet() {
 async fn the_alert_rules_ask_for_metrics_that_exist() {
     let world = World::new();
     world.enroll("one").await;
-    let (_, body) = ask(&admin(&world), Method::GET, "/metrics", None).await;
+    let (_, body) = admin_request(&admin(&world), Method::GET, "/metrics", None).await;
     let metrics = String::from_utf8_lossy(&body);
     assert!(metrics.contains("baton_nodes{provision_state=\"enroll\"} 1"));
     let rules = include_str!("../../../docs/alerts.yml");
@@ -443,7 +447,7 @@ async fn the_alert_rules_ask_for_metrics_that_exist() {
 }
 
 #[tokio::test]
-async fn the_document_for_people_has_each_path_of_the_one_for_tools() {
+async fn the_reference_page_lists_each_openapi_path() {
     let world = World::new();
     let api = admin(&world);
     let paths = get(&api, "/admin/v1/openapi.json").await["paths"].clone();
@@ -451,9 +455,9 @@ async fn the_document_for_people_has_each_path_of_the_one_for_tools() {
     let paths = paths.as_object().expect("an object");
     assert!(paths.len() > 25, "{}", paths.len());
     for (path, methods) in paths {
-        for (method, told) in methods.as_object().expect("an object") {
+        for (method, operation) in methods.as_object().expect("an object") {
             let begin = format!("| {} | `{path}", method.to_uppercase());
-            let purpose = told["summary"].as_str().expect("a text");
+            let purpose = operation["summary"].as_str().expect("a text");
             let found = page.lines().any(|line| {
                 let rest = line.strip_prefix(&begin);
                 rest.is_some_and(|rest| rest.starts_with(['`', '?']) && rest.contains(purpose))
@@ -496,24 +500,24 @@ async fn a_lock_is_broken_by_its_id_and_with_a_reason() {
         (json!({"intent": intent, "reason": "stuck since noon"}), 409),
         (json!({"reason": "stuck since noon"}), 409),
     ] {
-        let (status, answer) = ask(&api, Method::POST, &path, Some(body.clone())).await;
+        let (status, response) = admin_request(&api, Method::POST, &path, Some(body.clone())).await;
         assert_eq!(
             status,
             wanted,
             "{body}: {}",
-            String::from_utf8_lossy(&answer)
+            String::from_utf8_lossy(&response)
         );
     }
     let node = world.get("/v1/nodes/one").await.json();
     assert_eq!(node["reservation"], Value::Null);
-    let told = node["last_error"].as_str().unwrap_or_default();
+    let last_error = node["last_error"].as_str().unwrap_or_default();
     assert!(
-        told.starts_with("An administrator broke the lock of "),
-        "{told}"
+        last_error.starts_with("An administrator broke the lock of "),
+        "{last_error}"
     );
     assert!(
-        told.ends_with("(provision action manage): stuck since noon"),
-        "{told}"
+        last_error.ends_with("(provision action manage): stuck since noon"),
+        "{last_error}"
     );
 }
 
@@ -521,7 +525,7 @@ async fn a_lock_is_broken_by_its_id_and_with_a_reason() {
 async fn the_page_is_whole() {
     let world = World::new();
     let api = admin(&world);
-    let (status, body) = ask(&api, Method::GET, "/", None).await;
+    let (status, body) = admin_request(&api, Method::GET, "/", None).await;
     assert_eq!(status, 200);
     let page = String::from_utf8_lossy(&body);
     for foreign in ["http://", "https://", "src=\"//", "@import"] {
@@ -552,7 +556,7 @@ async fn foreign_pages_cannot_use_the_browser_of_an_operator() {
             ("sec-fetch-site", "cross-site", true),
         ] {
             for kind in ["application/json", "text/plain"] {
-                let is_asked_before = name == "origin" && kind == "application/json";
+                let needs_preflight = name == "origin" && kind == "application/json";
                 let request = Request::post(path)
                     .header("host", "127.0.0.1:6386")
                     .header("x-openstack-ironic-api-version", "1.90")
@@ -560,10 +564,10 @@ async fn foreign_pages_cannot_use_the_browser_of_an_operator() {
                     .header(name, value)
                     .body(Full::new(Bytes::from_static(b"{}")))
                     .expect("valid");
-                let status = answer_operator(&operators, &world.api, true, request)
+                let status = handle_admin_request(&operators, &world.api, true, request)
                     .await
                     .status();
-                let refused = refused && !is_asked_before;
+                let refused = refused && !needs_preflight;
                 assert_eq!(status == 403, refused, "{path} {kind} {name}: {value}");
             }
         }
@@ -588,7 +592,7 @@ async fn conductors_drain_and_serve_again_and_the_effect_is_told_before() {
     assert_eq!(leases["leases"][1]["remaining_ms"], Value::Null);
 
     let path = "/admin/v1/conductors/rack-2/drain";
-    let (status, body) = ask(&api, Method::POST, path, Some(json!({}))).await;
+    let (status, body) = admin_request(&api, Method::POST, path, Some(json!({}))).await;
     assert_eq!(status, 200, "{body:?}");
     let members = get(&api, "/admin/v1/members").await;
     assert_eq!(members["members"][0]["nodes"], 40);
@@ -612,16 +616,16 @@ async fn conductors_drain_and_serve_again_and_the_effect_is_told_before() {
     assert_eq!(members["members"][1]["status"], "draining");
     assert_eq!(members["members"][1]["nodes"], 0);
     let path = "/admin/v1/conductors/rack-2/undrain";
-    let (status, _) = ask(&api, Method::POST, path, Some(json!({}))).await;
+    let (status, _) = admin_request(&api, Method::POST, path, Some(json!({}))).await;
     assert_eq!(status, 200);
     let members = get(&api, "/admin/v1/members").await;
     assert_ne!(members["members"][1]["nodes"], 0);
 
     world.cluster.apply(Command::ConductorDown(other));
-    let (status, _) = ask(&api, Method::POST, path, Some(json!({}))).await;
+    let (status, _) = admin_request(&api, Method::POST, path, Some(json!({}))).await;
     assert_eq!(status, 200, "there was no order to take back");
     let path = "/admin/v1/conductors/nobody/drain";
-    let (status, body) = ask(&api, Method::POST, path, Some(json!({}))).await;
+    let (status, body) = admin_request(&api, Method::POST, path, Some(json!({}))).await;
     assert_eq!(status, 404);
     assert!(String::from_utf8_lossy(&body).contains("rack-1, rack-2"));
 }
@@ -634,7 +638,7 @@ async fn a_pin_moves_one_node_and_holds_while_its_conductor_is_up() {
     let other = world.join("rack-2");
     for host in ["rack-1", "rack-2"] {
         let body = Some(json!({"conductor": host}));
-        let (status, _) = ask(&api, Method::PUT, "/admin/v1/nodes/one/pin", body).await;
+        let (status, _) = admin_request(&api, Method::PUT, "/admin/v1/nodes/one/pin", body).await;
         assert_eq!(status, 200);
         let node = get(&api, "/admin/v1/nodes/one").await;
         assert_eq!(
@@ -648,7 +652,7 @@ async fn a_pin_moves_one_node_and_holds_while_its_conductor_is_up() {
     assert_eq!(pins["pins"][0]["conductor"], "rack-2");
     assert_eq!(pins["pins"][0]["current_conductor"], "rack-1");
     assert_eq!(pins["pins"][0]["current_conductor_why"], "hash");
-    let (status, _) = ask(&api, Method::DELETE, "/admin/v1/nodes/one/pin", None).await;
+    let (status, _) = admin_request(&api, Method::DELETE, "/admin/v1/nodes/one/pin", None).await;
     assert_eq!(status, 200);
     assert_eq!(get(&api, "/admin/v1/pins").await["total"], 0);
 }
@@ -662,12 +666,12 @@ async fn the_former_word_for_a_conductor_selects_nothing_that_may_mean_a_project
     let api = admin(&world);
     let select = async |word: &str| {
         let path = format!("/admin/v1/fleet?select={word}");
-        let (status, body) = ask(&api, Method::GET, &path, None).await;
-        let told: Value = serde_json::from_slice(&body).expect("JSON");
+        let (status, body) = admin_request(&api, Method::GET, &path, None).await;
+        let fleet: Value = serde_json::from_slice(&body).expect("JSON");
         (
             status.as_u16(),
-            told["name"].clone(),
-            told["warning"].is_string(),
+            fleet["name"].clone(),
+            fleet["warning"].is_string(),
         )
     };
     let (one, none) = (json!(["one"]), json!([]));
@@ -708,9 +712,9 @@ async fn watchers_are_told_what_each_change_made_of_a_node() {
     };
     assert!(next().await.starts_with("retry:"));
     let id = world.enroll("one").await;
-    let told = next().await;
-    assert!(told.starts_with("event: node\ndata: {"), "{told}");
-    assert!(told.contains(&id.to_string()) && told.contains("\"provision_state\":\"enroll\""));
+    let event = next().await;
+    assert!(event.starts_with("event: node\ndata: {"), "{event}");
+    assert!(event.contains(&id.to_string()) && event.contains("\"provision_state\":\"enroll\""));
     world
         .put(
             "/v1/nodes/one/states/provision",
@@ -731,15 +735,16 @@ async fn a_bmc_without_a_node_is_tried() {
     let tried = async |driver: &str, password: &str| {
         let info = json!({"ipmi_address": "10.0.0.1", "ipmi_username": "admin", "ipmi_password": password});
         let body = json!({"driver": driver, "driver_info": info});
-        let (status, body) = ask(&api, Method::POST, "/admin/v1/bmcs/try", Some(body)).await;
+        let (status, body) =
+            admin_request(&api, Method::POST, "/admin/v1/bmcs/try", Some(body)).await;
         (status.as_u16(), String::from_utf8_lossy(&body).into_owned())
     };
-    let (status, told) = tried("ipmi", "right").await;
-    assert_eq!((status, &*told), (200, r#"{"power_state":"power on"}"#));
-    let (status, told) = tried("ipmi", "wr0ng").await;
+    let (status, text) = tried("ipmi", "right").await;
+    assert_eq!((status, &*text), (200, r#"{"power_state":"power on"}"#));
+    let (status, text) = tried("ipmi", "wr0ng").await;
     assert!(
-        status == 502 && told.contains("wrong password") && !told.contains("wr0ng"),
-        "{told}"
+        status == 502 && text.contains("wrong password") && !text.contains("wr0ng"),
+        "{text}"
     );
     for driver in ["redfish", "snmp"] {
         assert_eq!(tried(driver, "right").await.0, 422, "{driver}");
@@ -753,10 +758,11 @@ async fn a_machine_is_found_by_whatever_names_it_alone() {
     world.enroll("rack1-08").await;
     let api = admin(&world);
     for word in ["rack1-07", &one.to_string()[..8]] {
-        let (status, _) = ask(&api, Method::GET, &format!("/admin/v1/nodes/{word}"), None).await;
+        let (status, _) =
+            admin_request(&api, Method::GET, &format!("/admin/v1/nodes/{word}"), None).await;
         assert_eq!(status.as_u16(), 200, "{word}");
     }
-    let (status, _) = ask(&api, Method::GET, "/admin/v1/nodes/rack1-0*", None).await;
+    let (status, _) = admin_request(&api, Method::GET, "/admin/v1/nodes/rack1-0*", None).await;
     assert_eq!(status.as_u16(), 404);
 }
 
@@ -778,23 +784,24 @@ async fn an_operator_without_the_token_signs_in_as_a_user_of_the_api() {
             request = request.header("authorization", shown);
         }
         let request = request.body(Full::new(Bytes::new())).expect("valid");
-        let answer = answer_operator(&operators, &world.api, false, request).await;
-        assert_eq!(answer.status().as_u16(), status, "{shown:?}");
+        let response = handle_admin_request(&operators, &world.api, false, request).await;
+        assert_eq!(response.status().as_u16(), status, "{shown:?}");
         // The challenge makes a browser prompt for credentials.
         assert_eq!(
-            answer.headers().contains_key("www-authenticate"),
+            response.headers().contains_key("www-authenticate"),
             status == 401
         );
     }
     // Without projects, scripts on the conductor's host need no login for the admin API.
     let request = Request::get("/admin/v1/fleet").body(Full::new(Bytes::new()));
-    let answer = answer_operator(&operators, &world.api, false, request.expect("valid")).await;
-    assert_eq!(answer.status(), 200);
+    let response =
+        handle_admin_request(&operators, &world.api, false, request.expect("valid")).await;
+    assert_eq!(response.status(), 200);
 }
 
 #[tokio::test]
 async fn with_keystone_the_admin_api_is_for_operators() {
-    let world = crate::policies::ruled_with("{}", |_| {}).await;
+    let world = crate::policies::world_with_policy_and_options("{}", |_| {}).await;
     let operators = admin(&world);
     let keystone = |roles| ("x-auth-token", roles);
     for (credentials, read, change, backup) in [
@@ -829,8 +836,8 @@ async fn with_keystone_the_admin_api_is_for_operators() {
             let request = Request::builder().method(method).uri(path);
             let request = request.header(credentials.0, credentials.1);
             let request = request.body(Full::new(Bytes::new())).expect("valid");
-            let answer = answer_operator(&operators, &world.api, false, request).await;
-            assert_eq!(answer.status(), expected, "{path} with {credentials:?}");
+            let response = handle_admin_request(&operators, &world.api, false, request).await;
+            assert_eq!(response.status(), expected, "{path} with {credentials:?}");
         }
     }
 }

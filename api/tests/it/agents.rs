@@ -1,6 +1,6 @@
 //! The calls of deploy agents.
 
-use crate::policies::{ADMIN, ask, ruled_with};
+use crate::policies::{ADMIN, request_as, world_with_policy_and_options};
 use crate::world::World;
 use axum::http::Method;
 use baton_api::DeployListener;
@@ -13,7 +13,7 @@ use hyper::Request;
 use serde_json::{Value, json};
 
 #[tokio::test]
-async fn an_agent_is_told_only_what_baton_decides() {
+async fn a_lookup_returns_only_the_settings_that_baton_decides() {
     let world = World::with(|options| {
         options.restrict_lookup = false;
         options.bios_bootloader = true;
@@ -29,14 +29,15 @@ async fn an_agent_is_told_only_what_baton_decides() {
 
 #[tokio::test]
 async fn a_lookup_shows_no_secret_and_gives_the_token_once_at_the_listener_for_machines() {
-    let world = ruled_with("{}", |options| options.restrict_lookup = false).await;
+    let world =
+        world_with_policy_and_options("{}", |options| options.restrict_lookup = false).await;
     world.cluster.apply(Command::RaiseLevel(3));
     let node = json!({
         "driver": "ipmi", "boot_interface": "ipxe",
         "properties": {"root_device": {"name": "/dev/sdb"}, "inject_files": ["of-blue"]},
         "instance_info": {"image_source": "http://h/of-blue", "image_checksum": "of-blue", "capabilities": {"disk_label": "gpt"}},
     });
-    let made = ask(&world, ADMIN, Method::POST, "/v1/nodes", node).await;
+    let made = request_as(&world, ADMIN, Method::POST, "/v1/nodes", node).await;
     let made = made.expect(201).json();
     let id = made["uuid"].as_str().expect("a text");
     let boot = r#"{"agent_secret_token": "of-the-agent", "agent_boot": {}, "clean_steps": [{"args": {"value": "of-blue"}}]}"#;
@@ -71,7 +72,7 @@ async fn a_lookup_shows_no_secret_and_gives_the_token_once_at_the_listener_for_m
 
 #[tokio::test]
 async fn the_port_of_the_api_takes_no_inspection_data_where_projects_reach_it() {
-    let world = ruled_with("{}", |options| {
+    let world = world_with_policy_and_options("{}", |options| {
         options.discovery_driver = Some("ipmi".into())
     })
     .await;
@@ -94,7 +95,7 @@ async fn agents_can_call_the_port_of_the_api_without_keystone_and_during_an_upgr
     };
     for (world, level) in [
         (World::with(change), 3),
-        (ruled_with("{}", change).await, 2),
+        (world_with_policy_and_options("{}", change).await, 2),
     ] {
         world.cluster.apply(Command::RaiseLevel(level));
         let data = json!({"inventory": {"interfaces": [{"name": "eth0", "mac_address": "52:54:00:00:00:01"}], "memory": {"physical_mb": 4096}}});
@@ -104,7 +105,7 @@ async fn agents_can_call_the_port_of_the_api_without_keystone_and_during_an_upgr
             .expect(200);
 
         let node = json!({"driver": "ipmi", "boot_interface": "ipxe"});
-        let made = ask(&world, ADMIN, Method::POST, "/v1/nodes", node).await;
+        let made = request_as(&world, ADMIN, Method::POST, "/v1/nodes", node).await;
         let made = made.expect(201).json();
         let id = made["uuid"].as_str().expect("a text");
         let boot = r#"{"agent_secret_token": "of-the-agent", "agent_boot": {}}"#;

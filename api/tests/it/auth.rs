@@ -93,8 +93,8 @@ async fn a_name_that_nobody_checked_is_logged_as_a_claim() {
         .raw(Method::PUT, path, &headers, body)
         .await
         .expect(202);
-    let said = std::fs::read_to_string(log.path()).expect("readable");
-    assert!(said.contains("claimed_user=\"root\""), "{said}");
+    let logged = std::fs::read_to_string(log.path()).expect("readable");
+    assert!(logged.contains("claimed_user=\"root\""), "{logged}");
 }
 
 /// Fetches a path with curl, trusting the certificate `authority`; `None` if curl fails.

@@ -24,8 +24,8 @@ async fn json_is_taken_however_it_is_declared() {
     {
         let headers = [VERSION, ("content-type", kind)];
         let body = format!("\u{feff}{{\"driver\": \"fake-hardware\", \"name\": \"n-{at}\"}}");
-        let answer = world.raw(Method::POST, "/v1/nodes", &headers, body).await;
-        assert_eq!(answer.status, 201, "{kind}: {answer:?}");
+        let response = world.raw(Method::POST, "/v1/nodes", &headers, body).await;
+        assert_eq!(response.status, 201, "{kind}: {response:?}");
     }
 }
 
@@ -45,8 +45,8 @@ async fn a_foreign_web_page_changes_nothing() {
         ("origin", "http://bm.example:6385", false),
     ] {
         let headers = [VERSION, (name, value), ("content-type", "text/plain")];
-        let answer = world.raw(Method::POST, reset, &headers, "{}").await;
-        assert_eq!(answer.status == 403, refused, "{name}: {value}");
+        let response = world.raw(Method::POST, reset, &headers, "{}").await;
+        assert_eq!(response.status == 403, refused, "{name}: {value}");
         world
             .raw(Method::GET, "/v1/nodes", &headers, "")
             .await
@@ -84,11 +84,11 @@ async fn malformed_bodies_are_400() {
             deep.as_str(),
             "{\"a\":1}{",
         ] {
-            let answer = world
+            let response = world
                 .raw(method.clone(), path, &[VERSION], body.to_owned())
                 .await;
-            assert_eq!(answer.status.as_u16(), 400, "{method} {path} {body}");
-            assert!(!answer.fault().is_empty());
+            assert_eq!(response.status.as_u16(), 400, "{method} {path} {body}");
+            assert!(!response.fault().is_empty());
         }
     }
     world
@@ -150,8 +150,8 @@ async fn odd_names_are_400_or_404() {
         let path = format!("/v1/nodes/{ident}")
             .replace('{', "%7B")
             .replace('}', "%7D");
-        let answer = world.get(&path).await;
-        assert_eq!(answer.status.as_u16(), status, "{ident}");
+        let response = world.get(&path).await;
+        assert_eq!(response.status.as_u16(), status, "{ident}");
     }
 }
 
@@ -159,12 +159,12 @@ async fn odd_names_are_400_or_404() {
 async fn hosts_cannot_inject_into_links() {
     let world = World::new();
     for host in ["a\"b", "evil/path", "a b", ""] {
-        let answer = world
+        let response = world
             .raw(Method::GET, "/", &[("x-forwarded-host", host)], "")
             .await
             .expect(200);
         assert_eq!(
-            answer.json()["default_version"]["links"][0]["href"],
+            response.json()["default_version"]["links"][0]["href"],
             "http://bm.example:6385/v1/"
         );
     }
@@ -204,10 +204,10 @@ proptest! {
             world.enroll("one").await;
             let path = format!("/{}?{query}", path.join("/"));
             let version = format!("1.{minor}");
-            let answer = world
+            let response = world
                 .raw(method, &path, &[("x-openstack-ironic-api-version", &version)], body.unwrap_or_default())
                 .await;
-            assert!(answer.status.as_u16() < 500, "{path}: {answer:?}");
+            assert!(response.status.as_u16() < 500, "{path}: {response:?}");
         });
     }
 }
@@ -357,10 +357,10 @@ proptest! {
                     .collect();
                 let path = path.join("/");
                 let version = ("x-openstack-ironic-api-version", version);
-                let answer = world.raw(method.clone(), &path, &[version], body.clone()).await;
-                assert!(answer.status.as_u16() < 500, "{method} {path} {body}: {answer:?}");
-                if !answer.status.is_success() && answer.status.as_u16() != 304 {
-                    assert!(!answer.fault().is_empty(), "{method} {path} {body}: no text");
+                let response = world.raw(method.clone(), &path, &[version], body.clone()).await;
+                assert!(response.status.as_u16() < 500, "{method} {path} {body}: {response:?}");
+                if !response.status.is_success() && response.status.as_u16() != 304 {
+                    assert!(!response.fault().is_empty(), "{method} {path} {body}: no text");
                 }
             }
         });

@@ -10,15 +10,15 @@ use baton_model::node::logins::{LoginReport, Stage};
 use baton_model::node::provision::Verb;
 use serde_json::{Value, json};
 
-fn entry<'a>(attention: &'a Value, words: &str) -> Option<&'a Value> {
+fn entry<'a>(attention: &'a Value, text: &str) -> Option<&'a Value> {
     let mut entries = attention.as_array().expect("a list").iter();
-    entries.find(|entry| entry["what"].as_str().expect("a text").contains(words))
+    entries.find(|entry| entry["what"].as_str().expect("a text").contains(text))
 }
 
 /// Whether the selector of an entry finds the node `one`.
 async fn selects_one(api: &AdminApi, entry: &Value) -> bool {
-    let words = entry["select"].as_str().expect("a selector");
-    let path = format!("/admin/v1/fleet?select={}", words.replace('=', "%3D"));
+    let selector = entry["select"].as_str().expect("a selector");
+    let path = format!("/admin/v1/fleet?select={}", selector.replace('=', "%3D"));
     get(api, &path).await.to_string().contains("\"one\"")
 }
 

@@ -1,13 +1,13 @@
 //! `baton power`, `baton corrections` and `baton rack`, against the admin endpoint.
 
-use crate::admin::{admin, ask, get};
+use crate::admin::{admin, admin_request, get};
 use crate::auth::{basic, users};
 use crate::policies;
 use crate::world::World;
 use axum::body::Bytes;
 use axum::http::{Method, Request, StatusCode};
 use axum::response::IntoResponse as _;
-use baton_api::{Auth, ServeOptions, answer_operator, serve};
+use baton_api::{Auth, ServeOptions, handle_admin_request, serve};
 use baton_cli::FleetCommand;
 use baton_model::command::{Command, NodeChange};
 use baton_model::ids::NodeId;
@@ -57,13 +57,13 @@ async fn baton_with(world: &World, line: &str, has_bulk_actions: bool) -> String
             if !has_bulk_actions && request.uri().path().contains("/bulk/") {
                 return (StatusCode::NOT_FOUND, r#"{"error":"Unknown path."}"#).into_response();
             }
-            answer_operator(&operators, &api, true, request).await
+            handle_admin_request(&operators, &api, true, request).await
         }
     };
     let options = ServeOptions::default();
     let server = tokio::spawn(serve(listener, respond, options, std::future::pending()));
-    let words = ["baton"].into_iter().chain(line.split(' '));
-    let command = Line::parse_from(words.chain(["--admin", &address])).command;
+    let args = ["baton"].into_iter().chain(line.split(' '));
+    let command = Line::parse_from(args.chain(["--admin", &address])).command;
     let lines = RefCell::new(Vec::new());
     let print = |text: &str| lines.borrow_mut().push(text.to_owned());
     let warn = |text: &str| print(&format!("warning: {text}"));
@@ -99,7 +99,7 @@ async fn post(world: &World, action: &str, login: Option<&str>, body: Value) -> 
     let request = request.body(Full::new(Bytes::from(body.to_string())));
     let is_open = login.is_none();
     let response =
-        answer_operator(&admin(world), &world.api, is_open, request.expect("valid")).await;
+        handle_admin_request(&admin(world), &world.api, is_open, request.expect("valid")).await;
     let status = response.status().as_u16();
     let body = response.into_body().collect().await.expect("complete");
     (
@@ -138,7 +138,7 @@ async fn starts_are_paced_once_all_conductors_know_how() {
             baton(&world, "power on n1").await,
             "1 of 1 machines succeeded"
         );
-        let request = world.owner.asked.lock().expect("fine").pop();
+        let request = world.owner.requests.lock().expect("fine").pop();
         let is_paced = request.expect("one").2 == NodeRequest::PacedPower((PowerRequest::On, None));
         assert_eq!(is_paced, level == LEVEL);
     }
@@ -147,7 +147,7 @@ async fn starts_are_paced_once_all_conductors_know_how() {
 #[tokio::test]
 async fn an_action_stops_after_too_many_failures_and_an_emergency_does_not() {
     let (world, _) = fleet(LEVEL).await;
-    *world.owner.trouble.lock().expect("fine") = Some(Refused::new(403, "no").into());
+    *world.owner.injected_error.lock().expect("fine") = Some(Refused::new(403, "no").into());
     assert_eq!(
         baton(&world, "power off * -y --at-once 1 --failures 1").await,
         "n1: no\nn2: no\nerror: stopped after 2 failures: 0 of 9 machines succeeded"
@@ -226,16 +226,16 @@ async fn an_action_needs_the_credentials_that_a_single_request_needs() {
     let all = json!({"select": "*"});
     let refused = post(&world, "emergency-off", Some("me:wrong"), all.clone()).await;
     assert_eq!(refused.0, 401);
-    assert!(world.owner.asked.lock().expect("fine").is_empty());
+    assert!(world.owner.requests.lock().expect("fine").is_empty());
     let (status, body) = post(&world, "on", Some("me:secret"), all).await;
     assert!(status == 200 && body.contains(r#""done":1"#), "{body}");
 }
 
 #[tokio::test]
 async fn an_emergency_breaks_no_lock_for_a_caller_who_may_not_switch_the_machine() {
-    let world = policies::ruled_with("{}", |_| {}).await;
+    let world = policies::world_with_policy_and_options("{}", |_| {}).await;
     let node = json!({"driver": "fake-hardware"});
-    let created = policies::ask(
+    let created = policies::request_as(
         &world,
         "admin,member,reader",
         Method::POST,
@@ -253,7 +253,7 @@ async fn an_emergency_breaks_no_lock_for_a_caller_who_may_not_switch_the_machine
         let request = Request::post("/admin/v1/bulk/emergency-off").header(name, value);
         let request = request.body(Full::new(Bytes::from_static(br#"{"select": "*"}"#)));
         let response =
-            answer_operator(&admin(&world), &world.api, false, request.expect("valid")).await;
+            handle_admin_request(&admin(&world), &world.api, false, request.expect("valid")).await;
         response.into_body().collect().await.expect("complete");
         let state = world.cluster.state.read();
         assert_eq!(state.node(id).expect("exists").is_locked(), stays_locked);
@@ -330,7 +330,7 @@ async fn held_machines_need_attention_and_each_entry_selects_its_own() {
         list.contains("the brake has stopped") && list.contains("fan 2"),
         "{list}"
     );
-    let (_, metrics) = ask(&api, Method::GET, "/metrics", None).await;
+    let (_, metrics) = admin_request(&api, Method::GET, "/metrics", None).await;
     assert!(String::from_utf8_lossy(&metrics).contains(r#"baton_nodes_held{reason="brake"} 3"#));
 }
 

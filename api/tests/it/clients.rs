@@ -92,23 +92,23 @@ impl Client {
             .stdout(Stdio::piped())
             .spawn()
             .expect("it starts");
-        let answers = BufReader::new(child.stdout.take().expect("piped"));
+        let responses = BufReader::new(child.stdout.take().expect("piped"));
         // The process exits when its stdin is closed.
         Self(Mutex::new((
             child.stdin.take().expect("piped"),
-            answers.lines(),
+            responses.lines(),
         )))
     }
 }
 
 async fn baremetal(client: &Client, arguments: &[&str]) -> String {
-    let (input, answers) = &mut *client.0.lock().await;
+    let (input, responses) = &mut *client.0.lock().await;
     let line = serde_json::to_string(arguments).expect("JSON") + "\n";
     input.write_all(line.as_bytes()).await.expect("it reads");
-    let answer = answers.next_line().await.expect("readable");
-    let answer: Value = serde_json::from_str(&answer.expect("an answer")).expect("JSON");
-    assert_eq!(answer["status"], 0, "baremetal {arguments:?}: {answer}");
-    answer["out"].as_str().expect("a text").to_owned()
+    let response = responses.next_line().await.expect("readable");
+    let response: Value = serde_json::from_str(&response.expect("an answer")).expect("JSON");
+    assert_eq!(response["status"], 0, "baremetal {arguments:?}: {response}");
+    response["out"].as_str().expect("a text").to_owned()
 }
 
 async fn json(client: &Client, arguments: &[&str]) -> Value {
@@ -444,11 +444,11 @@ async fn the_command_line_says_what_is_unavailable_and_tries_again() {
             reason: "The cluster elects a leader.".into(),
             retry_after_s: 1,
         };
-        *owner.trouble.lock().expect("fine") = Some(unavailable());
+        *owner.injected_error.lock().expect("fine") = Some(unavailable());
         let once = ["--max-retries", "1", "node", "power", "on", "one"];
         let output = run(program("baremetal"), &endpoint, &once).await;
-        let words = String::from_utf8_lossy(&output.stderr);
-        assert!(words.contains("The cluster elects a leader."), "{words}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(stderr.contains("The cluster elects a leader."), "{stderr}");
         let often = [
             "--max-retries",
             "20",
@@ -459,16 +459,16 @@ async fn the_command_line_says_what_is_unavailable_and_tries_again() {
             "on",
             "one",
         ];
-        let before = owner.asked.lock().expect("fine").len();
+        let before = owner.requests.lock().expect("fine").len();
         let recovery = async {
-            while owner.asked.lock().expect("fine").len() == before {
+            while owner.requests.lock().expect("fine").len() == before {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
-            *owner.trouble.lock().expect("fine") = None;
+            *owner.injected_error.lock().expect("fine") = None;
         };
         let ((), output) = tokio::join!(recovery, run(program("baremetal"), &endpoint, &often));
-        let words = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{words}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{stderr}");
     })
     .await;
 }

@@ -1,6 +1,6 @@
 //! Power events for Nova, as seen through the API and the admin endpoint.
 
-use crate::admin::{admin, ask};
+use crate::admin::{admin, admin_request};
 use crate::world::World;
 use axum::http::{Method, StatusCode};
 use baton_model::command::{Command, EditNode, EventDone, EventOutcome, NodeChange};
@@ -8,7 +8,7 @@ use baton_model::ids::{NodeId, WallMs};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::{PowerCause, PowerState};
-use baton_model::outbox::Told;
+use baton_model::outbox::Delivery;
 use baton_model::port::node::{Caller, NodeRequest};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -58,13 +58,13 @@ async fn the_compute_service_may_not_undo_a_change_that_it_has_not_heard_of() {
         text.contains("changed to \"power on\" by a request through the API 7 s ago"),
         "{text}"
     );
-    assert!(world.owner.asked.lock().expect("fine").is_empty());
+    assert!(world.owner.requests.lock().expect("fine").is_empty());
     assert_eq!(power("nova", "power on").await.status, StatusCode::ACCEPTED);
     assert_eq!(
         power("admin", "power off").await.status,
         StatusCode::ACCEPTED
     );
-    let asked = world.owner.asked.lock().expect("fine").clone();
+    let asked = world.owner.requests.lock().expect("fine").clone();
     let callers: Vec<Caller> = asked
         .iter()
         .filter_map(|(_, _, request)| match request {
@@ -87,24 +87,24 @@ async fn the_compute_service_sees_no_change_before_it_hears_of_it() {
             ("x-openstack-ironic-api-version", "1.115"),
             ("x-user-name", user),
         ];
-        let answer = world.raw(Method::GET, path, &headers, "").await;
-        let mut answer = json_of(&answer.body);
-        if let Some(first) = answer["nodes"].get_mut(0) {
-            answer = first.take();
+        let response = world.raw(Method::GET, path, &headers, "").await;
+        let mut document = json_of(&response.body);
+        if let Some(first) = document["nodes"].get_mut(0) {
+            document = first.take();
         }
-        answer["power_state"].clone()
+        document["power_state"].clone()
     };
-    let heard = || {
+    let event_delivered = || {
         let state = world.cluster.state.read();
         let event = state.outbox_of(Uuid::from_u128(77)).expect("waits");
         Command::EventsDone(vec![EventDone {
             instance: event.instance,
             seq: event.seq,
-            outcome: EventOutcome::Told(Told::Accepted),
+            outcome: EventOutcome::Told(Delivery::Accepted),
             in_doubt: false,
         }])
     };
-    let first = heard();
+    let first = event_delivered();
     world.cluster.apply(first);
     world.cluster.act(node, change(PowerState::On));
     let paths = [
@@ -117,7 +117,7 @@ async fn the_compute_service_sees_no_change_before_it_hears_of_it() {
         assert_eq!(shown("nova", path).await, "power off", "{path}");
         assert_eq!(shown("admin", path).await, "power on", "{path}");
     }
-    let second = heard();
+    let second = event_delivered();
     world.cluster.apply(second);
     for path in paths {
         assert_eq!(shown("nova", path).await, "power on", "{path}");
@@ -130,7 +130,7 @@ async fn operators_see_what_was_told_what_waits_and_what_is_dead_and_decide_abou
     let (node, instance) = on_instance(&world).await;
     let api = admin(&world);
     let get = async |path: &str| {
-        let (status, body) = ask(&api, Method::GET, path, None).await;
+        let (status, body) = admin_request(&api, Method::GET, path, None).await;
         assert_eq!(status, StatusCode::OK, "{path}");
         json_of(&body)
     };
@@ -171,7 +171,7 @@ async fn operators_see_what_was_told_what_waits_and_what_is_dead_and_decide_abou
     assert_eq!(dead["events"][0]["status_reason"], reason);
     let post = async |what: &str, body: Value| {
         let path = format!("/admin/v1/compute/dead/{what}");
-        ask(&api, Method::POST, &path, Some(body)).await.0
+        admin_request(&api, Method::POST, &path, Some(body)).await.0
     };
     assert_eq!(
         post("resend", json!({"instances": "some"})).await,
@@ -189,7 +189,7 @@ async fn operators_see_what_was_told_what_waits_and_what_is_dead_and_decide_abou
     );
     assert_eq!(get("/admin/v1/compute/dead").await["total"], 0);
 
-    let (_, text) = ask(&api, Method::GET, "/metrics", None).await;
+    let (_, text) = admin_request(&api, Method::GET, "/metrics", None).await;
     let text = String::from_utf8(text.to_vec()).expect("text");
     assert!(text.contains("baton_compute_events_waiting 3"), "{text}");
     assert!(

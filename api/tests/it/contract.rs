@@ -3,7 +3,7 @@
 #[path = "../../../tests/contract/kept.rs"]
 mod kept;
 
-use crate::admin::{admin, ask, get};
+use crate::admin::{admin, admin_request, get};
 use crate::world::World;
 use axum::body::Bytes;
 use axum::http::{Method, Request};
@@ -29,15 +29,15 @@ fn kind(schema: &Value) -> String {
 
 /// Lists the fields of a schema with their types, as in `live.queued: integer`. Optional fields
 /// have a `?`.
-fn fields(schema: &Value, path: &str, told: &mut Vec<String>) {
+fn fields(schema: &Value, path: &str, out: &mut Vec<String>) {
     if !path.is_empty() {
-        told.push(format!("{path}: {}", kind(schema)));
+        out.push(format!("{path}: {}", kind(schema)));
     }
     if schema["items"].is_object() {
-        fields(&schema["items"], &format!("{path}[]"), told);
+        fields(&schema["items"], &format!("{path}[]"), out);
     }
     if schema["additionalProperties"].is_object() {
-        fields(&schema["additionalProperties"], &below(path, "*"), told);
+        fields(&schema["additionalProperties"], &below(path, "*"), out);
     }
     let required: Vec<&str> = list(&schema["required"])
         .iter()
@@ -49,7 +49,7 @@ fn fields(schema: &Value, path: &str, told: &mut Vec<String>) {
         } else {
             "?"
         };
-        fields(field, &below(path, &format!("{name}{mark}")), told);
+        fields(field, &below(path, &format!("{name}{mark}")), out);
     }
 }
 
@@ -103,9 +103,9 @@ async fn is_known(api: &AdminApi, line: &str) -> bool {
         .next()
         .map(|body| serde_json::from_str(body).expect("JSON"));
     let path = path.replace("{node}", "one").replace("{host}", "rack-1");
-    let (status, answer) = ask(api, method, &path, body).await;
-    let told = String::from_utf8_lossy(&answer).into_owned();
-    !matches!(status.as_u16(), 400 | 405) && !told.contains("Unknown path")
+    let (status, response) = admin_request(api, method, &path, body).await;
+    let text = String::from_utf8_lossy(&response).into_owned();
+    !matches!(status.as_u16(), 400 | 405) && !text.contains("Unknown path")
 }
 
 #[tokio::test]
@@ -114,30 +114,30 @@ async fn the_admin_api_keeps_its_requests_and_fields() {
     let document = get(&api, "/admin/v1/openapi.json").await;
     let mut today = BTreeSet::new();
     for (path, methods) in document["paths"].as_object().expect("an object") {
-        for (method, told) in methods.as_object().expect("an object") {
+        for (method, operation) in methods.as_object().expect("an object") {
             let line = format!("{} {path}", method.to_uppercase());
-            let content = &told["requestBody"]["content"]["application/json"]["schema"];
+            let content = &operation["requestBody"]["content"]["application/json"]["schema"];
             if content.is_object() {
                 let bodies = bodies(content).into_iter();
                 today.extend(bodies.map(|body| format!("{line} {body}")));
             } else {
                 today.insert(line.clone());
             }
-            let parameters = list(&told["parameters"]).iter();
+            let parameters = list(&operation["parameters"]).iter();
             let query = parameters.filter(|one| one["in"] == "query");
             today.extend(
                 query.map(|one| format!("{line} ?{}", one["name"].as_str().expect("a name"))),
             );
-            for (form, content) in told["responses"]["200"]["content"]
+            for (form, content) in operation["responses"]["200"]["content"]
                 .as_object()
                 .into_iter()
                 .flatten()
             {
-                let mut fields_told = Vec::new();
-                fields(&content["schema"], "", &mut fields_told);
+                let mut response_fields = Vec::new();
+                fields(&content["schema"], "", &mut response_fields);
                 let form = if form == "application/json" { "" } else { form };
                 today.extend(
-                    fields_told
+                    response_fields
                         .into_iter()
                         .map(|field| format!("{line} -> {form}{field}")),
                 );
@@ -184,7 +184,7 @@ pub(crate) async fn small_cluster() -> (World, AdminApi) {
 #[tokio::test]
 async fn metrics_keep_their_names_and_labels() {
     let (_world, api) = small_cluster().await;
-    let (_, text) = ask(&api, Method::GET, "/metrics", None).await;
+    let (_, text) = admin_request(&api, Method::GET, "/metrics", None).await;
     let text = String::from_utf8_lossy(&text);
     let kinds: BTreeMap<&str, &str> = text
         .lines()
@@ -206,11 +206,11 @@ async fn metrics_keep_their_names_and_labels() {
 #[derive(Parser)]
 struct Line {
     #[command(subcommand)]
-    command: Asked,
+    command: TestedCommand,
 }
 
 #[derive(Subcommand)]
-enum Asked {
+enum TestedCommand {
     #[command(flatten)]
     Fleet(FleetCommand),
     #[command(subcommand)]
@@ -218,7 +218,7 @@ enum Asked {
 }
 
 /// The fields of a document with their kinds.
-fn sample(value: &Value, path: &str, told: &mut BTreeMap<String, &'static str>) {
+fn sample(value: &Value, path: &str, out: &mut BTreeMap<String, &'static str>) {
     let kind = match value {
         Value::Null => "null",
         Value::Bool(_) => "boolean",
@@ -228,13 +228,13 @@ fn sample(value: &Value, path: &str, told: &mut BTreeMap<String, &'static str>) 
         Value::Object(_) => "object",
     };
     if !path.is_empty() {
-        told.insert(path.to_owned(), kind);
+        out.insert(path.to_owned(), kind);
     }
     for item in list(value) {
-        sample(item, &format!("{path}[]"), told);
+        sample(item, &format!("{path}[]"), out);
     }
     for (name, inner) in value.as_object().into_iter().flatten() {
-        sample(inner, &below(path, name), told);
+        sample(inner, &below(path, name), out);
     }
 }
 
@@ -244,13 +244,13 @@ async fn json_for_programs_keeps_its_fields() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound").to_string();
     let (served, options) = (api.clone(), ServeOptions::default());
-    let answer = move |request| {
+    let handler = move |request| {
         let api = served.clone();
         async move { api.handle(request).await }
     };
-    let server = tokio::spawn(serve(listener, answer, options, std::future::pending()));
+    let server = tokio::spawn(serve(listener, handler, options, std::future::pending()));
     let mut today = BTreeMap::new();
-    let mut note = |from: &str, document: &Value| {
+    let mut record = |from: &str, document: &Value| {
         let mut fields = BTreeMap::new();
         sample(document, "", &mut fields);
         let fields = fields.into_iter();
@@ -264,19 +264,21 @@ async fn json_for_programs_keeps_its_fields() {
         "rack --json",
         "cluster status --json",
     ] {
-        let words = ["baton"]
+        let args = ["baton"]
             .into_iter()
             .chain(line.split(' '))
             .chain(["--admin", &address]);
         let printed = Mutex::new(String::new());
         let print = |text: &str| printed.lock().expect("fine").push_str(text);
-        match Line::parse_from(words).command {
-            Asked::Fleet(command) => command.run(&print, &|_| {}).await.expect("it answers"),
-            Asked::Cluster(command) => print(&command.run().await.expect("it answers")),
+        match Line::parse_from(args).command {
+            TestedCommand::Fleet(command) => {
+                command.run(&print, &|_| {}).await.expect("it answers")
+            }
+            TestedCommand::Cluster(command) => print(&command.run().await.expect("it answers")),
         }
         let printed = printed.into_inner().expect("fine");
         let printed = serde_json::from_str(&printed).expect("JSON and nothing else");
-        note(&format!("baton {line}"), &printed);
+        record(&format!("baton {line}"), &printed);
     }
     server.abort();
 
@@ -285,15 +287,15 @@ async fn json_for_programs_keeps_its_fields() {
     let mut next = async |wanted: &str| loop {
         let frame = body.frame().await.expect("not over").expect("no error");
         let text = String::from_utf8(frame.into_data().expect("data").to_vec()).expect("UTF-8");
-        let told = text.strip_prefix(&format!("event: {wanted}\ndata: "));
-        if let Some(data) = told {
+        let payload = text.strip_prefix(&format!("event: {wanted}\ndata: "));
+        if let Some(data) = payload {
             return serde_json::from_str(data.trim()).expect("JSON");
         }
     };
     world.enroll("three").await;
-    note("event node", &next("node").await);
+    record("event node", &next("node").await);
     world.delete("/v1/nodes/three").await.expect(204);
-    note("event gone", &next("gone").await);
+    record("event gone", &next("gone").await);
     let lines = today
         .iter()
         .map(|(path, kind)| format!("{path} {kind}"))

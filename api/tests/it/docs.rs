@@ -39,9 +39,9 @@ async fn every_row_is_routed_and_none_fails() {
             continue;
         }
         let version = ("x-openstack-ironic-api-version", "1.115");
-        let answer = world.raw(method.clone(), &path, &[version], "").await;
-        let status = answer.status.as_u16();
-        assert!(status < 500, "{method} {path}: {status} {answer:?}");
+        let response = world.raw(method.clone(), &path, &[version], "").await;
+        let status = response.status.as_u16();
+        assert!(status < 500, "{method} {path}: {status} {response:?}");
         assert!(status != 405, "{method} {path} is not routed");
         if *state == "full"
             && method == Method::GET
@@ -55,18 +55,18 @@ async fn every_row_is_routed_and_none_fails() {
                 .iter()
                 .any(|end| path.ends_with(end));
             let fine = status == 200 || path.ends_with("/validate") || one || unnamed;
-            assert!(fine, "{method} {path}: {status} {}", answer.fault());
+            assert!(fine, "{method} {path}: {status} {}", response.fault());
         }
         // Below its minimum version, the route is refused.
         let minor: u16 = since.trim_start_matches("1.").parse().expect("a minor");
         if minor > 1 {
             let below = format!("1.{}", minor - 1);
             let version = ("x-openstack-ironic-api-version", below.as_str());
-            let answer = world.raw(method.clone(), &path, &[version], "").await;
+            let response = world.raw(method.clone(), &path, &[version], "").await;
             assert!(
-                matches!(answer.status.as_u16(), 404..=406),
+                matches!(response.status.as_u16(), 404..=406),
                 "{method} {path} at {below}: {}",
-                answer.status
+                response.status
             );
         }
     }

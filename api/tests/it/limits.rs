@@ -109,7 +109,7 @@ async fn the_health_check_needs_a_majority_and_no_login() {
     let document = check(Method::GET, "application/json").await.json();
     assert_eq!(document, json!({"detailed": false, "reasons": ["OK"]}));
     let reason = "no leader".into();
-    *world.cluster.trouble.lock().expect("not poisoned") =
+    *world.cluster.injected_error.lock().expect("not poisoned") =
         Some(ProposeError::Unavailable { reason });
     check(Method::GET, "*/*").await.expect(503);
     check(Method::HEAD, "*/*").await.expect(503);

@@ -106,8 +106,12 @@ async fn items_hold_what_was_asked_for() {
         ("fault=nope", "Unrecognized fault \"nope\""),
         ("instance_uuid=zz", "Expected UUID for instance_uuid: zz"),
     ] {
-        let answer = world.get(&format!("/v1/nodes?{query}")).await.expect(400);
-        assert!(answer.fault().contains(text), "{query}: {}", answer.fault());
+        let response = world.get(&format!("/v1/nodes?{query}")).await.expect(400);
+        assert!(
+            response.fault().contains(text),
+            "{query}: {}",
+            response.fault()
+        );
     }
     world
         .get("/v1/nodes?marker=11111111-2222-3333-4444-555555555555")

@@ -138,5 +138,5 @@ async fn a_vif_that_is_gone_is_refused_without_the_lock_of_a_cleaning() {
     let moves = verbs.map(|verb| NodeChange::Provision { verb, target: None });
     world.cluster.act(id, moves.into());
     world.delete("/v1/nodes/one/vifs/gone").await.expect(400);
-    assert_eq!(*world.owner.asked.lock().expect("not poisoned"), []);
+    assert_eq!(*world.owner.requests.lock().expect("not poisoned"), []);
 }

@@ -1,6 +1,6 @@
 //! Generates `docs/reference/metrics.md` from the response to `GET /metrics`.
 
-use crate::admin::ask;
+use crate::admin::admin_request;
 use crate::contract::small_cluster;
 use crate::generated;
 use axum::http::Method;
@@ -55,7 +55,7 @@ fn families(text: &str) -> BTreeMap<&str, Metric<'_>> {
 #[tokio::test]
 async fn the_metrics_page_is_up_to_date() {
     let (_world, api) = small_cluster().await;
-    let (_, body) = ask(&api, Method::GET, "/metrics", None).await;
+    let (_, body) = admin_request(&api, Method::GET, "/metrics", None).await;
     let text = String::from_utf8_lossy(&body);
     let mut page = INTRODUCTION.to_owned();
     page.extend(families(&text).into_iter().map(|(name, metric)| {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 #[tokio::test]
 async fn a_node_is_created_with_its_defaults() {
     let world = World::new();
-    let answer = world
+    let response = world
         .post(
             "/v1/nodes",
             json!({
@@ -23,10 +23,10 @@ async fn a_node_is_created_with_its_defaults() {
         )
         .await
         .expect(201);
-    let node = answer.json();
+    let node = response.json();
     let uuid = node["uuid"].as_str().expect("a uuid");
     assert_eq!(
-        answer.header("location"),
+        response.header("location"),
         format!("http://bm.example:6385/v1/nodes/{uuid}")
     );
     assert_eq!(node["provision_state"], "enroll");
@@ -76,8 +76,8 @@ async fn reloaded_options_count_for_the_next_request() {
     assert!(next.starts_with("https://metal.example/"), "{next}");
     let three = json!({"driver": "fake-hardware", "name": "three"});
     let refused = world.post("/v1/nodes", three).await.expect(400);
-    let said = String::from_utf8_lossy(&refused.body).into_owned();
-    assert!(said.contains("blue"), "{said}");
+    let text = String::from_utf8_lossy(&refused.body).into_owned();
+    assert!(text.contains("blue"), "{text}");
     let three = json!({"driver": "fake-hardware", "name": "three", "conductor_group": ""});
     let made = world.post("/v1/nodes", three).await.expect(201).json();
     assert_eq!(made["resource_class"], "gold");
@@ -198,9 +198,18 @@ async fn creation_refuses_what_ironic_refuses() {
         (json!([]), 400, "not of type 'object'"),
     ];
     for (body, status, text) in cases {
-        let answer = world.post("/v1/nodes", body.clone()).await;
-        assert_eq!(answer.status.as_u16(), status, "{body}: {}", answer.fault());
-        assert!(answer.fault().contains(text), "{body}: {}", answer.fault());
+        let response = world.post("/v1/nodes", body.clone()).await;
+        assert_eq!(
+            response.status.as_u16(),
+            status,
+            "{body}: {}",
+            response.fault()
+        );
+        assert!(
+            response.fault().contains(text),
+            "{body}: {}",
+            response.fault()
+        );
     }
     // Null is accepted as an empty object, where Ironic responds with 500.
     let fine = json!({"driver": "fake-hardware", "properties": null, "extra": null, "name": null});
@@ -425,9 +434,9 @@ async fn reads_wait_for_a_barrier_and_say_when_there_is_none() {
             reason: "no answer in 5 s".into(),
         },
     ] {
-        *world.cluster.trouble.lock().expect("fine") = Some(error);
-        let answer = world.get("/v1/nodes/one").await.expect(503);
-        assert_eq!(answer.header("retry-after"), "1");
+        *world.cluster.injected_error.lock().expect("fine") = Some(error);
+        let response = world.get("/v1/nodes/one").await.expect(503);
+        assert_eq!(response.header("retry-after"), "1");
         world
             .post("/v1/nodes", json!({"driver": "fake-hardware"}))
             .await

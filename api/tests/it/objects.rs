@@ -305,9 +305,9 @@ async fn allocations_claim_nodes_and_let_them_go() {
         .put(&format!("/v1/nodes/{gold}/traits/CUSTOM_A"), json!({}))
         .await
         .expect(204);
-    let wish = json!({"name": "web", "resource_class": "gold"});
+    let request = json!({"name": "web", "resource_class": "gold"});
     let made = world
-        .post("/v1/allocations", wish.clone())
+        .post("/v1/allocations", request.clone())
         .await
         .expect(201)
         .json();
@@ -319,7 +319,7 @@ async fn allocations_claim_nodes_and_let_them_go() {
     let node = world.get("/v1/nodes/web").await.json();
     assert_eq!(node["allocation_uuid"], shown["uuid"]);
     assert_eq!(node["instance_uuid"], shown["uuid"]);
-    let taken = world.post("/v1/allocations", wish).await.expect(409);
+    let taken = world.post("/v1/allocations", request).await.expect(409);
     assert_eq!(taken.fault(), "An allocation with name web already exists.");
     let by_node = world
         .get("/v1/nodes/web/allocation")
@@ -328,7 +328,7 @@ async fn allocations_claim_nodes_and_let_them_go() {
         .json();
     assert_eq!(by_node["name"], "web");
     // An allocation that no node satisfies ends in an error with Ironic's text.
-    for (wish, why) in [
+    for (request, reason) in [
         (
             json!({"resource_class": "gold", "traits": ["CUSTOM_B"]}),
             "no suitable nodes have the requested traits CUSTOM_B",
@@ -342,7 +342,11 @@ async fn allocations_claim_nodes_and_let_them_go() {
             "none of the requested nodes are available",
         ),
     ] {
-        let made = world.post("/v1/allocations", wish).await.expect(201).json();
+        let made = world
+            .post("/v1/allocations", request)
+            .await
+            .expect(201)
+            .json();
         let id = made["uuid"].as_str().expect("a uuid");
         let failed = world
             .get(&format!("/v1/allocations/{id}"))
@@ -353,7 +357,7 @@ async fn allocations_claim_nodes_and_let_them_go() {
         assert!(
             failed["last_error"]
                 .as_str()
-                .is_some_and(|text| text.contains(why)),
+                .is_some_and(|text| text.contains(reason)),
             "{failed}"
         );
         world
@@ -361,8 +365,12 @@ async fn allocations_claim_nodes_and_let_them_go() {
             .await
             .expect(204);
     }
-    let wish = json!({"resource_class": "gold", "traits": ["CUSTOM_A"]});
-    let made = world.post("/v1/allocations", wish).await.expect(201).json();
+    let request = json!({"resource_class": "gold", "traits": ["CUSTOM_A"]});
+    let made = world
+        .post("/v1/allocations", request)
+        .await
+        .expect(201)
+        .json();
     let list = world
         .get("/v1/allocations?state=active&resource_class=gold")
         .await

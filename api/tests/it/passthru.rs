@@ -19,8 +19,8 @@ async fn world() -> World {
 }
 
 fn commands(world: &World) -> Vec<BmcCommand> {
-    let asked = world.owner.asked.lock().expect("not poisoned");
-    let commands = asked.iter().filter_map(|(_, _, request)| match request {
+    let requests = world.owner.requests.lock().expect("not poisoned");
+    let commands = requests.iter().filter_map(|(_, _, request)| match request {
         NodeRequest::Command(command) => Some(command.clone()),
         _ => None,
     });

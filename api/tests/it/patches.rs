@@ -5,7 +5,7 @@ use baton_model::node::provision::ProvisionState;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-async fn patch(world: &World, ops: Value) -> crate::world::Answer {
+async fn patch(world: &World, ops: Value) -> crate::world::TestResponse {
     world.patch("/v1/nodes/one", ops).await
 }
 
@@ -288,9 +288,18 @@ async fn refusals_have_ironics_status() {
         ),
     ];
     for (ops, status, text) in cases {
-        let answer = patch(&world, ops.clone()).await;
-        assert_eq!(answer.status.as_u16(), status, "{ops}: {}", answer.fault());
-        assert!(answer.fault().contains(text), "{ops}: {}", answer.fault());
+        let response = patch(&world, ops.clone()).await;
+        assert_eq!(
+            response.status.as_u16(),
+            status,
+            "{ops}: {}",
+            response.fault()
+        );
+        assert!(
+            response.fault().contains(text),
+            "{ops}: {}",
+            response.fault()
+        );
     }
     let node = world.get("/v1/nodes/one").await.json();
     assert_eq!(
@@ -397,8 +406,8 @@ async fn patches_at_once_lose_nothing() {
         let ops = json!([{"op": "add", "path": format!("/extra/k{n}"), "value": n}]);
         patch(&world, ops)
     });
-    for answer in futures_util::future::join_all(patches).await {
-        answer.expect(200);
+    for response in futures_util::future::join_all(patches).await {
+        response.expect(200);
     }
     let extra = world.get("/v1/nodes/one").await.json()["extra"].clone();
     assert_eq!(extra.as_object().map(serde_json::Map::len), Some(12));
@@ -422,14 +431,14 @@ async fn busy_nodes_are_not_patched() {
         .expect("exists")
         .provision_state;
     assert_eq!(state, ProvisionState::Cleaning);
-    let answer = patch(
+    let response = patch(
         &world,
         json!([{"op": "add", "path": "/extra/a", "value": 1}]),
     )
     .await
     .expect(409);
     assert_eq!(
-        answer.fault(),
+        response.fault(),
         format!("Node {id} can not be updated while a state transition is in progress.")
     );
 }
@@ -517,10 +526,10 @@ proptest! {
                 .collect();
             let before = world.get("/v1/nodes/one").await.json();
             let uuid = before["uuid"].as_str().expect("a uuid").to_owned();
-            let answer = patch(&world, json!(ops)).await;
-            assert!(answer.status.as_u16() < 500, "{ops:?}: {answer:?}");
+            let response = patch(&world, json!(ops)).await;
+            assert!(response.status.as_u16() < 500, "{ops:?}: {response:?}");
             let after = world.get(&format!("/v1/nodes/{uuid}")).await.expect(200).json();
-            if !answer.status.is_success() {
+            if !response.status.is_success() {
                 assert_eq!(before, after, "a refused patch changed something: {ops:?}");
             }
         });

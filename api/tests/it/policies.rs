@@ -1,7 +1,7 @@
 //! Authorization with the rules of a policy file. The fake Keystone parses each token as a
 //! description of its user.
 
-use crate::world::{Answer, World};
+use crate::world::{TestResponse, World};
 use axum::http::Method;
 use baton_api::{ApiOptions, Auth, Policy, compatibility};
 use baton_config::sections::KeystoneSection;
@@ -35,7 +35,7 @@ fn token(text: &str) -> Value {
     json!({ "token": token })
 }
 
-async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
+async fn serve_token(mut stream: TcpStream) -> std::io::Result<()> {
     let mut request = Vec::new();
     while !request.ends_with(b"\r\n\r\n") {
         request.push(stream.read_u8().await?);
@@ -53,17 +53,20 @@ async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
 }
 
 /// Returns a cluster with Keystone authentication and these policy rules.
-async fn ruled(rules: &str) -> World {
-    ruled_with(rules, |_| {}).await
+async fn world_with_policy(rules: &str) -> World {
+    world_with_policy_and_options(rules, |_| {}).await
 }
 
 /// Like `ruled`, with changed options.
-pub(crate) async fn ruled_with(rules: &str, change: impl FnOnce(&mut ApiOptions)) -> World {
+pub(crate) async fn world_with_policy_and_options(
+    rules: &str,
+    change: impl FnOnce(&mut ApiOptions),
+) -> World {
     let keystone = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = keystone.local_addr().expect("bound");
     tokio::spawn(async move {
         while let Ok((stream, _)) = keystone.accept().await {
-            tokio::spawn(answer(stream));
+            tokio::spawn(serve_token(stream));
         }
     });
     let file = tempfile::NamedTempFile::new().expect("a file");
@@ -71,7 +74,7 @@ pub(crate) async fn ruled_with(rules: &str, change: impl FnOnce(&mut ApiOptions)
     let mut config = Config::load(None, &Environment::empty()).expect("valid");
     config.oslo_policy.policy_file = Some(file.path().to_owned());
     let policy = Policy::load(&config).expect("good rules");
-    World::ruled(policy, |options| {
+    World::with_policy(policy, |options| {
         options.auth = Auth::Keystone(KeystoneSection {
             auth_url: Some(format!("http://{address}")),
             ..KeystoneSection::default()
@@ -80,13 +83,13 @@ pub(crate) async fn ruled_with(rules: &str, change: impl FnOnce(&mut ApiOptions)
     })
 }
 
-pub(crate) async fn ask(
+pub(crate) async fn request_as(
     world: &World,
     who: &str,
     method: Method,
     path: &str,
     body: Value,
-) -> Answer {
+) -> TestResponse {
     let headers = [
         ("x-openstack-ironic-api-version", "1.112"),
         ("x-auth-token", who),
@@ -106,19 +109,19 @@ async fn node(world: &World, who: &str, fields: Value) -> String {
     let mut body = json!({"driver": "fake-hardware"});
     let all = body.as_object_mut().expect("an object");
     all.extend(fields.as_object().expect("an object").clone());
-    let made = ask(world, who, Method::POST, "/v1/nodes", body).await;
+    let made = request_as(world, who, Method::POST, "/v1/nodes", body).await;
     let made = made.expect(201).json();
     made["uuid"].as_str().expect("a uuid").to_owned()
 }
 
-async fn provision(world: &World, who: &str, node: &str, body: Value) -> Answer {
+async fn provision(world: &World, who: &str, node: &str, body: Value) -> TestResponse {
     let path = format!("/v1/nodes/{node}/states/provision");
-    ask(world, who, Method::PUT, &path, body).await
+    request_as(world, who, Method::PUT, &path, body).await
 }
 
 #[tokio::test]
 async fn secrets_in_urls_and_settings_are_for_those_who_may_write_them() {
-    let world = ruled("{}").await;
+    let world = world_with_policy("{}").await;
     let url = "http://u:hunter2@h/disk?sig=hunter3";
     let fields = json!({"owner": "p1", "lessee": "p2", "instance_info": {"image_source": url}});
     let id = node(&world, ADMIN, fields).await;
@@ -126,7 +129,7 @@ async fn secrets_in_urls_and_settings_are_for_those_who_may_write_them() {
     let step =
         json!({"interface": "bios", "step": "apply_configuration", "args": settings, "order": 1});
     let runbook = json!({"name": "CUSTOM_R", "steps": [step], "owner": "p2"});
-    let made = ask(&world, ADMIN, Method::POST, "/v1/runbooks", runbook).await;
+    let made = request_as(&world, ADMIN, Method::POST, "/v1/runbooks", runbook).await;
     made.expect(201);
     let masked = "http://******@h/disk?******";
     for (who, source, setting) in [
@@ -136,7 +139,7 @@ async fn secrets_in_urls_and_settings_are_for_those_who_may_write_them() {
         ("reader", masked, "******"),
     ] {
         let get = async |path: &str| {
-            ask(&world, who, Method::GET, path, Value::Null)
+            request_as(&world, who, Method::GET, path, Value::Null)
                 .await
                 .json()
         };
@@ -150,7 +153,7 @@ async fn secrets_in_urls_and_settings_are_for_those_who_may_write_them() {
     world.cluster.act(NodeId(id.parse().unwrap()), vec![error]);
     let path = format!("/v1/nodes/{id}/history?detail=true");
     for (who, shown) in [(ADMIN, masked), ("reader@p1", "http://******")] {
-        let rows = ask(&world, who, Method::GET, &path, Value::Null).await;
+        let rows = request_as(&world, who, Method::GET, &path, Value::Null).await;
         let event = &rows.json()["history"][0]["event"];
         assert_eq!(*event, format!("no image at {shown}"));
     }
@@ -158,7 +161,7 @@ async fn secrets_in_urls_and_settings_are_for_those_who_may_write_them() {
 
 #[tokio::test]
 async fn the_volume_connectors_of_a_project_go_with_its_lease() {
-    let world = ruled("").await;
+    let world = world_with_policy("").await;
     let level = baton_model::command::Command::RaiseLevel(3);
     world.cluster.apply(level);
     let id = node(&world, ADMIN, json!({"owner": "green", "lessee": "blue"})).await;
@@ -168,22 +171,22 @@ async fn the_volume_connectors_of_a_project_go_with_its_lease() {
     let (all, lessee) = ("/v1/volume/connectors", format!("/v1/nodes/{id}"));
     for (who, name) in [(ADMIN, "operator"), (green, "owner"), (blue, "lessee")] {
         let body = json!({"node_uuid": id, "type": "iqn", "connector_id": name});
-        let made = ask(&world, who, Method::POST, all, body).await;
+        let made = request_as(&world, who, Method::POST, all, body).await;
         let made = made.expect(201).json();
         assert!(!made.to_string().contains("authors"), "{made}");
         // Editing `extra` does not change the connector's author.
         let remark = json!([{"op": "add", "path": "/extra/a", "value": 1}]);
         let path = format!("{all}/{}", made["uuid"].as_str().expect("a uuid"));
         let other = if who == blue { ADMIN } else { blue };
-        ask(&world, other, Method::PATCH, &path, remark)
+        request_as(&world, other, Method::PATCH, &path, remark)
             .await
             .expect(200);
     }
     let red = json!([{"op": "add", "path": "/lessee", "value": "red"}]);
-    ask(&world, ADMIN, Method::PATCH, &lessee, red)
+    request_as(&world, ADMIN, Method::PATCH, &lessee, red)
         .await
         .expect(200);
-    let left = ask(&world, ADMIN, Method::GET, all, Value::Null)
+    let left = request_as(&world, ADMIN, Method::GET, all, Value::Null)
         .await
         .json();
     let left = left["connectors"].as_array().expect("a list").iter();
@@ -193,7 +196,7 @@ async fn the_volume_connectors_of_a_project_go_with_its_lease() {
 
 #[tokio::test]
 async fn steps_can_be_left_to_runbooks() {
-    let world = ruled(
+    let world = world_with_policy(
         "baremetal:node:set_provision_state:clean_steps: '!'\n\
          baremetal:node:set_provision_state:service_steps: rule:system_admin\n\
          baremetal:step:execute:bios.factory_reset: rule:system_admin\n",
@@ -212,7 +215,7 @@ async fn steps_can_be_left_to_runbooks() {
     // A runbook of the operators may contain any step. One of a project may not.
     let put = format!("/v1/nodes/{id}/traits");
     let traits = json!({"traits": ["CUSTOM_WIPE", "CUSTOM_OURS"]});
-    ask(&world, ADMIN, Method::PUT, &put, traits)
+    request_as(&world, ADMIN, Method::PUT, &put, traits)
         .await
         .expect(204);
     let mut ordered = step.clone();
@@ -225,7 +228,7 @@ async fn steps_can_be_left_to_runbooks() {
         if public {
             body["public"] = true.into();
         }
-        ask(&world, who, Method::POST, "/v1/runbooks", body)
+        request_as(&world, who, Method::POST, "/v1/runbooks", body)
             .await
             .expect(201);
     }
@@ -239,8 +242,8 @@ async fn steps_can_be_left_to_runbooks() {
 }
 
 #[tokio::test]
-async fn who_is_excluded_stays_out() {
-    let world = ruled(
+async fn callers_excluded_by_not_are_refused() {
+    let world = world_with_policy(
         "baremetal:node:set_power_state: role:member and not user_domain_id:contractors\n\
          baremetal:node:set_boot_device: role:member and not 'critical':%(node.owner)s\n",
     )
@@ -249,7 +252,7 @@ async fn who_is_excluded_stays_out() {
     let other = node(&world, ADMIN, json!({"owner": "p1"})).await;
     let power = async |who: &str, id: &str| {
         let path = format!("/v1/nodes/{id}/states/power");
-        ask(
+        request_as(
             &world,
             who,
             Method::PUT,
@@ -268,7 +271,7 @@ async fn who_is_excluded_stays_out() {
     let boot = async |id: &str| {
         let path = format!("/v1/nodes/{id}/management/boot_device");
         let device = json!({"boot_device": "pxe"});
-        ask(&world, MEMBER, Method::PUT, &path, device).await
+        request_as(&world, MEMBER, Method::PUT, &path, device).await
     };
     boot(&id).await.expect(403);
     boot(&other).await.expect(204);
@@ -276,13 +279,13 @@ async fn who_is_excluded_stays_out() {
 
 /// A caller who is limited to the own project's resources reaches no other resources, on any route.
 #[tokio::test]
-async fn every_route_asks_whose_it_is() {
+async fn every_route_checks_the_owner() {
     let mut rules = String::new();
     for action in Policy::default().actions() {
-        let his = ["node", "allocation", "runbook"].map(|of| format!("project_id:%({of}.owner)s"));
-        writeln!(rules, "{action}: {}", his.join(" or ")).expect("a string");
+        let own = ["node", "allocation", "runbook"].map(|of| format!("project_id:%({of}.owner)s"));
+        writeln!(rules, "{action}: {}", own.join(" or ")).expect("a string");
     }
-    let world = ruled(&rules).await;
+    let world = world_with_policy(&rules).await;
     let foreign = node(&world, "reader@p2", json!({"name": "foreign"})).await;
     for row in compatibility().lines() {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
@@ -301,11 +304,11 @@ async fn every_route_asks_whose_it_is() {
         } else {
             json!({"target": "power on"})
         };
-        let got = ask(&world, "reader@p1", method.clone(), &path, body).await;
+        let got = request_as(&world, "reader@p1", method.clone(), &path, body).await;
         let text = String::from_utf8_lossy(&got.body);
-        let is_told = text.contains("\"name\":\"foreign\"") || text.contains("power_state");
+        let is_leaked = text.contains("\"name\":\"foreign\"") || text.contains("power_state");
         let is_done = !method.is_safe() && got.status.is_success();
-        assert!(!is_told && !is_done, "{method} {path}: {got:?}");
+        assert!(!is_leaked && !is_done, "{method} {path}: {got:?}");
         if path.contains(&foreign) && !path.contains("heartbeat") {
             assert!(!got.status.is_success(), "{method} {path}: {got:?}");
         }
@@ -314,7 +317,7 @@ async fn every_route_asks_whose_it_is() {
 
 #[tokio::test]
 async fn the_link_to_a_bmc_is_only_for_those_who_may_see_its_address() {
-    let world = ruled("baremetal:node:get:driver_info: rule:system_admin\n").await;
+    let world = world_with_policy("baremetal:node:get:driver_info: rule:system_admin\n").await;
     world
         .cluster
         .apply(baton_model::command::Command::RaiseLevel(2));
@@ -325,14 +328,14 @@ async fn the_link_to_a_bmc_is_only_for_those_who_may_see_its_address() {
         node(&world, ADMIN, fields).await
     );
     for (who, url) in [(ADMIN, Some("https://bmc/")), ("member,reader@p1", None)] {
-        let shown = ask(&world, who, Method::GET, &path, Value::Null).await;
+        let shown = request_as(&world, who, Method::GET, &path, Value::Null).await;
         assert_eq!(shown.expect(200).json()["console_info"]["url"], json!(url));
     }
 }
 
 #[tokio::test]
 async fn reading_a_console_and_typing_on_it_are_two_rights() {
-    let world = ruled("baremetal:node:set_console_state: rule:system_admin\n").await;
+    let world = world_with_policy("baremetal:node:set_console_state: rule:system_admin\n").await;
     let id = node(&world, ADMIN, json!({"owner": "p1", "lessee": "p2"})).await;
     let path = |end: &str| format!("/v1/nodes/{id}/states/console/{end}");
     // An authorized caller gets 400, because the console is not enabled.
@@ -344,12 +347,12 @@ async fn reading_a_console_and_typing_on_it_are_two_rights() {
         ("member,reader@p3", 404, 403),
     ] {
         for end in ["output", "history"] {
-            ask(&world, who, Method::GET, &path(end), Value::Null)
+            request_as(&world, who, Method::GET, &path(end), Value::Null)
                 .await
                 .expect(reads);
         }
         let keys = json!({"cursor": "1-0", "keystrokes": "x"});
-        ask(&world, who, Method::POST, &path("input"), keys)
+        request_as(&world, who, Method::POST, &path("input"), keys)
             .await
             .expect(types);
     }

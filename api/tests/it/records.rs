@@ -170,8 +170,8 @@ async fn an_instance_has_only_traits_of_its_node() {
         world.patch("/v1/nodes/one", patch).await.expect(200);
         let refused = world.put(put, json!({"target": "active"})).await;
         assert!(refused.expect(400).fault().contains("traits"), "{traits}");
-        let told = world.get("/v1/nodes/one/validate").await.json();
-        assert_eq!(told["deploy"]["result"], false, "{told}");
+        let validation = world.get("/v1/nodes/one/validate").await.json();
+        assert_eq!(validation["deploy"]["result"], false, "{validation}");
     }
     world
         .put("/v1/nodes/one/traits/CUSTOM_A", json!({}))

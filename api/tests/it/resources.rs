@@ -115,8 +115,8 @@ async fn empty_collections_are_empty_lists() {
         ("/v1/nodes/one/history", "history"),
         ("/v1/nodes/one/vifs", "vifs"),
     ] {
-        let answer = world.get(path).await.expect(200).json();
-        assert_eq!(answer[key], json!([]), "{path}");
+        let document = world.get(path).await.expect(200).json();
+        assert_eq!(document[key], json!([]), "{path}");
     }
     for path in [
         "/v1/ports?node=none",
@@ -260,19 +260,19 @@ async fn bios_settings_and_firmware_are_shown_as_the_bmc_told_them() {
     let node = world.enroll("one").await;
     let empty = world.get("/v1/nodes/one/bios").await.expect(200).json();
     assert_eq!(empty, json!({"bios": []}));
-    let told = |kind, body: Value| {
+    let store_findings = |kind, body: Value| {
         let body = Json::from_map(body.as_object().expect("an object"));
         let change = NodeChange::Findings { kind, body };
         world.cluster.act(node, vec![change]);
     };
-    told(
+    store_findings(
         Kind::Bios,
         json!({"BootMode": {"value": "Uefi"}, "Cores": {"value": "8"}}),
     );
     let version =
         |number: &str| json!({"bmc": {"initial_version": number, "current_version": number}});
-    told(Kind::Firmware, version("1.0"));
-    told(Kind::Firmware, version("2.0"));
+    store_findings(Kind::Firmware, version("1.0"));
+    store_findings(Kind::Firmware, version("2.0"));
 
     let list = world.get("/v1/nodes/one/bios").await.expect(200).json();
     assert_eq!(list["bios"][0]["name"], "BootMode");

@@ -4,8 +4,8 @@
 
 mod properties;
 
-use crate::policies::{ADMIN, ask, ruled_with};
-use crate::world::{Answer, World};
+use crate::policies::{ADMIN, request_as, world_with_policy_and_options};
+use crate::world::{TestResponse, World};
 use axum::http::Method;
 use baton_model::authority::authors;
 use baton_model::authority::cables::other_user;
@@ -52,7 +52,7 @@ fn project(name: &str) -> Tenant {
 
 impl Site {
     async fn with(rules: &str, level: u32) -> Self {
-        let world = ruled_with(rules, |options| {
+        let world = world_with_policy_and_options(rules, |options| {
             options.provided.networks = true;
             options.provided.images = true;
         });
@@ -65,8 +65,8 @@ impl Site {
         Self::with("{}", LEVEL).await
     }
 
-    async fn post(&self, who: &str, path: &str, body: Value) -> Answer {
-        ask(&self.0, who, Method::POST, &format!("/v1/{path}"), body).await
+    async fn post(&self, who: &str, path: &str, body: Value) -> TestResponse {
+        request_as(&self.0, who, Method::POST, &format!("/v1/{path}"), body).await
     }
 
     async fn create(&self, who: &str, path: &str, body: Value) -> String {
@@ -74,14 +74,14 @@ impl Site {
         made["uuid"].as_str().expect("a uuid").to_owned()
     }
 
-    async fn set(&self, who: &str, item: &str, path: &str, value: Value) -> Answer {
+    async fn set(&self, who: &str, item: &str, path: &str, value: Value) -> TestResponse {
         let patch = json!([{"op": "add", "path": format!("/{path}"), "value": value}]);
-        ask(&self.0, who, Method::PATCH, &format!("/v1/{item}"), patch).await
+        request_as(&self.0, who, Method::PATCH, &format!("/v1/{item}"), patch).await
     }
 
-    async fn provision(&self, who: &str, node: &Machine, body: Value) -> Answer {
+    async fn provision(&self, who: &str, node: &Machine, body: Value) -> TestResponse {
         let path = format!("/v1/{}/states/provision", node.path);
-        ask(&self.0, who, Method::PUT, &path, body).await
+        request_as(&self.0, who, Method::PUT, &path, body).await
     }
 
     /// A machine that the operator has enrolled, with its BMC, cable and VLAN.
@@ -269,11 +269,11 @@ async fn what_belongs_to_no_project_is_reserved_unless_the_policy_allows_it() {
     for (rules, may) in [("{}".to_owned(), false), (allowing.concat(), true)] {
         let site = Site::with(&rules, LEVEL).await;
         let Machine { id, path, port } = &site.machine(1, "owner", "red").await;
-        let check = |answer: Answer, what: &str| {
+        let check = |response: TestResponse, what: &str| {
             let expected = if may { 200..=202 } else { 403..=403 };
             assert!(
-                expected.contains(&answer.status.as_u16()),
-                "{what}: {answer:?}"
+                expected.contains(&response.status.as_u16()),
+                "{what}: {response:?}"
             );
         };
         let uuid = |last: u8| json!(format!("00000000-0000-4000-8000-00000000000{last}"));
@@ -540,7 +540,7 @@ async fn the_next_project_gets_the_image_of_the_operator_but_no_config_drive() {
             {"op": "add", "path": "/instance_info/root_gb", "value": 2},
         ]);
         let path = format!("/v1/{}", node.path);
-        let shown = ask(&site.0, ADMIN, Method::PATCH, &path, patch).await;
+        let shown = request_as(&site.0, ADMIN, Method::PATCH, &path, patch).await;
         assert_eq!(shown.expect(200).json()["instance_info"], expected);
     }
 }

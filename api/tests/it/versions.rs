@@ -46,19 +46,19 @@ async fn every_routed_reply_carries_version_and_request_id() {
         "/nodes",
         "/v1/nope",
     ] {
-        let answer = world.raw(Method::GET, path, &[(OWN, "1.72")], "").await;
+        let response = world.raw(Method::GET, path, &[(OWN, "1.72")], "").await;
         assert_eq!(
-            answer.header("x-openstack-ironic-api-minimum-version"),
+            response.header("x-openstack-ironic-api-minimum-version"),
             "1.1"
         );
         assert_eq!(
-            answer.header("x-openstack-ironic-api-maximum-version"),
+            response.header("x-openstack-ironic-api-maximum-version"),
             "1.115"
         );
-        assert_eq!(answer.header(OWN), "1.72", "{path}");
-        let id = answer.header("openstack-request-id");
+        assert_eq!(response.header(OWN), "1.72", "{path}");
+        let id = response.header("openstack-request-id");
         assert!(id.starts_with("req-") && id.len() == 40, "{id}");
-        assert_eq!(answer.header("x-openstack-request-id"), id);
+        assert_eq!(response.header("x-openstack-request-id"), id);
     }
     let outside = world
         .raw(Method::GET, "/v2/nodes", &[], "")
@@ -88,16 +88,16 @@ async fn unserved_versions_get_406_with_the_range() {
         ),
     ];
     for (version, text) in cases {
-        let answer = world
+        let response = world
             .raw(Method::GET, "/v1/nodes", &[(OWN, version)], "")
             .await
             .expect(406);
-        assert_eq!(answer.fault(), text);
+        assert_eq!(response.fault(), text);
         assert_eq!(
-            answer.header("x-openstack-ironic-api-maximum-version"),
+            response.header("x-openstack-ironic-api-maximum-version"),
             "1.115"
         );
-        assert_eq!(answer.header(OWN), "");
+        assert_eq!(response.header(OWN), "");
     }
 }
 
@@ -261,8 +261,8 @@ async fn paths_come_in_many_forms() {
         (Method::GET, "/v1/nope", 404),
         (Method::POST, "/v1", 405),
     ] {
-        let answer = world.raw(method.clone(), path, &[], "").await;
-        assert_eq!(answer.status.as_u16(), status, "{method} {path}");
+        let response = world.raw(method.clone(), path, &[], "").await;
+        assert_eq!(response.status.as_u16(), status, "{method} {path}");
     }
     let html = world
         .raw(Method::GET, "/v1/nodes", &[("accept", "text/html")], "")

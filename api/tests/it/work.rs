@@ -11,24 +11,24 @@ use serde_json::json;
 async fn power_requests_reach_the_owner_with_their_request_id() {
     let world = World::new();
     let id = world.enroll("one").await;
-    let answer = world
+    let response = world
         .put(
             "/v1/nodes/one/states/power",
             json!({"target": "power on", "timeout": "30"}),
         )
         .await
         .expect(202);
-    assert!(answer.body.is_empty() && answer.header("content-type").is_empty());
+    assert!(response.body.is_empty() && response.header("content-type").is_empty());
     assert_eq!(
-        answer.header("location"),
+        response.header("location"),
         "http://bm.example:6385/v1/nodes/one/states"
     );
-    let asked = world.owner.asked.lock().expect("fine").clone();
-    let [(node, request_id, request)] = asked.as_slice() else {
-        panic!("{asked:?}");
+    let requests = world.owner.requests.lock().expect("fine").clone();
+    let [(node, request_id, request)] = requests.as_slice() else {
+        panic!("{requests:?}");
     };
     assert_eq!(*node, id);
-    assert_eq!(&*request_id.0, answer.header("openstack-request-id"));
+    assert_eq!(&*request_id.0, response.header("openstack-request-id"));
     assert_eq!(
         *request,
         NodeRequest::Power {
@@ -76,8 +76,8 @@ async fn power_requests_are_checked() {
             400,
         ),
     ] {
-        let answer = world.put(path, body.clone()).await;
-        assert_eq!(answer.status.as_u16(), status, "{path} {body}");
+        let response = world.put(path, body.clone()).await;
+        assert_eq!(response.status.as_u16(), status, "{path} {body}");
     }
     world
         .patch(
@@ -137,7 +137,7 @@ async fn what_the_owner_says_reaches_the_client() {
     let world = World::new();
     let id = world.enroll("one").await;
     let put = || world.put("/v1/nodes/one/states/power", json!({"target": "power on"}));
-    *world.owner.trouble.lock().expect("fine") =
+    *world.owner.injected_error.lock().expect("fine") =
         Some(NodeError::Refused(Refused::locked(id, "rack-1")));
     let locked = put().await.expect(409);
     assert_eq!(
@@ -146,14 +146,14 @@ async fn what_the_owner_says_reaches_the_client() {
             "Node {id} is locked by host rack-1, please retry after the current operation is completed."
         )
     );
-    *world.owner.trouble.lock().expect("fine") = Some(NodeError::Unavailable {
+    *world.owner.injected_error.lock().expect("fine") = Some(NodeError::Unavailable {
         reason: "Requested action cannot be performed due to lack of free conductor workers."
             .into(),
         retry_after_s: 7,
     });
     let busy = put().await.expect(503);
     assert_eq!(busy.header("retry-after"), "7");
-    *world.owner.trouble.lock().expect("fine") = Some(NodeError::NotOwner(None));
+    *world.owner.injected_error.lock().expect("fine") = Some(NodeError::NotOwner(None));
     assert_eq!(put().await.expect(503).header("retry-after"), "1");
 }
 
@@ -283,14 +283,14 @@ async fn bodies_of_verbs_are_checked() {
             202,
         ),
     ] {
-        let answer = world
+        let response = world
             .put(&format!("/v1/nodes/{node}/states/provision"), body.clone())
             .await;
         assert_eq!(
-            answer.status.as_u16(),
+            response.status.as_u16(),
             status,
             "{node} {body}: {}",
-            String::from_utf8_lossy(&answer.body)
+            String::from_utf8_lossy(&response.body)
         );
     }
 }
@@ -330,8 +330,8 @@ async fn edits_wait_for_the_lock_and_then_get_ironics_409() {
             outcome: None,
         }));
     };
-    let (answer, ()) = tokio::join!(world.patch("/v1/nodes/one", claim), release);
-    answer.expect(200);
+    let (response, ()) = tokio::join!(world.patch("/v1/nodes/one", claim), release);
+    response.expect(200);
 }
 
 #[tokio::test(start_paused = true)]

@@ -27,8 +27,8 @@ use baton_model::port::BoxFuture;
 use baton_model::port::agent::Drives;
 use baton_model::port::cluster::{ChangeSink, ProposeError, Proposer};
 use baton_model::port::compute::Notifier;
-use baton_model::port::console::{ConsoleAnswer, ConsoleRequest};
-use baton_model::port::node::{NodeAnswer, NodeError, NodeGateway, NodeLive, NodeRequest};
+use baton_model::port::console::{ConsoleRequest, ConsoleResponse};
+use baton_model::port::node::{NodeError, NodeGateway, NodeLive, NodeRequest, NodeResponse};
 use baton_model::state::{ClusterState, StateView};
 use http_body_util::{BodyExt, Full};
 use serde_json::Value;
@@ -43,9 +43,9 @@ pub(crate) const ME: Session = Session {
 };
 
 /// Accepts every config drive except the string `contraband`.
-pub(crate) struct Customs;
+pub(crate) struct FakeDrives;
 
-impl Drives for Customs {
+impl Drives for FakeDrives {
     fn check(&self, drive: Value) -> BoxFuture<'static, Result<(), Box<str>>> {
         let is_fine = drive != "contraband";
         Box::pin(async move { is_fine.then_some(()).ok_or_else(|| "not allowed".into()) })
@@ -57,14 +57,14 @@ impl Drives for Customs {
 }
 
 /// A notifier that never delivers an event.
-pub(crate) struct Told(pub(crate) StateView);
+pub(crate) struct FakeNotifier(pub(crate) StateView);
 
-impl Notifier for Told {
-    fn contradiction(&self, instance: Uuid, wish: PowerRequest) -> Option<Contradiction> {
+impl Notifier for FakeNotifier {
+    fn contradiction(&self, instance: Uuid, request: PowerRequest) -> Option<Contradiction> {
         let state = self.0.read();
         let event = state.outbox_of(instance)?;
         let age = Duration::from_secs(7);
-        (event.state != wish.target()).then_some(Contradiction {
+        (event.state != request.target()).then_some(Contradiction {
             state: event.state,
             cause: event.cause,
             age,
@@ -90,7 +90,7 @@ pub(crate) struct Cluster {
     pub(crate) state: StateView,
     pub(crate) changes: Arc<Changes>,
     index: Mutex<u64>,
-    pub(crate) trouble: Mutex<Option<ProposeError>>,
+    pub(crate) injected_error: Mutex<Option<ProposeError>>,
     pub(crate) barriers: AtomicU64,
 }
 
@@ -100,7 +100,7 @@ impl Cluster {
             state: StateView::new(ClusterState::default()),
             changes: Arc::new(Changes::default()),
             index: Mutex::new(0),
-            trouble: Mutex::new(None),
+            injected_error: Mutex::new(None),
             barriers: AtomicU64::new(0),
         });
         let up = cluster.apply(Command::ConductorUp(ConductorUp {
@@ -168,9 +168,9 @@ impl Cluster {
 
 impl Proposer for Cluster {
     fn propose(&self, command: Command) -> BoxFuture<'_, Result<Reply, ProposeError>> {
-        let trouble = self.trouble.lock().expect("not poisoned").clone();
+        let injected_error = self.injected_error.lock().expect("not poisoned").clone();
         Box::pin(async move {
-            match trouble {
+            match injected_error {
                 Some(error) => Err(error),
                 None => Ok(self.apply(command)),
             }
@@ -179,27 +179,27 @@ impl Proposer for Cluster {
 
     fn barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
         self.barriers.fetch_add(1, Ordering::Relaxed);
-        let trouble = self.trouble.lock().expect("not poisoned").clone();
-        Box::pin(async move { trouble.map_or(Ok(()), Err) })
+        let injected_error = self.injected_error.lock().expect("not poisoned").clone();
+        Box::pin(async move { injected_error.map_or(Ok(()), Err) })
     }
 }
 
 /// A fake conductor that owns every node, carries out requests immediately, and records them.
 pub(crate) struct Owner {
     cluster: Arc<Cluster>,
-    pub(crate) asked: Mutex<Vec<(NodeId, RequestId, NodeRequest)>>,
-    pub(crate) trouble: Mutex<Option<NodeError>>,
+    pub(crate) requests: Mutex<Vec<(NodeId, RequestId, NodeRequest)>>,
+    pub(crate) injected_error: Mutex<Option<NodeError>>,
 }
 
 /// Returns the fixed response of every node's BMC.
-fn told(call: &Call) -> machine::Answer {
+fn bmc_response(call: &Call) -> machine::CallResponse {
     match call {
-        Call::ReadBoot => machine::Answer::Boot(BootState {
+        Call::ReadBoot => machine::CallResponse::Boot(BootState {
             device: Some(BootDevice::Disk),
             persistent: Some(true),
             ..BootState::default()
         }),
-        Call::ReadIndicators => machine::Answer::Indicators(vec![Indicator {
+        Call::ReadIndicators => machine::CallResponse::Indicators(vec![Indicator {
             component: Component::System,
             id: "u-1".into(),
             state: IndicatorState::Blinking,
@@ -207,7 +207,7 @@ fn told(call: &Call) -> machine::Answer {
         Call::ReadSubscriptions => {
             let text = r#"{"by_id": {"1": {"Id": "1", "Destination": "https://a/b"}},
                 "collection": {"Members": [{"@odata.id": "/s/1"}], "Members@odata.count": 1}}"#;
-            machine::Answer::Subscriptions(Json::parse(text).expect("JSON"))
+            machine::CallResponse::Subscriptions(Json::parse(text).expect("JSON"))
         }
         other => panic!("no test asks {other:?}"),
     }
@@ -219,27 +219,27 @@ impl NodeGateway for Owner {
         node: NodeId,
         id: RequestId,
         request: NodeRequest,
-    ) -> BoxFuture<'_, Result<NodeAnswer, NodeError>> {
+    ) -> BoxFuture<'_, Result<NodeResponse, NodeError>> {
         Box::pin(async move {
-            self.asked
+            self.requests
                 .lock()
                 .expect("not poisoned")
                 .push((node, id, request.clone()));
-            if let Some(error) = self.trouble.lock().expect("not poisoned").clone() {
+            if let Some(error) = self.injected_error.lock().expect("not poisoned").clone() {
                 return Err(error);
             }
             match request {
                 // In these tests, the id of a Neutron port starts with its project.
-                NodeRequest::Ask(Call::Agent(machine::AgentCall::FindVif(asked))) => {
-                    let (vif, tenant) = *asked;
+                NodeRequest::Ask(Call::Agent(machine::AgentCall::FindVif(lookup))) => {
+                    let (vif, tenant) = *lookup;
                     if !tenant.may_use(vif.split('-').next()) {
                         return Err(Refused::new(400, "no such port").into());
                     }
-                    let networks = machine::Answer::PhysicalNetworks(Vec::new());
-                    Ok(NodeAnswer::Machine(Box::new(networks)))
+                    let networks = machine::CallResponse::PhysicalNetworks(Vec::new());
+                    Ok(NodeResponse::Machine(Box::new(networks)))
                 }
-                NodeRequest::Ask(call) => Ok(NodeAnswer::Machine(Box::new(told(&call)))),
-                NodeRequest::Command(_) => Ok(NodeAnswer::Accepted),
+                NodeRequest::Ask(call) => Ok(NodeResponse::Machine(Box::new(bmc_response(&call)))),
+                NodeRequest::Command(_) => Ok(NodeResponse::Accepted),
                 NodeRequest::Power { request, .. } | NodeRequest::PacedPower((request, _)) => {
                     self.cluster.act(
                         node,
@@ -249,7 +249,7 @@ impl NodeGateway for Owner {
                             notify: false,
                         }],
                     );
-                    Ok(NodeAnswer::Accepted)
+                    Ok(NodeResponse::Accepted)
                 }
                 NodeRequest::Provision { verb, .. } => {
                     let step = |verb| NodeChange::Provision { verb, target: None };
@@ -270,20 +270,20 @@ impl NodeGateway for Owner {
                         };
                         self.cluster.act(node, end);
                     }
-                    Ok(NodeAnswer::Accepted)
+                    Ok(NodeResponse::Accepted)
                 }
                 NodeRequest::SyncNow | NodeRequest::Heartbeat(_) | NodeRequest::Seen(_) => {
-                    Ok(NodeAnswer::Accepted)
+                    Ok(NodeResponse::Accepted)
                 }
-                NodeRequest::Connect(_) => Ok(NodeAnswer::Done),
+                NodeRequest::Connect(_) => Ok(NodeResponse::Done),
                 NodeRequest::Console(ConsoleRequest::Url) => {
-                    Ok(NodeAnswer::Console(ConsoleAnswer::Url(None)))
+                    Ok(NodeResponse::Console(ConsoleResponse::Url(None)))
                 }
-                NodeRequest::Console(ConsoleRequest::Viewer) => Ok(NodeAnswer::Console(
-                    ConsoleAnswer::Viewer(Ok("https://bmc/".into())),
+                NodeRequest::Console(ConsoleRequest::Viewer) => Ok(NodeResponse::Console(
+                    ConsoleResponse::Viewer(Ok("https://bmc/".into())),
                 )),
                 NodeRequest::Console(_) | NodeRequest::Probe(_) => Err(NodeError::NotOwner(None)),
-                NodeRequest::Inspect => Ok(NodeAnswer::Live(NodeLive {
+                NodeRequest::Inspect => Ok(NodeResponse::Live(NodeLive {
                     confirmed_at: Some(WallMs(1_700_000_000_000)),
                     confirmed_age_ms: Some(1500),
                     ..NodeLive::default()
@@ -322,13 +322,13 @@ pub(crate) fn env() -> Env {
 
 /// A complete HTTP response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct TestResponse {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
 }
 
-impl Answer {
+impl TestResponse {
     pub(crate) fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
@@ -381,16 +381,16 @@ impl World {
     }
 
     pub(crate) fn with(change: impl FnOnce(&mut ApiOptions)) -> Self {
-        Self::ruled(Policy::default(), change)
+        Self::with_policy(Policy::default(), change)
     }
 
     /// Creates a world with this policy.
-    pub(crate) fn ruled(policy: Policy, change: impl FnOnce(&mut ApiOptions)) -> Self {
+    pub(crate) fn with_policy(policy: Policy, change: impl FnOnce(&mut ApiOptions)) -> Self {
         let cluster = Cluster::new();
         let owner = Arc::new(Owner {
             cluster: Arc::clone(&cluster),
-            asked: Mutex::default(),
-            trouble: Mutex::default(),
+            requests: Mutex::default(),
+            injected_error: Mutex::default(),
         });
         let mut options = ApiOptions {
             enabled: Enabled::everything(),
@@ -404,8 +404,8 @@ impl World {
             nodes: Arc::clone(&owner) as Arc<dyn NodeGateway>,
             env: env(),
             changes: Arc::clone(&cluster.changes),
-            notifier: Arc::new(Told(cluster.state.clone())),
-            drives: Arc::new(Customs),
+            notifier: Arc::new(FakeNotifier(cluster.state.clone())),
+            drives: Arc::new(FakeDrives),
             policy,
         };
         Self {
@@ -427,7 +427,7 @@ impl World {
         path: &str,
         headers: &[(&str, &str)],
         body: impl Into<Bytes>,
-    ) -> Answer {
+    ) -> TestResponse {
         let mut request = Request::builder()
             .method(method)
             .uri(path)
@@ -439,36 +439,36 @@ impl World {
         let request = request.body(Full::new(body)).expect("a valid request");
         let response = self.api.handle(request).await;
         let (parts, body) = response.into_parts();
-        Answer {
+        TestResponse {
             status: parts.status,
             headers: parts.headers,
             body: body.collect().await.expect("in memory").to_bytes(),
         }
     }
 
-    async fn call(&self, method: Method, path: &str, body: Option<Value>) -> Answer {
+    async fn call(&self, method: Method, path: &str, body: Option<Value>) -> TestResponse {
         let version = ("x-openstack-ironic-api-version", self.version);
         let body = body.map(|body| body.to_string()).unwrap_or_default();
         self.raw(method, path, &[version], body).await
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer {
+    pub(crate) async fn get(&self, path: &str) -> TestResponse {
         self.call(Method::GET, path, None).await
     }
 
-    pub(crate) async fn post(&self, path: &str, body: Value) -> Answer {
+    pub(crate) async fn post(&self, path: &str, body: Value) -> TestResponse {
         self.call(Method::POST, path, Some(body)).await
     }
 
-    pub(crate) async fn put(&self, path: &str, body: Value) -> Answer {
+    pub(crate) async fn put(&self, path: &str, body: Value) -> TestResponse {
         self.call(Method::PUT, path, Some(body)).await
     }
 
-    pub(crate) async fn patch(&self, path: &str, body: Value) -> Answer {
+    pub(crate) async fn patch(&self, path: &str, body: Value) -> TestResponse {
         self.call(Method::PATCH, path, Some(body)).await
     }
 
-    pub(crate) async fn delete(&self, path: &str) -> Answer {
+    pub(crate) async fn delete(&self, path: &str) -> TestResponse {
         self.call(Method::DELETE, path, None).await
     }
 
@@ -499,8 +499,8 @@ impl World {
     /// Creates a `fake-hardware` node with this name.
     pub(crate) async fn enroll(&self, name: &str) -> NodeId {
         let body = serde_json::json!({"driver": "fake-hardware", "name": name});
-        let answer = self.post("/v1/nodes", body).await.expect(201);
-        let uuid = answer.json()["uuid"].as_str().expect("a uuid").to_owned();
+        let response = self.post("/v1/nodes", body).await.expect(201);
+        let uuid = response.json()["uuid"].as_str().expect("a uuid").to_owned();
         NodeId(uuid.parse().expect("a uuid"))
     }
 

@@ -41,12 +41,12 @@ pub struct Lockout {
 
 /// Counts failed logins and tracks whether logins are locked out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Guard {
+pub struct LoginGuard {
     bad: u32,
     locked_until: Option<Mono>,
 }
 
-impl Guard {
+impl LoginGuard {
     /// Whether a login may be attempted. An attempt during a lockout returns false and restarts the
     /// lockout.
     pub fn admits(&mut self, now: Mono, rule: Option<Lockout>) -> bool {
@@ -68,7 +68,7 @@ impl Guard {
     }
 
     /// Records a login that failed because of its name or password.
-    pub fn bad(&mut self, now: Mono, rule: Option<Lockout>) {
+    pub fn record_failure(&mut self, now: Mono, rule: Option<Lockout>) {
         let Some(rule) = rule else { return };
         self.bad = self.bad.saturating_add(1);
         if self.bad >= rule.after.max(1) {
@@ -77,7 +77,7 @@ impl Guard {
     }
 
     /// Records a successful login.
-    pub const fn good(&mut self) {
+    pub const fn record_success(&mut self) {
         self.bad = 0;
     }
 
@@ -98,16 +98,16 @@ mod tests {
             after: 2,
             length: Duration::from_millis(100),
         });
-        let mut guard = Guard::default();
+        let mut guard = LoginGuard::default();
         assert!(guard.admits(Mono(0), rule));
-        guard.bad(Mono(0), rule);
+        guard.record_failure(Mono(0), rule);
         assert!(guard.admits(Mono(1), rule));
-        guard.bad(Mono(1), rule);
+        guard.record_failure(Mono(1), rule);
         assert_eq!(guard.locked_until(Mono(1)), Some(Mono(101)));
         assert!(!guard.admits(Mono(90), rule));
         assert!(!guard.admits(Mono(180), rule), "the try at 90 re-armed it");
         assert!(guard.admits(Mono(280), rule));
-        guard.bad(Mono(280), rule);
+        guard.record_failure(Mono(280), rule);
         assert!(guard.admits(Mono(281), rule), "the count began anew");
     }
 
@@ -117,10 +117,10 @@ mod tests {
             after: 2,
             length: Duration::from_millis(100),
         });
-        let mut guard = Guard::default();
-        guard.bad(Mono(0), rule);
-        guard.good();
-        guard.bad(Mono(1), rule);
+        let mut guard = LoginGuard::default();
+        guard.record_failure(Mono(0), rule);
+        guard.record_success();
+        guard.record_failure(Mono(1), rule);
         assert!(guard.admits(Mono(2), rule));
         assert!(guard.admits(Mono(3), None));
     }

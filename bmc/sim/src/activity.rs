@@ -89,17 +89,17 @@ pub struct Entry {
 #[derive(Clone, Debug)]
 pub struct Activity {
     ring: VecDeque<Entry>,
-    room: u16,
+    capacity: u16,
     written: u64,
 }
 
 impl Activity {
     /// Creates a log that keeps the last `capacity` entries.
     #[must_use]
-    pub const fn new(room: u16) -> Self {
+    pub const fn new(capacity: u16) -> Self {
         Self {
             ring: VecDeque::new(),
-            room,
+            capacity,
             written: 0,
         }
     }
@@ -112,7 +112,7 @@ impl Activity {
             at_ms: at.0,
             event,
         });
-        if self.ring.len() > usize::from(self.room) {
+        if self.ring.len() > usize::from(self.capacity) {
             self.ring.pop_front();
         }
     }

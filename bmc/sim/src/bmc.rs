@@ -5,19 +5,19 @@
 //! The caller carries out the [`Reaction`]: it waits, sends, sends nothing or closes the
 //! connection.
 
-use super::account::{Account, Guard};
+use super::account::{Account, LoginGuard};
 use super::activity::Activity;
 use super::core::{Contacts, Core, Counters, Limits};
-use super::draw::Draw;
 use super::event_log::EventLog;
 use super::fault::{Fault, FaultKind, Faults, Repeated};
-use super::ipmi::{Exchange, IpmiFace};
+use super::ipmi::{Exchange, IpmiService};
 use super::journal::Origin;
 use super::machine::{Machine, Timing};
-use super::redfish::RedfishFace;
-use super::redfish::habits::MediaBoot;
-use super::redfish::message::{Answer, Request};
+use super::random::SplitMix;
+use super::redfish::RedfishService;
+use super::redfish::message::{RedfishResponse, Request};
 use super::redfish::personality::Personality;
+use super::redfish::quirks::MediaBoot;
 use super::redfish::recorded::Recorded;
 use super::redfish::tree::Tree;
 use baton_model::env::Mono;
@@ -46,7 +46,7 @@ pub struct Blueprint {
     /// Whether the machine starts powered on.
     pub on: bool,
     /// How many journal entries are kept.
-    pub journal_room: u16,
+    pub journal_capacity: u16,
     /// Seed of the farm.
     pub seed: u64,
 }
@@ -55,7 +55,7 @@ pub struct Blueprint {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reaction<T> {
     /// Send this response after this delay.
-    Answer(T, Duration),
+    Respond(T, Duration),
     /// After this delay, send the beginning of this response and close the connection.
     Cut(T, Duration),
     /// Send nothing, and keep the connection open.
@@ -77,10 +77,10 @@ pub enum BootSource {
 pub struct Bmc {
     /// The state shared by the IPMI and Redfish front ends.
     pub core: Core,
-    ipmi: IpmiFace,
+    ipmi: IpmiService,
     /// The time at which all IPMI requests received so far will have been processed.
     ipmi_free_at: Mono,
-    pub(crate) redfish: RedfishFace,
+    pub(crate) redfish: RedfishService,
 }
 
 impl Bmc {
@@ -90,30 +90,30 @@ impl Bmc {
         Self {
             core: Core {
                 number,
-                machine: Machine::new(blueprint.on, blueprint.timing, blueprint.journal_room),
-                activity: Activity::new(blueprint.journal_room),
+                machine: Machine::new(blueprint.on, blueprint.timing, blueprint.journal_capacity),
+                activity: Activity::new(blueprint.journal_capacity),
                 accounts: Arc::clone(&blueprint.accounts),
                 kg: blueprint.kg.clone(),
-                guard: Guard::default(),
+                guard: LoginGuard::default(),
                 personality: blueprint.personality,
                 faults: Faults::default(),
-                limits: blueprint.limits.played_by(blueprint.personality),
+                limits: blueprint.limits.capped_for(blueprint.personality),
                 counters: Counters::default(),
                 contacts: Contacts::default(),
-                rests_until: Mono(0),
+                power_on_blocked_until: Mono(0),
                 ssh_port: None,
                 log: EventLog::default(),
-                draw: Draw::new(blueprint.seed, u64::from(number)),
+                rng: SplitMix::new(blueprint.seed, u64::from(number)),
             },
-            ipmi: IpmiFace::default(),
+            ipmi: IpmiService::default(),
             ipmi_free_at: Mono(0),
-            redfish: RedfishFace::default(),
+            redfish: RedfishService::default(),
         }
     }
 
     /// Makes the BMC replay the recorded Redfish responses in `tree`.
     #[must_use]
-    pub fn playing(mut self, tree: Arc<Tree>) -> Self {
+    pub fn replaying(mut self, tree: Arc<Tree>) -> Self {
         self.redfish.recorded = Some(Recorded::new(tree).into());
         self
     }
@@ -133,7 +133,7 @@ impl Bmc {
         let core = &mut self.core;
         core.counters.datagrams += 1;
         let faulty = !core.faults.is_empty();
-        if faulty && (core.faults.unreachable(now) || chance(core, FaultKind::Loss)) {
+        if faulty && (core.faults.unreachable(now) || fault_occurs(core, FaultKind::Loss)) {
             core.counters.swallowed += 1;
             return Reaction::Silence;
         }
@@ -154,30 +154,30 @@ impl Bmc {
         }
         let mut delay = done.since(now);
         if faulty {
-            if chance(core, FaultKind::Loss) {
+            if fault_occurs(core, FaultKind::Loss) {
                 core.counters.swallowed += 1;
                 return Reaction::Silence;
             }
-            if chance(core, FaultKind::Garbage) {
+            if fault_occurs(core, FaultKind::Garbage) {
                 scramble(core, out);
             }
-            if chance(core, FaultKind::ResetMidBody) {
+            if fault_occurs(core, FaultKind::ResetMidBody) {
                 out.truncate(out.len() / 2);
             }
-            delay += core.faults.delay(&mut core.draw);
+            delay += core.faults.delay(&mut core.rng);
         }
         core.counters.answers += 1;
-        Reaction::Answer((), delay)
+        Reaction::Respond((), delay)
     }
 
     // --- Redfish --------------------------------------------------------------------------------
 
     /// Handles an HTTP request.
-    pub fn request(&mut self, now: Mono, request: &Request<'_>) -> Reaction<Answer> {
+    pub fn request(&mut self, now: Mono, request: &Request<'_>) -> Reaction<RedfishResponse> {
         let core = &mut self.core;
         core.counters.requests += 1;
         if core.faults.is_empty() {
-            return Reaction::Answer(self.redfish.answer(core, now, request), Duration::ZERO);
+            return Reaction::Respond(self.redfish.handle(core, now, request), Duration::ZERO);
         }
         if core.faults.unreachable(now) {
             core.counters.swallowed += 1;
@@ -187,18 +187,18 @@ impl Bmc {
                 Reaction::Hangup
             };
         }
-        let mut answer = self.redfish.answer(core, now, request);
-        let mut delay = core.faults.delay(&mut core.draw);
-        if chance(core, FaultKind::Loss) {
+        let mut answer = self.redfish.handle(core, now, request);
+        let mut delay = core.faults.delay(&mut core.rng);
+        if fault_occurs(core, FaultKind::Loss) {
             delay += TCP_RETRANSMIT;
         }
-        if chance(core, FaultKind::Garbage) {
+        if fault_occurs(core, FaultKind::Garbage) {
             scramble(core, &mut answer.body);
         }
-        if chance(core, FaultKind::ResetMidBody) {
+        if fault_occurs(core, FaultKind::ResetMidBody) {
             return Reaction::Cut(answer, delay);
         }
-        Reaction::Answer(answer, delay)
+        Reaction::Respond(answer, delay)
     }
 
     /// Returns the source of the current boot, or `None` for the disk. Consumes a one-time boot
@@ -222,11 +222,11 @@ impl Bmc {
         if boot.enabled == "Once" {
             boot.enabled = "Disabled";
         }
-        let is_medium = match self.core.personality.habits.media_boot {
+        let is_medium = match self.core.personality.quirks.media_boot {
             MediaBoot::Target(word) => target == word,
             MediaBoot::Attribute => redfish.first_device.is_virtual,
         };
-        if !redfish.first_device.stays {
+        if !redfish.first_device.is_persistent {
             redfish.first_device.is_virtual = false;
         }
         match (is_medium, redfish.media.image(now), target) {
@@ -249,7 +249,7 @@ impl Bmc {
     /// Injects a fault. A reboot ends all sessions at once.
     pub fn inject(&mut self, now: Mono, fault: Fault) {
         if fault.kind() == FaultKind::Reboot {
-            self.ipmi.forget_sessions();
+            self.ipmi.clear_sessions();
             self.redfish.sessions.clear();
         }
         if let Fault::Broken { part } = fault {
@@ -257,13 +257,13 @@ impl Bmc {
         }
         self.core.faults.set(now, fault);
         if fault.kind() == FaultKind::Lockout {
-            self.core.guard = Guard::default();
+            self.core.guard = LoginGuard::default();
         }
     }
 
     /// Ends every session, as a firmware bug or an operator might.
     pub fn end_sessions(&mut self) {
-        self.ipmi.forget_sessions();
+        self.ipmi.clear_sessions();
         self.redfish.sessions.clear();
     }
 
@@ -280,33 +280,33 @@ impl Bmc {
     /// Replaces the users, as an operator who rotates passwords does. Open sessions stay.
     pub fn set_accounts(&mut self, accounts: Arc<[Account]>) {
         self.core.accounts = accounts;
-        self.core.guard = Guard::default();
+        self.core.guard = LoginGuard::default();
     }
 
     /// Returns the IPMI front end.
     #[must_use]
-    pub const fn ipmi(&self) -> &IpmiFace {
+    pub const fn ipmi(&self) -> &IpmiService {
         &self.ipmi
     }
 
     /// Returns the Redfish front end.
     #[must_use]
-    pub const fn redfish(&self) -> &RedfishFace {
+    pub const fn redfish(&self) -> &RedfishService {
         &self.redfish
     }
 }
 
-fn chance(core: &mut Core, kind: FaultKind) -> bool {
+fn fault_occurs(core: &mut Core, kind: FaultKind) -> bool {
     let fraction = core.faults.fraction(kind);
-    core.draw.happens(fraction)
+    core.rng.happens(fraction)
 }
 
 /// Replaces a response with random bytes of a random length.
 fn scramble(core: &mut Core, bytes: &mut Vec<u8>) {
-    let length = usize::try_from(core.draw.below(96)).unwrap_or(0) + 1;
+    let length = usize::try_from(core.rng.below(96)).unwrap_or(0) + 1;
     bytes.clear();
     while bytes.len() < length {
-        bytes.extend_from_slice(&core.draw.bytes16());
+        bytes.extend_from_slice(&core.rng.bytes16());
     }
     bytes.truncate(length);
 }

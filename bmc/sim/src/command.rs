@@ -103,7 +103,7 @@ pub struct BmcSimArgs {
     )]
     step_ms: u64,
     /// Entries that each machine keeps in its journal, and in its activity.
-    #[arg(long, value_name = "N", default_value_t = FarmConfig::default().journal_room)]
+    #[arg(long, value_name = "N", default_value_t = FarmConfig::default().journal_capacity)]
     journal: u16,
     /// Random seed for session IDs, packet loss and delays.
     #[arg(long, default_value_t = 1)]
@@ -200,7 +200,7 @@ fn config(args: BmcSimArgs) -> Result<FarmConfig, FarmError> {
             queue: args.switch_queue,
         }),
         seed: args.seed,
-        journal_room: args.journal,
+        journal_capacity: args.journal,
         guests: agents.or(args.program.map(Guests::Program)),
         ..FarmConfig::default()
     })
@@ -253,14 +253,14 @@ mod tests {
     use clap::Parser;
 
     #[derive(Parser)]
-    struct Alone {
+    struct TestCli {
         #[command(flatten)]
         args: BmcSimArgs,
     }
 
     fn args(line: &str) -> Result<BmcSimArgs, clap::Error> {
-        let words = std::iter::once("bmc-sim").chain(line.split_whitespace());
-        Alone::try_parse_from(words).map(|alone| alone.args)
+        let argv = std::iter::once("bmc-sim").chain(line.split_whitespace());
+        TestCli::try_parse_from(argv).map(|alone| alone.args)
     }
 
     #[tokio::test]

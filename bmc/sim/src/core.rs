@@ -1,13 +1,13 @@
 //! The state that the IPMI and Redfish front ends of one simulated BMC share: the machine, users,
 //! faults, limits and counters.
 
-use super::account::{Account, Guard};
+use super::account::{Account, LoginGuard};
 use super::activity::Activity;
-use super::draw::Draw;
 use super::event_log::EventLog;
 use super::fault::{FaultKind, Faults};
 use super::journal::{Origin, Outcome};
 use super::machine::Machine;
+use super::random::SplitMix;
 use super::redfish::personality::Personality;
 use baton_bmc::vendor::Vendor;
 use baton_model::env::Mono;
@@ -46,7 +46,7 @@ impl Limits {
     /// Lowers the Redfish session limit and idle timeout to those of the simulated vendor, where
     /// they are known.
     #[must_use]
-    pub fn played_by(mut self, personality: &Personality) -> Self {
+    pub fn capped_for(mut self, personality: &Personality) -> Self {
         if let Some(vendor) = Vendor::named(personality.file) {
             let most = vendor.sessions_max.unwrap_or(u16::MAX);
             self.redfish_sessions_max = self.redfish_sessions_max.min(most);
@@ -130,7 +130,7 @@ pub struct Contacts {
 }
 
 impl Contacts {
-    fn note(&mut self, now: Mono) {
+    fn record(&mut self, now: Mono) {
         self.first.get_or_insert(now);
         self.last = Some(now);
     }
@@ -150,7 +150,7 @@ pub struct Core {
     /// The BMC key K_G of IPMI, if this BMC has one.
     pub kg: Option<Arc<[u8]>>,
     /// Counts bad logins.
-    pub guard: Guard,
+    pub guard: LoginGuard,
     /// The vendor firmware that this BMC imitates.
     pub personality: &'static Personality,
     /// The injected faults.
@@ -163,18 +163,18 @@ pub struct Core {
     /// Times of the first and last power read or command.
     pub contacts: Contacts,
     /// The BMC refuses to switch the machine on before this time.
-    pub rests_until: Mono,
+    pub power_on_blocked_until: Mono,
     /// The port of its SSH server, if it has one.
     pub ssh_port: Option<u16>,
     /// The BMC's random number generator.
-    pub draw: Draw,
+    pub rng: SplitMix,
 }
 
 impl Core {
     /// Returns the power state that the BMC reports, which an injected fault may falsify.
     pub fn reported(&mut self, now: Mono) -> PowerReading {
         self.counters.power_reads += 1;
-        self.contacts.note(now);
+        self.contacts.record(now);
         match self.faults.claim(now) {
             Some(claim) => claim,
             None => self.machine.power(now),
@@ -185,25 +185,25 @@ impl Core {
     /// refuse it.
     pub fn command(&mut self, now: Mono, action: PowerAction, origin: Origin) -> Outcome {
         self.counters.power_commands += 1;
-        self.contacts.note(now);
+        self.contacts.record(now);
         if self.faults.has(FaultKind::IgnoresCommands) {
             self.machine.ignored(now, action, origin);
             return Outcome::Ignored;
         }
-        if action == PowerAction::On && now < self.rests_until {
+        if action == PowerAction::On && now < self.power_on_blocked_until {
             return Outcome::Busy;
         }
         let outcome = self.machine.command(now, action, origin);
         if action == PowerAction::Off && outcome == Outcome::Started {
-            self.rests_until = now + self.faults.rest_after_off();
+            self.power_on_blocked_until = now + self.faults.power_on_delay();
         }
         outcome
     }
 
     /// Decides at random whether the next request fails with an injected internal error.
-    pub fn stumbles(&mut self) -> bool {
+    pub fn fails_request(&mut self) -> bool {
         let fraction = self.faults.fraction(FaultKind::InternalError);
-        self.draw.happens(fraction)
+        self.rng.happens(fraction)
     }
 
     /// Whether a login may be attempted; false during a lockout.
@@ -218,13 +218,13 @@ impl Core {
     /// Records a failed login.
     pub fn bad_login(&mut self, now: Mono) {
         self.counters.logins_refused += 1;
-        self.guard.bad(now, self.faults.lockout());
+        self.guard.record_failure(now, self.faults.lockout());
     }
 
     /// Records a successful login.
     pub const fn good_login(&mut self) {
         self.counters.logins += 1;
-        self.guard.good();
+        self.guard.record_success();
     }
 
     /// The account of this name.

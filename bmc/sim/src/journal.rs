@@ -85,7 +85,7 @@ pub enum Outcome {
 
 /// An event in the journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum JournalEvent {
     /// A command arrived.
     Command(PowerAction, Outcome),
     /// The power changed.
@@ -101,7 +101,7 @@ pub struct Entry {
     /// the change was requested.
     pub at: Mono,
     /// The command or edge.
-    pub what: What,
+    pub event: JournalEvent,
     /// The source of the event.
     pub origin: Origin,
 }
@@ -110,7 +110,7 @@ pub struct Entry {
 #[derive(Clone, Debug)]
 pub struct Journal {
     ring: VecDeque<Entry>,
-    room: u16,
+    capacity: u16,
     written: u64,
     edges: u64,
     commands: u64,
@@ -119,10 +119,10 @@ pub struct Journal {
 impl Journal {
     /// Creates an empty journal that keeps the last `capacity` entries. Allocates nothing yet.
     #[must_use]
-    pub const fn new(room: u16) -> Self {
+    pub const fn new(capacity: u16) -> Self {
         Self {
             ring: VecDeque::new(),
-            room,
+            capacity,
             written: 0,
             edges: 0,
             commands: 0,
@@ -130,22 +130,22 @@ impl Journal {
     }
 
     /// Appends an entry, and drops the oldest one if the journal is full.
-    pub fn write(&mut self, at: Mono, what: What, origin: Origin) {
+    pub fn write(&mut self, at: Mono, event: JournalEvent, origin: Origin) {
         self.written += 1;
-        match what {
-            What::Edge(_) => self.edges += 1,
-            What::Command(..) => self.commands += 1,
+        match event {
+            JournalEvent::Edge(_) => self.edges += 1,
+            JournalEvent::Command(..) => self.commands += 1,
         }
-        if self.room == 0 {
+        if self.capacity == 0 {
             return;
         }
-        if self.ring.len() >= usize::from(self.room) {
+        if self.ring.len() >= usize::from(self.capacity) {
             self.ring.pop_front();
         }
         self.ring.push_back(Entry {
             seq: self.written,
             at,
-            what,
+            event,
             origin,
         });
     }
@@ -157,9 +157,9 @@ impl Journal {
 
     /// The kept edges, oldest first.
     pub fn kept_edges(&self) -> impl Iterator<Item = (&Entry, Edge)> {
-        self.ring.iter().filter_map(|entry| match entry.what {
-            What::Edge(edge) => Some((entry, edge)),
-            What::Command(..) => None,
+        self.ring.iter().filter_map(|entry| match entry.event {
+            JournalEvent::Edge(edge) => Some((entry, edge)),
+            JournalEvent::Command(..) => None,
         })
     }
 
@@ -190,11 +190,15 @@ mod tests {
     fn totals_outlive_the_ring() {
         let mut journal = Journal::new(2);
         for at in 0..5 {
-            journal.write(Mono(at), What::Edge(Edge::On), Origin::BEHIND_THE_BACK);
+            journal.write(
+                Mono(at),
+                JournalEvent::Edge(Edge::On),
+                Origin::BEHIND_THE_BACK,
+            );
         }
         journal.write(
             Mono(9),
-            What::Command(PowerAction::On, Outcome::AlreadyThere),
+            JournalEvent::Command(PowerAction::On, Outcome::AlreadyThere),
             Origin::BEHIND_THE_BACK,
         );
         assert_eq!(

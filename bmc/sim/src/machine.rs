@@ -5,7 +5,7 @@
 //! sockets. Delayed changes are applied lazily by [`Machine::settle`], which records each edge with
 //! the time at which it was due, not the time of the call.
 
-use super::journal::{Edge, Journal, Origin, Outcome, What};
+use super::journal::{Edge, Journal, JournalEvent, Origin, Outcome};
 use baton_model::env::Mono;
 use baton_model::machine::{PowerAction, PowerReading};
 use std::collections::VecDeque;
@@ -61,7 +61,7 @@ impl Default for Timing {
 }
 
 #[derive(Clone, Debug)]
-struct Step {
+struct PendingEdge {
     due: Mono,
     edge: Edge,
     origin: Origin,
@@ -73,7 +73,7 @@ pub struct Machine {
     on: bool,
     /// Number of boots so far.
     starts: u32,
-    steps: VecDeque<Step>, // at most two: a cycle is off, then on
+    pending: VecDeque<PendingEdge>, // at most two: a cycle is off, then on
     timing: Timing,
     journal: Journal,
 }
@@ -81,19 +81,19 @@ pub struct Machine {
 impl Machine {
     /// Creates a machine with no pending power change.
     #[must_use]
-    pub const fn new(on: bool, timing: Timing, journal_room: u16) -> Self {
+    pub const fn new(on: bool, timing: Timing, journal_capacity: u16) -> Self {
         Self {
             on,
             starts: 0,
-            steps: VecDeque::new(),
+            pending: VecDeque::new(),
             timing,
-            journal: Journal::new(journal_room),
+            journal: Journal::new(journal_capacity),
         }
     }
 
     /// Applies every change that is due by `now`.
     pub fn settle(&mut self, now: Mono) {
-        while let Some(step) = self.steps.pop_front_if(|step| step.due <= now) {
+        while let Some(step) = self.pending.pop_front_if(|step| step.due <= now) {
             self.edge(step.due, step.edge, step.origin);
         }
     }
@@ -101,7 +101,7 @@ impl Machine {
     /// The true power state, transitions included.
     pub fn power(&mut self, now: Mono) -> PowerReading {
         self.settle(now);
-        match (self.on, self.steps.front().map(|step| step.edge)) {
+        match (self.on, self.pending.front().map(|step| step.edge)) {
             (true, Some(Edge::Off)) => PowerReading::PoweringOff,
             (false, Some(Edge::On)) => PowerReading::PoweringOn,
             (true, _) => PowerReading::On,
@@ -137,7 +137,7 @@ impl Machine {
             PowerAction::Cycle => {
                 let outcome = self.disturb(now, Edge::Off, timing.off, &origin);
                 if outcome == Outcome::Started {
-                    self.steps.push_back(Step {
+                    self.pending.push_back(PendingEdge {
                         due: now + timing.off + timing.cycle + timing.on,
                         edge: Edge::On,
                         origin: origin.clone(),
@@ -147,7 +147,7 @@ impl Machine {
             }
         };
         self.journal
-            .write(now, What::Command(action, outcome), origin);
+            .write(now, JournalEvent::Command(action, outcome), origin);
         self.settle(now);
         outcome
     }
@@ -157,14 +157,14 @@ impl Machine {
     pub fn ignored(&mut self, now: Mono, action: PowerAction, origin: Origin) {
         self.settle(now);
         self.journal
-            .write(now, What::Command(action, Outcome::Ignored), origin);
+            .write(now, JournalEvent::Command(action, Outcome::Ignored), origin);
     }
 
     /// Changes the power at once, without any command: the button, a tripped fuse, a shutdown from
     /// inside.
     pub fn force(&mut self, now: Mono, on: bool, origin: Origin) {
         self.settle(now);
-        self.steps.clear();
+        self.pending.clear();
         if self.on != on {
             self.edge(now, if on { Edge::On } else { Edge::Off }, origin);
         }
@@ -195,14 +195,14 @@ impl Machine {
 
     fn turn(&mut self, now: Mono, edge: Edge, delay: Duration, origin: &Origin) -> Outcome {
         let wanted = edge == Edge::On;
-        let heading = self.steps.back().map_or(self.on, |step| match step.edge {
+        let heading = self.pending.back().map_or(self.on, |step| match step.edge {
             Edge::On => true,
             Edge::Off => false,
             Edge::Reset | Edge::Nmi => self.on,
         });
-        if heading == wanted && (self.on == wanted || !self.steps.is_empty()) {
+        if heading == wanted && (self.on == wanted || !self.pending.is_empty()) {
             let sooner = now + delay;
-            if let Some(step) = self.steps.back_mut()
+            if let Some(step) = self.pending.back_mut()
                 && step.edge == edge
                 && step.due > sooner
             {
@@ -212,11 +212,11 @@ impl Machine {
             }
             return Outcome::AlreadyThere;
         }
-        self.steps.clear();
+        self.pending.clear();
         if self.on == wanted {
             return Outcome::Started; // the command cancels a pending change
         }
-        self.steps.push_back(Step {
+        self.pending.push_back(PendingEdge {
             due: now + delay,
             edge,
             origin: origin.clone(),
@@ -228,8 +228,8 @@ impl Machine {
         if !self.on {
             return Outcome::NeedsPower;
         }
-        self.steps.clear();
-        self.steps.push_back(Step {
+        self.pending.clear();
+        self.pending.push_back(PendingEdge {
             due: now + delay,
             edge,
             origin: origin.clone(),
@@ -247,7 +247,7 @@ impl Machine {
             Edge::Reset => self.starts = self.starts.wrapping_add(1),
             Edge::Nmi => {}
         }
-        self.journal.write(at, What::Edge(edge), origin);
+        self.journal.write(at, JournalEvent::Edge(edge), origin);
     }
 }
 

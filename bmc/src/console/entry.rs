@@ -1,7 +1,7 @@
 //! Chooses the SSH port and the command that open the serial console. If they are not certain, it
 //! returns an error, because a wrong guess would give the user the shell of the BMC.
 
-use crate::redfish::console::Offer;
+use crate::redfish::console::ConsoleOffer;
 use serde_json::Value;
 
 const SSH_PORT: u16 = 22;
@@ -11,18 +11,18 @@ fn port_of(service: &Value) -> Option<u16> {
 }
 
 /// Whether this port and command go through the shell of the BMC.
-pub(super) fn uses_shell(offer: &Offer, port: u16, command: &str) -> bool {
+pub(super) fn uses_shell(offer: &ConsoleOffer, port: u16, command: &str) -> bool {
     !command.is_empty() || port == port_of(&offer.shell).unwrap_or(SSH_PORT)
 }
 
 /// Returns the port and the command, with defaults for those that `driver_info` does not set. An
 /// empty command means that the port leads directly to the console.
 pub(super) fn entry<'a>(
-    offer: &'a Offer,
+    offer: &'a ConsoleOffer,
     port: Option<u16>,
     command: Option<&'a str>,
 ) -> Result<(u16, &'a str), &'static str> {
-    let Offer {
+    let ConsoleOffer {
         serial,
         shell,
         vendor,
@@ -79,7 +79,7 @@ mod tests {
                 None,
             ),
         ] {
-            let mut offer = Offer {
+            let mut offer = ConsoleOffer {
                 vendor: Vendor::named(vendor).unwrap(),
                 serial,
                 shell: json!({"Port": 2022}),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long a failure counts. BMCs count failures for some minutes.
-const REMEMBER: Duration = Duration::from_secs(600);
+const FAILURE_WINDOW: Duration = Duration::from_secs(600);
 /// How many password attempts may remain unconfirmed. An attempt remains unconfirmed if the console
 /// is disabled during its login. BMCs lock the user out after three or more failures.
 const UNANSWERED_MAX: usize = 2;
@@ -28,7 +28,7 @@ impl Logins {
 
     fn recent(&self) -> MutexGuard<'_, Vec<(ConsoleTarget, Instant)>> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|(_, at)| at.elapsed() < REMEMBER);
+        all.retain(|(_, at)| at.elapsed() < FAILURE_WINDOW);
         all
     }
 }

@@ -32,12 +32,12 @@ const TAIL: usize = 160;
 const NOT_OPEN: &str = "the console did not open; it may be in use, or need another command";
 
 /// Finds the prompt of the BMC in its output.
-struct Watch {
+struct PromptDetector {
     vendor: &'static SshConsole,
     tail: Vec<u8>,
 }
 
-impl Watch {
+impl PromptDetector {
     fn sees_prompt(&mut self, bytes: &[u8]) -> bool {
         self.tail.extend(
             bytes
@@ -74,7 +74,7 @@ fn drop_escapes(vendor: &SshConsole, last: &mut u8, keys: &mut Vec<u8>) {
 pub(super) struct Shell {
     output: ChannelReadHalf,
     input: ChannelWriteHalf<Msg>,
-    watch: Watch,
+    watch: PromptDetector,
     /// The output since the last command. Users get it once the console is open.
     held: Vec<u8>,
 }
@@ -107,7 +107,7 @@ impl Shell {
             .request_pty(false, "vt100", 80, 25, 0, 0, &[])
             .await?;
         let (output, input) = channel.split();
-        let watch = Watch {
+        let watch = PromptDetector {
             vendor,
             tail: vec![b'\n'],
         };
@@ -118,9 +118,9 @@ impl Shell {
             held: Vec::new(),
         };
         if let Err(error) = shell.start(command).await {
-            let words =
+            let output_tail =
                 String::from_utf8_lossy(&shell.held[shell.held.len().saturating_sub(TAIL)..]);
-            return Err(format!("{error}; the BMC printed {words:?}").into());
+            return Err(format!("{error}; the BMC printed {output_tail:?}").into());
         }
         // From here on the output may come from the machine, so errors do not quote it.
         match timeout(SETTLE, shell.until_prompt()).await {
@@ -237,7 +237,7 @@ mod tests {
             for prompt in &vendor.prompts {
                 let output = format!("{}{prompt}{0}", "€".repeat(100));
                 for size in [1, 2, 7, 301, 1000] {
-                    let mut watch = Watch {
+                    let mut watch = PromptDetector {
                         vendor,
                         tail: Vec::new(),
                     };

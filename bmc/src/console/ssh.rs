@@ -24,7 +24,7 @@ use tokio::time::{sleep, timeout};
 
 /// Timeout for each of connecting, logging in and opening the console: as long as a slow Redfish
 /// request.
-const STEP_MAX: Duration = Duration::from_secs(30);
+const PHASE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval for checking whether this conductor may take the console: about as long as a takeover.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Maximum rounds of a keyboard-interactive login: a notice, the password, another notice, and the
@@ -94,9 +94,9 @@ async fn session(
                       for it; set redfish_ssh_username and redfish_ssh_password";
         return Err(unsupported(reason).into());
     }
-    let connected = timeout(STEP_MAX, connect(target, port)).await;
+    let connected = timeout(PHASE_TIMEOUT, connect(target, port)).await;
     let (mut ssh, _hangup) = connected.map_err(|_| format!("port {port} does not answer"))??;
-    let logged_in = timeout(STEP_MAX, log_in(&mut ssh, target, login)).await;
+    let logged_in = timeout(PHASE_TIMEOUT, log_in(&mut ssh, target, login)).await;
     if !logged_in.map_err(|_| "the login got no answer")?? {
         return Err(BmcError::Refused {
             bmc: bmc.into(),
@@ -106,7 +106,7 @@ async fn session(
         .into());
     }
     login.accepted();
-    let shell = timeout(STEP_MAX, async {
+    let shell = timeout(PHASE_TIMEOUT, async {
         Shell::enter(
             ssh.channel_open_session().await?,
             &offer.vendor.ssh,
@@ -195,12 +195,12 @@ async fn log_in(
             result => Ok(result.success()),
         };
     }
-    let mut asked = ssh
+    let mut response = ssh
         .authenticate_keyboard_interactive_start(user, None)
         .await?;
     let mut is_sent = false;
     for _ in 0..ROUNDS_MAX {
-        let answers = match asked {
+        let answers = match response {
             Asked::Success => return Ok(true),
             Asked::InfoRequest { prompts, .. } if prompts.is_empty() => Vec::new(),
             Asked::InfoRequest { prompts, .. }
@@ -211,7 +211,7 @@ async fn log_in(
             Asked::InfoRequest { .. } | Asked::Failure { .. } => break,
         };
         is_sent |= !answers.is_empty();
-        asked = ssh
+        response = ssh
             .authenticate_keyboard_interactive_respond(answers)
             .await?;
     }

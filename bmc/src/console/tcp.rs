@@ -7,15 +7,15 @@ use tokio::net::TcpStream;
 
 /// Idle time before a TCP keepalive, the same as for IPMI consoles. A BMC does not notify its
 /// clients when it restarts.
-const PROVE_EVERY: Duration = Duration::from_secs(10);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Enables `TCP_NODELAY`, so that each key is sent at once, and keepalives, so that a dead peer is
 /// detected.
 pub(super) fn interactive(stream: TcpStream) -> io::Result<TcpStream> {
     stream.set_nodelay(true)?;
     let checks = TcpKeepalive::new()
-        .with_time(PROVE_EVERY)
-        .with_interval(PROVE_EVERY);
+        .with_time(KEEPALIVE_INTERVAL)
+        .with_interval(KEEPALIVE_INTERVAL);
     SockRef::from(&stream).set_tcp_keepalive(&checks)?;
     Ok(stream)
 }

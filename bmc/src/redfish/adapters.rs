@@ -1,8 +1,8 @@
 //! The firmware of network cards. Sources: DSP2046 NetworkAdapter; Ironic `redfish/firmware.py` for
 //! their names.
 
-use super::answer;
 use super::conversation::Conversation;
+use super::decode;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -12,8 +12,8 @@ const CARDS_MAX: usize = 32;
 /// Converts a card into a named firmware component, if the card reports a version.
 fn component(card: &Value) -> Option<(String, Value)> {
     let mut controllers = card["Controllers"].as_array()?.iter();
-    let version = controllers.find_map(|one| answer::text(one, "FirmwarePackageVersion"))?;
-    let text = |key| answer::text(card, key);
+    let version = controllers.find_map(|one| decode::text(one, "FirmwarePackageVersion"))?;
+    let text = |key| decode::text(card, key);
     let id = text("SerialNumber").or_else(|| text("Id"))?;
     let component = json!({
         "initial_version": version, "current_version": version,
@@ -27,7 +27,7 @@ impl Conversation<'_> {
     /// half of the remaining time. On HPE this read fails until the machine has booted, which must
     /// not prevent reading the BIOS.
     pub(super) async fn read_adapters(&mut self, system: &Value) -> Vec<(String, Value)> {
-        let limit = self.turn.deadline.duration_since(Instant::now()) / 2;
+        let limit = self.scope.deadline.duration_since(Instant::now()) / 2;
         let read = async {
             let chassis = self.linked(system, "/Links/Chassis/0").await.ok()??;
             self.each_of(&chassis, "/NetworkAdapters", CARDS_MAX, component)

@@ -5,8 +5,8 @@
 //! Users write values as the table shows them, as text; they are sent in the type that the setting
 //! has.
 
-use super::answer;
 use super::conversation::Conversation;
+use super::decode;
 use baton_model::json::Json;
 use baton_model::machine::BmcError;
 use hyper::Uri;
@@ -36,7 +36,7 @@ fn typed(wanted: &Value, present: &Value) -> Value {
 }
 
 /// Builds the body of the PATCH. The error names the settings that the machine does not have.
-fn wish(bios: &Value, wanted: &Map<String, Value>) -> Result<Value, String> {
+fn patch_body(bios: &Value, wanted: &Map<String, Value>) -> Result<Value, String> {
     let present = bios.get("Attributes").and_then(Value::as_object);
     let find = |name: &str| present.and_then(|all| all.get(name));
     let unknown: Vec<&str> = wanted
@@ -69,7 +69,7 @@ impl Conversation<'_> {
     /// Reads the Bios resource, and returns its path and content.
     pub(super) async fn bios(&mut self) -> Result<(Uri, Value), BmcError> {
         let system = self.read_system().await?;
-        let path = answer::link_at(&system, "/Bios");
+        let path = decode::link_at(&system, "/Bios");
         let path = path.ok_or_else(|| self.unsupported("its system has no Bios"))?;
         let bios = self.required(&path).await?;
         Ok((path, bios))
@@ -78,8 +78,9 @@ impl Conversation<'_> {
     /// Requests a change of settings, which takes effect at the next boot.
     pub(super) async fn apply_bios(&mut self, wanted: &Json) -> Result<(), BmcError> {
         let (path, bios) = self.bios().await?;
-        let body = wish(&bios, &wanted.to_map()).map_err(|why| self.unsupported(&why))?;
-        let pending = answer::link_at(&bios, "/@Redfish.Settings/SettingsObject");
+        let body =
+            patch_body(&bios, &wanted.to_map()).map_err(|reason| self.unsupported(&reason))?;
+        let pending = decode::link_at(&bios, "/@Redfish.Settings/SettingsObject");
         self.change_unread(&pending.unwrap_or(path), &body).await
     }
 
@@ -89,7 +90,7 @@ impl Conversation<'_> {
         let target = bios
             .pointer("/Actions/#Bios.ResetBios/target")
             .and_then(Value::as_str)
-            .and_then(answer::link)
+            .and_then(decode::link)
             .ok_or_else(|| self.unsupported("its Bios has no action #Bios.ResetBios"))?;
         self.invoke(&target, &json!({})).await
     }
@@ -110,13 +111,13 @@ mod tests {
             "@Redfish.Settings": {"SupportedApplyTimes": ["Immediate", "OnReset"]},
         });
         let wanted = json!({"Flag": "True", "Number": "8", "Text": 3, "Null": "x"});
-        let body = wish(&bios, &map(&wanted)).expect("all are known");
+        let body = patch_body(&bios, &map(&wanted)).expect("all are known");
         assert_eq!(
             body["Attributes"],
             json!({"Flag": true, "Number": 8, "Text": "3", "Null": "x"})
         );
         assert_eq!(body["@Redfish.SettingsApplyTime"]["ApplyTime"], "OnReset");
-        let plain = wish(
+        let plain = patch_body(
             &json!({"Attributes": {"Flag": false}}),
             &map(&json!({"Flag": "maybe"})),
         );
@@ -125,10 +126,10 @@ mod tests {
 
     #[test]
     fn a_setting_that_is_not_there_is_named() {
-        let told = wish(
+        let result = patch_body(
             &json!({"Attributes": {"A": 1}}),
             &map(&json!({"A": 2, "B": 2})),
         );
-        assert_eq!(told, Err("it has no BIOS setting B".to_owned()));
+        assert_eq!(result, Err("it has no BIOS setting B".to_owned()));
     }
 }

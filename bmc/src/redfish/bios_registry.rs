@@ -3,10 +3,10 @@
 //!
 //! Most of a registry is help texts, menus and settings of other models. The parser skips these.
 
-use super::answer;
 use super::conversation::Conversation;
+use super::decode;
 use baton_model::json::Json;
-use baton_model::machine::{Answer, BiosRegistry, BmcError};
+use baton_model::machine::{BiosRegistry, BmcError, CallResponse};
 use baton_model::object::BODY_BYTES_MAX;
 use flate2::read::GzDecoder;
 use hyper::{Method, Uri};
@@ -157,22 +157,29 @@ fn location_of(file: &Value) -> Option<Uri> {
             .is_some_and(|tag| tag.starts_with("en"))
     };
     let mut places = places.iter().filter(is_english).chain(places);
-    places.find_map(|place| answer::link(place["Uri"].as_str()?))
+    places.find_map(|place| decode::link(place["Uri"].as_str()?))
 }
 
 impl Conversation<'_> {
     /// Reads the registry. A failure is only logged, because it does not mean that the BMC is
     /// failing.
-    pub(super) async fn read_bios_registry(&mut self) -> Result<Answer, BmcError> {
+    pub(super) async fn read_bios_registry(&mut self) -> Result<CallResponse, BmcError> {
         let (_, bios) = self.bios().await?;
         let shared = self.shared;
         let Ok(_permit) = shared.registry_permits.try_acquire() else {
-            return Ok(Answer::Running("other registries are being read".into()));
+            return Ok(CallResponse::Running(
+                "other registries are being read".into(),
+            ));
         };
-        let limit = TIME_MAX.min(self.turn.deadline.saturating_duration_since(Instant::now()) / 2);
-        let told = timeout(limit, self.registry_of(&bios)).await;
-        let told = told.unwrap_or_else(|_| Err(self.turn.silent(limit)));
-        Ok(Answer::BiosRegistry(told.unwrap_or_else(|error| {
+        let limit = TIME_MAX.min(
+            self.scope
+                .deadline
+                .saturating_duration_since(Instant::now())
+                / 2,
+        );
+        let result = timeout(limit, self.registry_of(&bios)).await;
+        let result = result.unwrap_or_else(|_| Err(self.scope.silent(limit)));
+        Ok(CallResponse::BiosRegistry(result.unwrap_or_else(|error| {
             tracing::info!(%error, "could not read the types and limits of BIOS settings");
             None
         })))
@@ -184,18 +191,18 @@ impl Conversation<'_> {
         };
         let root = self.required(&self.root_path()?).await?;
         let files = self.linked(&root, "/Registries").await?.unwrap_or_default();
-        let file = file_of(name, answer::members(&files));
+        let file = file_of(name, decode::members(&files));
         let file =
             file.ok_or_else(|| self.unsupported("it does not list the registry of its BIOS"))?;
         let path = location_of(&self.required(&file).await?);
         let path = path.ok_or_else(|| self.unsupported("it has no copy of the registry"))?;
         self.body_max = BYTES_MAX;
-        let answer = self.request(&Method::GET, &path, None).await?;
-        if !answer.status.is_success() {
-            return Err(self.unexpected(&answer));
+        let response = self.request(&Method::GET, &path, None).await?;
+        if !response.status.is_success() {
+            return Err(self.unexpected(&response));
         }
-        let described = describe(&answer.body, &bios["Attributes"]);
-        described.map(Some).map_err(|why| self.garbled(&why))
+        let described = describe(&response.body, &bios["Attributes"]);
+        described.map(Some).map_err(|reason| self.garbled(&reason))
     }
 }
 

@@ -1,8 +1,8 @@
 //! The boot override and secure boot. Sources: DSP2046 ComputerSystem `Boot` and SecureBoot, Ironic
 //! `redfish/management.py`. Vendor quirks are in the vendor data files.
 
-use super::answer;
 use super::conversation::Conversation;
+use super::decode;
 use super::overrides::{HTTP_URI, Overrides};
 use crate::vendor::{BootOverride, Vendor};
 use baton_model::machine::{BmcError, BootDevice, BootMode, BootOrder, BootState};
@@ -20,7 +20,7 @@ const TARGETS: [(BootDevice, &str); 6] = [
     (BootDevice::Cdrom, "UsbCd"),
 ];
 
-const fn word_of(mode: BootMode) -> &'static str {
+const fn mode_name(mode: BootMode) -> &'static str {
     match mode {
         BootMode::Bios => "Legacy",
         BootMode::Uefi => "UEFI",
@@ -53,7 +53,7 @@ fn state_of(overrides: &Overrides) -> BootState {
 /// it.
 fn target_of<'a>(overrides: &Overrides, device: BootDevice, vendor: &'a Vendor) -> Option<&'a str> {
     let allowed = overrides.allowed();
-    let model = answer::text(&overrides.system, "Model").unwrap_or_default();
+    let model = decode::text(&overrides.system, "Model").unwrap_or_default();
     // A vendor-specific value is used only if the BMC lists it as allowed.
     let own = vendor
         .cd_target(&model)
@@ -64,7 +64,7 @@ fn target_of<'a>(overrides: &Overrides, device: BootDevice, vendor: &'a Vendor) 
 }
 
 /// Returns the `Boot` properties to send in order to change the boot device.
-fn wish(
+fn boot_changes(
     overrides: &Overrides,
     order: BootOrder,
     target: &str,
@@ -81,8 +81,8 @@ fn wish(
     if is_full || overrides.get("Enabled") != Some(enabled) {
         boot.insert("BootSourceOverrideEnabled".to_owned(), enabled.into());
     }
-    if is_full && overrides.names("Mode") {
-        let mode = word_of(order.mode);
+    if is_full && overrides.has_property("Mode") {
+        let mode = mode_name(order.mode);
         boot.insert("BootSourceOverrideMode".to_owned(), mode.into());
     }
     boot
@@ -116,8 +116,8 @@ impl Conversation<'_> {
         }
         // Clear the URL of a previous ramdisk, which is no longer served. A URL that the operator
         // has set is kept.
-        let former = overrides.http_uri().and_then(Value::as_str);
-        let is_stale = order.device == BootDevice::UefiHttp && former.is_some_and(is_medium_url);
+        let previous = overrides.http_uri().and_then(Value::as_str);
+        let is_stale = order.device == BootDevice::UefiHttp && previous.is_some_and(is_medium_url);
         self.override_boot(overrides, order, is_stale.then_some(Value::Null))
             .await
     }
@@ -155,7 +155,7 @@ impl Conversation<'_> {
                 order.device
             )));
         };
-        let mut changes = wish(&overrides, order, target, vendor.boot_override);
+        let mut changes = boot_changes(&overrides, order, target, vendor.boot_override);
         changes.extend(uri.map(|uri| (HTTP_URI.to_owned(), uri)));
         self.change_overrides(overrides, changes).await
     }
@@ -167,7 +167,7 @@ impl Conversation<'_> {
             return Err(self.unsupported("it names no BootSourceOverrideMode"));
         }
         let mut boot = Map::new();
-        boot.insert("BootSourceOverrideMode".to_owned(), word_of(mode).into());
+        boot.insert("BootSourceOverrideMode".to_owned(), mode_name(mode).into());
         if self.link.vendor.boot_override == BootOverride::Full {
             for field in ["Target", "Enabled"] {
                 if let Some(value) = overrides.get(field) {
@@ -181,7 +181,7 @@ impl Conversation<'_> {
     /// Switches secure boot on or off.
     pub(super) async fn set_secure_boot(&mut self, on: bool) -> Result<(), BmcError> {
         let system = self.read_system().await?;
-        let path = answer::link_at(&system, "/SecureBoot")
+        let path = decode::link_at(&system, "/SecureBoot")
             .ok_or_else(|| self.unsupported("its system has no SecureBoot"))?;
         let body = json!({ "SecureBootEnable": on });
         self.change_unread(&path, &body).await
@@ -220,9 +220,9 @@ mod tests {
 
     #[test]
     fn says_how_long_and_in_which_mode_only_where_that_changes_or_the_maker_wants_it() {
-        let told = |maker, enabled| {
+        let changes_for = |maker, enabled| {
             let vendor = Vendor::for_maker(maker).unwrap_or_else(Vendor::generic);
-            let changes = wish(
+            let changes = boot_changes(
                 &overrides(maker, enabled),
                 order(false),
                 "Pxe",
@@ -231,9 +231,9 @@ mod tests {
             Value::Object(changes)
         };
         let boot = json!({"BootSourceOverrideTarget": "Pxe"});
-        assert_eq!(told("Dell Inc.", "Once"), boot);
+        assert_eq!(changes_for("Dell Inc.", "Once"), boot);
         let boot = json!({"BootSourceOverrideTarget": "Pxe", "BootSourceOverrideEnabled": "Once"});
-        assert_eq!(told("Dell Inc.", "Disabled"), boot);
+        assert_eq!(changes_for("Dell Inc.", "Disabled"), boot);
         let boot = json!({
             "BootSourceOverrideTarget": "Pxe", "BootSourceOverrideEnabled": "Once", "BootSourceOverrideMode": "UEFI",
         });
@@ -242,7 +242,7 @@ mod tests {
             "American Megatrends International LLC.",
             "AMI",
         ] {
-            assert_eq!(told(maker, "Once"), boot, "{maker}");
+            assert_eq!(changes_for(maker, "Once"), boot, "{maker}");
         }
     }
 

@@ -4,9 +4,9 @@
 //! Some BMCs reject the ETags that they sent themselves. So a weak ETag is retried as a strong one,
 //! and finally the request is sent without `If-Match`.
 
-use super::answer;
 use super::conversation::Conversation;
-use super::exchange::HttpAnswer;
+use super::decode;
+use super::exchange::HttpResponse;
 use crate::vendor::Vendor;
 use baton_model::machine::BmcError;
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use hyper::{Method, StatusCode, Uri};
 use serde_json::Value;
 
 /// The one request that starts a job.
-pub(super) struct Order {
+pub(super) struct JobRequest {
     pub(super) target: Uri,
     /// The body of a POST. If it is `None`, the request is a DELETE.
     pub(super) body: Option<Value>,
@@ -43,7 +43,7 @@ impl Conversation<'_> {
         path: &Uri,
         version: Option<HeaderValue>,
         body: &Value,
-    ) -> Result<HttpAnswer, BmcError> {
+    ) -> Result<HttpResponse, BmcError> {
         let strong = version.as_ref().and_then(strengthened);
         let mut tries = vec![version];
         if let [Some(_)] = tries.as_slice() {
@@ -54,50 +54,50 @@ impl Conversation<'_> {
         let last = tries.len().saturating_sub(1);
         for (at, version) in tries.into_iter().enumerate() {
             self.if_match = version;
-            let answer = self.request(&Method::PATCH, path, Some(body.clone())).await;
+            let response = self.request(&Method::PATCH, path, Some(body.clone())).await;
             self.if_match = None;
-            let answer = answer?;
-            if answer.status != StatusCode::PRECONDITION_FAILED || at == last {
-                return Ok(answer);
+            let response = response?;
+            if response.status != StatusCode::PRECONDITION_FAILED || at == last {
+                return Ok(response);
             }
         }
         Err(self.garbled("it was asked nothing"))
     }
 
-    pub(super) fn judge_change(&self, answer: &HttpAnswer) -> Result<(), BmcError> {
-        match answer.status {
+    pub(super) fn check_change(&self, response: &HttpResponse) -> Result<(), BmcError> {
+        match response.status {
             status if status.is_success() => Ok(()),
             StatusCode::METHOD_NOT_ALLOWED | StatusCode::NOT_IMPLEMENTED => {
                 Err(BmcError::Unsupported {
                     bmc: self.name(),
-                    operation: self.turn.operation,
-                    reason: self.words(answer),
+                    operation: self.scope.operation,
+                    reason: self.error_text(response),
                 })
             }
             StatusCode::BAD_REQUEST | StatusCode::CONFLICT | StatusCode::PRECONDITION_FAILED => {
-                let words = answer::error_words(&answer.body);
-                if Vendor::means_busy(&words) {
-                    Err(self.busy(answer))
+                let message = decode::error_message(&response.body);
+                if Vendor::means_busy(&message) {
+                    Err(self.busy(response))
                 } else {
-                    Err(self.declined(answer))
+                    Err(self.declined(response))
                 }
             }
-            _ => Err(self.unexpected(answer)),
+            _ => Err(self.unexpected(response)),
         }
     }
 
     pub(super) fn unsupported(&self, reason: &str) -> BmcError {
         BmcError::Unsupported {
             bmc: self.name(),
-            operation: self.turn.operation,
+            operation: self.scope.operation,
             reason: self.clean(reason),
         }
     }
 
     /// Reads a resource for its ETag, changes it, and checks the response.
     pub(super) async fn change_unread(&mut self, path: &Uri, body: &Value) -> Result<(), BmcError> {
-        let answer = self.try_change(path, body).await?;
-        self.judge_change(&answer)
+        let response = self.try_change(path, body).await?;
+        self.check_change(&response)
     }
 
     /// Like `change_unread`, but returns the response of the PATCH for the caller to check.
@@ -105,7 +105,7 @@ impl Conversation<'_> {
         &mut self,
         path: &Uri,
         body: &Value,
-    ) -> Result<HttpAnswer, BmcError> {
+    ) -> Result<HttpResponse, BmcError> {
         let found = self.request(&Method::GET, path, None).await?;
         if !found.status.is_success() {
             return Err(self.unexpected(&found));
@@ -117,8 +117,8 @@ impl Conversation<'_> {
     /// Invokes an action.
     pub(super) async fn invoke(&mut self, target: &Uri, body: &Value) -> Result<(), BmcError> {
         let body = Bytes::from(body.to_string());
-        let answer = self.request(&Method::POST, target, Some(body)).await?;
-        self.judge_change(&answer)
+        let response = self.request(&Method::POST, target, Some(body)).await?;
+        self.check_change(&response)
     }
 }
 

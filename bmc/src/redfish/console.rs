@@ -1,10 +1,10 @@
 //! Reads which consoles a BMC offers. Sources: DSP2046 ComputerSystem, Manager and
 //! ManagerNetworkProtocol.
 
-use super::answer::members;
 use super::conversation::Conversation;
+use super::decode::members;
 use super::stream::Endpoint;
-use super::{RedfishClient, Turn};
+use super::{CallScope, RedfishClient};
 use crate::vendor::Vendor;
 use baton_model::driver::redfish::RedfishTarget;
 use baton_model::machine::BmcError;
@@ -16,7 +16,7 @@ use std::time::Duration;
 const BUDGET: Duration = Duration::from_secs(30);
 
 /// The consoles of one system. Values that the BMC does not report are null.
-pub(crate) struct Offer {
+pub(crate) struct ConsoleOffer {
     pub(crate) vendor: &'static Vendor,
     /// `SerialConsole.SSH` of the system.
     pub(crate) serial: Value,
@@ -34,20 +34,24 @@ pub(crate) fn host(target: &RedfishTarget) -> &str {
 }
 
 impl RedfishClient {
-    pub(crate) async fn consoles(&self, target: &Arc<RedfishTarget>) -> Result<Offer, BmcError> {
-        let turn = Turn::new(target, "find the console", BUDGET);
-        turn.within(async {
-            let mut held = self.hold(target).await;
-            let offer = Box::pin(turn.talk(&self.shared, &mut held).consoles()).await;
-            self.release(held);
-            offer
-        })
-        .await
+    pub(crate) async fn consoles(
+        &self,
+        target: &Arc<RedfishTarget>,
+    ) -> Result<ConsoleOffer, BmcError> {
+        let scope = CallScope::new(target, "find the console", BUDGET);
+        scope
+            .within(async {
+                let mut held = self.hold(target).await;
+                let offer = Box::pin(scope.conversation(&self.shared, &mut held).consoles()).await;
+                self.release(held);
+                offer
+            })
+            .await
     }
 }
 
 impl Conversation<'_> {
-    async fn consoles(&mut self) -> Result<Offer, BmcError> {
+    async fn consoles(&mut self) -> Result<ConsoleOffer, BmcError> {
         let system = self.read_system().await?;
         let manager = match self.managers(&system).await?.first() {
             Some(path) => self.required(path).await?,
@@ -56,7 +60,7 @@ impl Conversation<'_> {
         let protocols = self.linked(&manager, "/NetworkProtocol").await?;
         let root = self.required(&self.root_path()?).await?;
         let systems = self.linked(&root, "/Systems").await?;
-        Ok(Offer {
+        Ok(ConsoleOffer {
             is_shared: systems.is_some_and(|all| members(&all).len() > 1),
             vendor: self.link.vendor,
             has_viewer: [&system, &manager]

@@ -6,10 +6,10 @@
 //! builds the error messages, and `delivery` chooses the connection. Commands are never retried
 //! here; the caller decides that.
 
-use super::answer;
-use super::exchange::HttpAnswer;
-use super::pool::{Link, Login, Twice};
-use super::{Shared, Turn};
+use super::decode;
+use super::exchange::HttpResponse;
+use super::pool::{Link, LoginMethod, RepeatSafety};
+use super::{CallScope, Shared};
 use crate::vendor::Vendor;
 use baton_model::driver::redfish::{RedfishAuth, RedfishTarget};
 use baton_model::machine::BmcError;
@@ -34,7 +34,7 @@ const NO_SESSION: &str = "NoValidSession";
 const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(3)];
 
 /// Longest `Retry-After` that is waited for here. The wait blocks all other calls to the BMC.
-const PATIENCE_MAX: Duration = Duration::from_secs(5);
+const RETRY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Timeout for each request in a call with many requests, as in Ironic. Lenovo's SR635 needs up to
 /// 30 s for its system (check_redfish issue 40), and changes of BIOS settings take longer.
@@ -42,7 +42,7 @@ const REQUEST_MAX: Duration = Duration::from_secs(60);
 
 /// Time that must remain until the deadline after a delay: enough for a slow response. Otherwise
 /// the call would end with a timeout instead of the BMC's error message.
-const REST_MIN: Duration = Duration::from_secs(2);
+const REMAINING_MIN: Duration = Duration::from_secs(2);
 
 /// The state of one call to one BMC. The link stays locked for as long as this value lives.
 pub(super) struct Conversation<'a> {
@@ -50,35 +50,35 @@ pub(super) struct Conversation<'a> {
     pub(super) link: &'a mut Link,
     pub(super) target: &'a RedfishTarget,
     /// The operation, deadline and connection count of the call.
-    pub(super) turn: &'a Turn<'a>,
+    pub(super) scope: &'a CallScope<'a>,
     /// Whether GET requests are retried after transient failures. Not set for reads of the power
     /// state and of sensors, which are periodic anyway.
-    pub(super) is_patient: bool,
+    pub(super) retries_reads: bool,
     /// The BMC cannot open a session right now, so basic authentication is used for this call only.
-    pub(super) basic_this_turn: bool,
+    pub(super) basic_this_call: bool,
     /// The BMC has refused to open a session during this call.
     pub(super) was_session_refused: bool,
     /// The ETag for the `If-Match` header of the next `PATCH`.
     pub(super) if_match: Option<HeaderValue>,
     /// The BMC has accepted our credentials during this call.
-    pub(super) is_known: bool,
+    pub(super) is_authenticated: bool,
     /// Maximum size of a response body, in bytes.
     pub(super) body_max: usize,
     /// When the last response of this call arrived.
-    pub(super) answered_at: Option<Instant>,
+    pub(super) responded_at: Option<Instant>,
     /// The URL of the image that this call uses. It may contain a secret, so it is masked in
     /// errors.
     pub(super) image: Option<Box<str>>,
 }
 
 /// Whether a retry of the same request may succeed in a moment (sushy release note get-retry).
-fn has_stumbled(told: &Result<HttpAnswer, BmcError>) -> bool {
-    match told {
-        Ok(answer) => {
-            answer.status.is_server_error() && answer.status != StatusCode::NOT_IMPLEMENTED
+fn is_transient_failure(result: &Result<HttpResponse, BmcError>) -> bool {
+    match result {
+        Ok(response) => {
+            response.status.is_server_error() && response.status != StatusCode::NOT_IMPLEMENTED
         }
         Err(BmcError::Busy { retry_after, .. }) => {
-            retry_after.is_none_or(|pause| pause <= PATIENCE_MAX)
+            retry_after.is_none_or(|pause| pause <= RETRY_WAIT_MAX)
         }
         Err(_) => false,
     }
@@ -92,48 +92,51 @@ impl Conversation<'_> {
         method: &Method,
         path: &Uri,
         body: Option<Bytes>,
-    ) -> Result<HttpAnswer, BmcError> {
-        if self.is_patient {
-            Box::pin(self.request_patiently(method, path, body)).await
+    ) -> Result<HttpResponse, BmcError> {
+        if self.retries_reads {
+            Box::pin(self.request_with_retries(method, path, body)).await
         } else {
             self.request_once(method, path, body).await
         }
     }
 
     /// Sends a request with its own timeout, and retries a GET after a transient failure.
-    async fn request_patiently(
+    async fn request_with_retries(
         &mut self,
         method: &Method,
         path: &Uri,
         body: Option<Bytes>,
-    ) -> Result<HttpAnswer, BmcError> {
+    ) -> Result<HttpResponse, BmcError> {
         let mut pauses = PAUSES.into_iter();
         loop {
-            let asked = self.request_once(method, path, body.clone());
-            let Ok(told) = tokio::time::timeout(REQUEST_MAX, asked).await else {
-                return Err(self.turn.silent(REQUEST_MAX));
+            let attempt = self.request_once(method, path, body.clone());
+            let Ok(result) = tokio::time::timeout(REQUEST_MAX, attempt).await else {
+                return Err(self.scope.silent(REQUEST_MAX));
             };
-            if *method != Method::GET || !has_stumbled(&told) {
-                return told;
+            if *method != Method::GET || !is_transient_failure(&result) {
+                return result;
             }
-            let wish = match &told {
+            let requested_delay = match &result {
                 Err(BmcError::Busy { retry_after, .. }) => *retry_after,
                 _ => None,
             };
             let Some(pause) = pauses.next() else {
-                return told;
+                return result;
             };
-            if !self.rest(wish.unwrap_or(pause)).await {
-                return told;
+            if !self
+                .sleep_if_time_left(requested_delay.unwrap_or(pause))
+                .await
+            {
+                return result;
             }
         }
     }
 
     /// Sleeps for `pause` if enough time remains until the deadline afterwards. Returns whether it
     /// slept.
-    pub(super) fn rest(&self, pause: Duration) -> impl Future<Output = bool> + use<> {
+    pub(super) fn sleep_if_time_left(&self, pause: Duration) -> impl Future<Output = bool> + use<> {
         let until = Instant::now() + pause;
-        let fits = until + REST_MIN < self.turn.deadline;
+        let fits = until + REMAINING_MIN < self.scope.deadline;
         async move {
             if fits {
                 tokio::time::sleep_until(until).await;
@@ -147,36 +150,40 @@ impl Conversation<'_> {
         method: &Method,
         path: &Uri,
         body: Option<Bytes>,
-    ) -> Result<HttpAnswer, BmcError> {
+    ) -> Result<HttpResponse, BmcError> {
         let mut logged_in_again = false;
         loop {
             let had_session = self.link.session.is_some();
             let credentials = self.credentials().await?;
-            let twice = Twice::of(method);
-            let answer = self.fetch(method, path, &credentials, &body, twice).await?;
-            let status = answer.status;
+            let safety = RepeatSafety::of(method);
+            let response = self
+                .fetch(method, path, &credentials, &body, safety)
+                .await?;
+            let status = response.status;
             let is_basic = self.uses_basic();
             if status.is_success() {
-                self.is_known = true;
+                self.is_authenticated = true;
                 self.link.basic_works = is_basic;
-                return Ok(answer);
+                return Ok(response);
             }
             match status {
                 StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-                    let words = answer::error_words(&answer.body);
-                    if Vendor::means_sessions_full(&words) {
-                        return Err(self.busy(&answer));
+                    let message = decode::error_message(&response.body);
+                    if Vendor::means_sessions_full(&message) {
+                        return Err(self.busy(&response));
                     }
                     // 403 means that an authenticated user lacks a permission (DSP0266 §Status
                     // codes). If the user is not known to be authenticated, it is treated as a
                     // failed login: with basic authentication the first request is the login, and a
                     // session may have ended.
-                    let is_over = status == StatusCode::UNAUTHORIZED || words.contains(NO_SESSION);
-                    let is_known = self.is_known || (is_basic && self.link.basic_works);
-                    if !is_over && (is_known || self.turn.bound_to.is_some()) {
-                        return Ok(answer);
+                    let is_over =
+                        status == StatusCode::UNAUTHORIZED || message.contains(NO_SESSION);
+                    let is_authenticated =
+                        self.is_authenticated || (is_basic && self.link.basic_works);
+                    if !is_over && (is_authenticated || self.scope.bound_to.is_some()) {
+                        return Ok(response);
                     }
-                    if self.turn.bound_to.is_some() {
+                    if self.scope.bound_to.is_some() {
                         self.link.session = None;
                         return Err(self.session_is_over());
                     }
@@ -191,32 +198,32 @@ impl Conversation<'_> {
                         continue;
                     }
                     self.link.basic_works = false;
-                    if self.link.login == Login::Basic {
+                    if self.link.login == LoginMethod::Basic {
                         // With a session service, the next attempt is one failed login instead of
                         // two.
                         self.link.login = match self.link.sessions {
-                            Some(_) if self.was_session_refused => Login::Session,
-                            _ => Login::Unknown,
+                            Some(_) if self.was_session_refused => LoginMethod::Session,
+                            _ => LoginMethod::Unknown,
                         };
                     }
-                    return Err(self.refused(&answer));
+                    return Err(self.refused(&response));
                 }
                 StatusCode::NOT_ACCEPTABLE if !self.link.any_encoding => {
                     // sushy: some BMCs insist on an encoding of their own.
                     self.link.any_encoding = true;
                 }
                 StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
-                    return Err(self.busy(&answer));
+                    return Err(self.busy(&response));
                 }
-                status if status.is_redirection() => return Err(self.redirected(&answer)),
+                status if status.is_redirection() => return Err(self.redirected(&response)),
                 // A "busy" message means that the resource is temporarily unavailable and not
                 // absent, whatever the status.
                 _ if *method == Method::GET
-                    && Vendor::means_busy(&answer::error_words(&answer.body)) =>
+                    && Vendor::means_busy(&decode::error_message(&response.body)) =>
                 {
-                    return Err(self.busy(&answer));
+                    return Err(self.busy(&response));
                 }
-                _ => return Ok(answer),
+                _ => return Ok(response),
             }
         }
     }
@@ -231,7 +238,7 @@ impl Conversation<'_> {
         match self.auth() {
             RedfishAuth::Basic => true,
             RedfishAuth::Session => false,
-            RedfishAuth::Auto => self.basic_this_turn || self.link.login == Login::Basic,
+            RedfishAuth::Auto => self.basic_this_call || self.link.login == LoginMethod::Basic,
         }
     }
 }

@@ -5,10 +5,10 @@
 //! run twice is sent only on a connection that was used a moment ago, or on a new one.
 
 use super::ConnectError;
-use super::answer;
 use super::conversation::{Conversation, Credentials};
-use super::exchange::{ExchangeError, HttpAnswer, exchange};
-use super::pool::{Reuse, Twice};
+use super::decode;
+use super::exchange::{ExchangeError, HttpResponse, exchange};
+use super::pool::{RepeatSafety, Reuse};
 use super::stats::Counters;
 use super::stream::{Connector, Stream};
 use baton_model::machine::BmcError;
@@ -43,37 +43,37 @@ impl Conversation<'_> {
         path: &Uri,
         credentials: &Credentials,
         body: &Option<Bytes>,
-        twice: Twice,
-    ) -> Result<HttpAnswer, BmcError> {
-        let answer = self.send(method, path, credentials, body, twice).await?;
-        if !answer.status.is_redirection() {
-            return Ok(answer);
+        safety: RepeatSafety,
+    ) -> Result<HttpResponse, BmcError> {
+        let response = self.send(method, path, credentials, body, safety).await?;
+        if !response.status.is_redirection() {
+            return Ok(response);
         }
-        let status = answer.status;
+        let status = response.status;
         // Only these two keep the method and the body (RFC 9110 §15.4).
         let keeps_all = matches!(
             status,
             StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT
         );
-        let moved = self.redirect_on_this_bmc(&answer);
+        let moved = self.redirect_on_this_bmc(&response);
         let Some(moved) =
             moved.filter(|moved| moved != path && (keeps_all || *method == Method::GET))
         else {
-            return Ok(answer);
+            return Ok(response);
         };
-        let answer = Box::pin(self.send(method, &moved, credentials, body, twice)).await?;
+        let response = Box::pin(self.send(method, &moved, credentials, body, safety)).await?;
         let is_for_good = matches!(
             status,
             StatusCode::MOVED_PERMANENTLY | StatusCode::PERMANENT_REDIRECT
         );
-        if is_for_good && answer.status.is_success() {
+        if is_for_good && response.status.is_success() {
             for known in [&mut self.link.system, &mut self.link.sessions] {
                 if known.as_ref() == Some(path) {
                     *known = Some(moved.clone());
                 }
             }
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Sends one request, on the kept connection or on a new one.
@@ -83,21 +83,23 @@ impl Conversation<'_> {
         path: &Uri,
         credentials: &Credentials,
         body: &Option<Bytes>,
-        twice: Twice,
-    ) -> Result<HttpAnswer, BmcError> {
+        safety: RepeatSafety,
+    ) -> Result<HttpResponse, BmcError> {
         Counters::add(&self.shared.counters.requests);
-        let mut kept = self.link.stream.take().filter(|_| self.may_reuse(twice));
+        let mut kept = self.link.stream.take().filter(|_| self.may_reuse(safety));
         if let Some(stream) = kept.take_if(|stream| stream.is_usable()) {
             self.count_attempt_once();
             let request = self.build(method, path, credentials, body);
             match exchange(stream, request, self.body_max).await {
-                Ok((answer, stream)) => {
+                Ok((response, stream)) => {
                     self.link.reuse = Reuse::Works;
                     self.keep(stream);
-                    return Ok(answer);
+                    return Ok(response);
                 }
                 // The BMC closed the idle connection while we wrote.
-                Err(ExchangeError::Closed(_)) if twice == Twice::Harmless => self.note_break(),
+                Err(ExchangeError::Closed(_)) if safety == RepeatSafety::Harmless => {
+                    self.count_break()
+                }
                 Err(error) => return Err(self.broken(method, error)),
             }
         }
@@ -107,9 +109,9 @@ impl Conversation<'_> {
         let stream = Box::pin(self.connect()).await?;
         let request = self.build(method, path, credentials, body);
         match Box::pin(exchange(stream, request, self.body_max)).await {
-            Ok((answer, stream)) => {
+            Ok((response, stream)) => {
                 self.keep(stream);
-                Ok(answer)
+                Ok(response)
             }
             Err(error) => Err(self.broken(method, error)),
         }
@@ -117,22 +119,22 @@ impl Conversation<'_> {
 
     /// Whether the connection delivered a response within `WARM` during this call.
     fn is_warm(&self) -> bool {
-        self.answered_at.is_some_and(|at| at.elapsed() < WARM)
+        self.responded_at.is_some_and(|at| at.elapsed() < WARM)
     }
 
     /// Whether a request may go over a connection that has carried another one.
-    fn may_reuse(&self, twice: Twice) -> bool {
-        match (self.link.reuse, twice) {
-            (Reuse::Breaks(times), Twice::Harmless) => times < BREAKS_MAX,
-            (_, Twice::Harmless) => true,
-            (Reuse::Works, Twice::Harmful) => self.is_warm(),
-            (_, Twice::Harmful) => false,
+    fn may_reuse(&self, safety: RepeatSafety) -> bool {
+        match (self.link.reuse, safety) {
+            (Reuse::Breaks(times), RepeatSafety::Harmless) => times < BREAKS_MAX,
+            (_, RepeatSafety::Harmless) => true,
+            (Reuse::Works, RepeatSafety::Harmful) => self.is_warm(),
+            (_, RepeatSafety::Harmful) => false,
         }
     }
 
     /// Counts a connection that was closed when it was reused. It does not count if it had been
     /// idle, because a BMC may close idle connections.
-    fn note_break(&mut self) {
+    fn count_break(&mut self) {
         if self.is_warm() {
             let before = match self.link.reuse {
                 Reuse::Breaks(times) => times,
@@ -144,14 +146,14 @@ impl Conversation<'_> {
 
     /// Keeps a connection for the next request, unless there are more than may be kept.
     fn keep(&mut self, stream: Option<Stream>) {
-        self.answered_at = Some(Instant::now());
-        let is_wanted = self.may_reuse(Twice::Harmless) && !self.shared.pool.is_over();
+        self.responded_at = Some(Instant::now());
+        let is_wanted = self.may_reuse(RepeatSafety::Harmless) && !self.shared.pool.is_over();
         self.link.stream = stream.filter(|_| is_wanted);
     }
 
     /// The first use of a kept connection counts as one attempt.
     fn count_attempt_once(&self) {
-        let attempts = &self.turn.attempts;
+        let attempts = &self.scope.attempts;
         if attempts.load(Ordering::Relaxed) == 0 {
             attempts.store(1, Ordering::Relaxed);
         }
@@ -196,7 +198,7 @@ impl Conversation<'_> {
     /// Opens a new connection. If the pool is full, closes another one first.
     pub(super) async fn connect(&mut self) -> Result<Stream, BmcError> {
         let shared = self.shared;
-        self.turn.attempts.fetch_add(1, Ordering::Relaxed);
+        self.scope.attempts.fetch_add(1, Ordering::Relaxed);
         if shared.pool.is_full() {
             shared.pool.close_one();
         }
@@ -225,14 +227,14 @@ impl Conversation<'_> {
     }
 
     /// Returns the target of a redirect, if it is on this BMC.
-    pub(super) fn redirect_on_this_bmc(&self, answer: &HttpAnswer) -> Option<Uri> {
-        let location = answer.headers.get(header::LOCATION)?.to_str().ok()?;
+    pub(super) fn redirect_on_this_bmc(&self, response: &HttpResponse) -> Option<Uri> {
+        let location = response.headers.get(header::LOCATION)?.to_str().ok()?;
         path_at(&self.target.origin, location)
     }
 }
 
 /// Returns an origin in lower case and without the default port of its scheme (RFC 9110 §4.2.3).
-fn bare(origin: &str) -> String {
+fn normalize_origin(origin: &str) -> String {
     let origin = origin.to_ascii_lowercase();
     let usual = if origin.starts_with("http://") {
         ":80"
@@ -246,12 +248,12 @@ fn bare(origin: &str) -> String {
 fn path_at(origin: &str, location: &str) -> Option<Uri> {
     let at = match location.find("://") {
         Some(at) if !location.starts_with('/') => at,
-        _ => return answer::link(location),
+        _ => return decode::link(location),
     };
     let rest = location.get(at + 3..)?;
     let path = rest.find('/').map(|slash| at + 3 + slash)?;
     let (place, path) = location.split_at_checked(path)?;
-    (bare(place) == bare(origin)).then(|| answer::link(path))?
+    (normalize_origin(place) == normalize_origin(origin)).then(|| decode::link(path))?
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Parses the resource of a virtual drive. Sources: DSP2046 VirtualMedia; sushy
 //! `resources/manager/virtual_media.py` for the parameters that BMCs require besides the image URL.
 
-use super::answer;
+use super::decode;
 use hyper::Uri;
 use serde_json::{Map, Value, json};
 
@@ -25,12 +25,12 @@ impl Action {
 /// changed.
 pub(super) fn target(drive: &Value, action: Action) -> Option<Uri> {
     let target = drive.pointer(action.pointer())?;
-    target.as_str().and_then(answer::link)
+    target.as_str().and_then(decode::link)
 }
 
 /// Returns the path of the drive.
 pub(super) fn path(drive: &Value) -> Option<Uri> {
-    answer::link_at(drive, "")
+    decode::link_at(drive, "")
 }
 
 /// Returns how well a drive suits media of this kind, where lower is better; `None` if it does not
@@ -50,7 +50,7 @@ pub(super) fn fitness(drive: &Value, kind: &str) -> Option<u8> {
         "CD" if types.contains(&"DVD") => Some(1),
         // Older MegaRACs of AMI name no types; the drive is called CD1.
         "CD" if types.is_empty() => {
-            let id = answer::text(drive, "Id")?;
+            let id = decode::text(drive, "Id")?;
             id.to_ascii_uppercase().starts_with("CD").then_some(2)
         }
         _ => None,
@@ -59,10 +59,10 @@ pub(super) fn fitness(drive: &Value, kind: &str) -> Option<u8> {
 
 /// Whether media is inserted. Some BMCs report `Inserted` as null, and then only `Image` shows it
 /// (sushy release note bug-2114737).
-pub(super) fn is_full(drive: &Value) -> bool {
+pub(super) fn has_media(drive: &Value) -> bool {
     match drive.get("Inserted") {
         Some(Value::Bool(is_inserted)) => *is_inserted,
-        _ => answer::text(drive, "Image").is_some_and(|image| &*image != "None"),
+        _ => decode::text(drive, "Image").is_some_and(|image| &*image != "None"),
     }
 }
 
@@ -72,7 +72,7 @@ pub(super) fn insertion(image: &str) -> Map<String, Value> {
 }
 
 /// Adds a parameter that the BMC's error `message` names as missing. Returns whether one was added.
-pub(super) fn complete(insertion: &mut Map<String, Value>, words: &str) -> bool {
+pub(super) fn complete(insertion: &mut Map<String, Value>, message: &str) -> bool {
     let image = insertion.get("Image").and_then(Value::as_str);
     let protocol = match image.and_then(|image| image.split_once("://")) {
         Some(("https", _)) => "HTTPS",
@@ -90,7 +90,7 @@ pub(super) fn complete(insertion: &mut Map<String, Value>, words: &str) -> bool 
         ("UserName", json!({"UserName": "none", "Password": "none"})),
         ("Password", json!({"UserName": "none", "Password": "none"})),
     ] {
-        if words.contains(named) && !insertion.contains_key(named) {
+        if message.contains(named) && !insertion.contains_key(named) {
             insertion.extend(
                 parameters
                     .as_object()
@@ -128,10 +128,10 @@ mod tests {
             json!({"Image": "None"}),
             json!({}),
         ] {
-            assert!(!is_full(&empty), "{empty}");
+            assert!(!has_media(&empty), "{empty}");
         }
-        assert!(is_full(&json!({"Inserted": true})));
-        assert!(is_full(
+        assert!(has_media(&json!({"Inserted": true})));
+        assert!(has_media(
             &json!({"Inserted": null, "Image": "http://h/a.iso"})
         ));
     }
@@ -139,7 +139,7 @@ mod tests {
     #[test]
     fn what_is_missing_is_added_once_each() {
         let mut body = insertion("https://h/a.iso");
-        for (words, name, value) in [
+        for (message, name, value) in [
             (
                 "requires the parameter TransferProtocolType to be",
                 "TransferProtocolType",
@@ -152,9 +152,9 @@ mod tests {
             ),
             ("requires the parameter UserName", "Password", "none"),
         ] {
-            assert!(complete(&mut body, words), "{words}");
+            assert!(complete(&mut body, message), "{message}");
             assert_eq!(body[name], value);
-            assert!(!complete(&mut body, words), "{words}");
+            assert!(!complete(&mut body, message), "{message}");
         }
         assert!(!complete(&mut body, "no such image"));
         assert_eq!(body.len(), 5);

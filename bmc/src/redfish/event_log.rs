@@ -6,8 +6,8 @@
 //! full and drops its first entry. The order of the two entries also shows at which end the newest
 //! entries are.
 
-use super::answer::{self, link_at};
 use super::conversation::Conversation;
+use super::decode::{self, link_at};
 use crate::mark::mark_of;
 use baton_model::ids::WallMs;
 use baton_model::machine::{BmcError, Health, LOG_ENTRIES_MAX, LogEntry, LogPart, LogSource};
@@ -31,7 +31,7 @@ impl Conversation<'_> {
         let mut part = LogPart::default();
         match source {
             LogSource::Start | LogSource::Summary(_) | LogSource::Record(_) => {
-                part.next = Some(LogSource::Search(self.log_places().await?));
+                part.next = Some(LogSource::Search(self.log_search_roots().await?));
             }
             LogSource::Search(places) => {
                 let mut places = places.clone();
@@ -47,12 +47,12 @@ impl Conversation<'_> {
                 mark,
             } => return self.log_head(path, *is_short, *mark).await,
             LogSource::Page(path) => {
-                let page = self.required(&self.named(path)?).await?;
+                let page = self.required(&self.parse_path(path)?).await?;
                 part = self.newest(members(&page));
             }
             LogSource::Entries(paths) => {
                 if let Some((path, rest)) = paths.split_first() {
-                    let found = self.resource(&self.named(path)?).await?;
+                    let found = self.resource(&self.parse_path(path)?).await?;
                     part.entries.extend(found.map(|entry| self.entry(&entry)));
                     part.next = (!rest.is_empty()).then(|| LogSource::Entries(rest.into()));
                 }
@@ -63,12 +63,12 @@ impl Conversation<'_> {
 
     /// Clears the log that is read, and no other.
     pub(super) async fn clear_log(&mut self) -> Result<(), BmcError> {
-        let mut places = self.log_places().await?;
+        let mut places = self.log_search_roots().await?;
         for _ in 0..SEARCH_MAX {
             let Some(path) = places.first().cloned() else {
                 break;
             };
-            if last_word(&path).eq_ignore_ascii_case(WITH_AUDIT) {
+            if last_segment(&path).eq_ignore_ascii_case(WITH_AUDIT) {
                 return Err(self.unsupported("its event log is also its audit log"));
             }
             let Some(service) = self.search_log(&mut places).await? else {
@@ -77,7 +77,7 @@ impl Conversation<'_> {
             if link_at(&service, "/Entries").is_some() {
                 let target = service["Actions"]["#LogService.ClearLog"]["target"]
                     .as_str()
-                    .and_then(answer::link);
+                    .and_then(decode::link);
                 let target = target.ok_or_else(|| {
                     self.unsupported("its event log has no action #LogService.ClearLog")
                 })?;
@@ -87,7 +87,7 @@ impl Conversation<'_> {
         Err(self.unsupported("it has no event log that baton knows"))
     }
 
-    async fn log_places(&mut self) -> Result<Vec<Box<str>>, BmcError> {
+    async fn log_search_roots(&mut self) -> Result<Vec<Box<str>>, BmcError> {
         let system = self.read_system().await?;
         let managers = self.managers(&system).await?;
         let places = link_at(&system, "/LogServices").into_iter().chain(managers);
@@ -104,10 +104,10 @@ impl Conversation<'_> {
             return Ok(None);
         }
         let path = places.remove(0);
-        let Some(found) = self.resource(&self.named(&path)?).await? else {
+        let Some(found) = self.resource(&self.parse_path(&path)?).await? else {
             return Ok(None);
         };
-        let services = answer::members(&found);
+        let services = decode::members(&found);
         let ids = if path.contains("/Managers/") {
             OF_MANAGER
         } else {
@@ -116,7 +116,7 @@ impl Conversation<'_> {
         let known = ids.iter().filter_map(|id| {
             services
                 .iter()
-                .find(|path| last_word(path.path()).eq_ignore_ascii_case(id))
+                .find(|path| last_segment(path.path()).eq_ignore_ascii_case(id))
         });
         let named = known.cloned().chain(link_at(&found, "/LogServices"));
         places.splice(..0, named.map(|path: Uri| path.path().into()));
@@ -132,7 +132,7 @@ impl Conversation<'_> {
     ) -> Result<LogPart, BmcError> {
         let page = if is_short {
             let page = self
-                .resource(&self.named(&format!("{path}?$top=2"))?)
+                .resource(&self.parse_path(&format!("{path}?$top=2"))?)
                 .await?;
             // The BMC has refused `$top`, or its count may cover only the two entries that it sent.
             // Read without `$top` instead.
@@ -141,17 +141,17 @@ impl Conversation<'_> {
                 None => return Ok(head(path, false, known).into()),
             }
         } else {
-            self.required(&self.named(path)?).await?
+            self.required(&self.parse_path(path)?).await?
         };
         let (all, total) = (members(&page), total(&page));
-        let last = all.iter().max_by_key(|entry| place(entry));
-        let last = last.map(|entry| (place(entry), entry_mark(entry)));
+        let last = all.iter().max_by_key(|entry| sort_key(entry));
+        let last = last.map(|entry| (sort_key(entry), entry_mark(entry)));
         let mark = Some(mark_of(format!("{total} {last:?}")));
         if mark == known {
             return Ok(LogPart::default());
         }
         let top = total.min(LOG_ENTRIES_MAX.into());
-        let is_newest_first = all.first().map(place) > all.last().map(place);
+        let is_newest_first = all.first().map(sort_key) > all.last().map(sort_key);
         let skip = if is_newest_first { 0 } else { total - top };
         let mut part = if all.len() as u64 >= skip + top {
             self.newest(all)
@@ -167,7 +167,7 @@ impl Conversation<'_> {
     /// Returns the newest of these members, which are entries or links to entries.
     fn newest(&self, members: &[Value]) -> LogPart {
         let mut all = Vec::from_iter(members);
-        all.sort_by_cached_key(|entry| place(entry));
+        all.sort_by_cached_key(|entry| sort_key(entry));
         all.drain(..all.len().saturating_sub(LOG_ENTRIES_MAX.into()));
         let is_link = |entry: &&Value| entry.as_object().is_some_and(|fields| fields.len() == 1);
         if all.first().is_some_and(is_link) {
@@ -183,7 +183,7 @@ impl Conversation<'_> {
     }
 
     fn entry(&self, entry: &Value) -> LogEntry {
-        let severity = entry["Severity"].as_str().and_then(Health::from_word);
+        let severity = entry["Severity"].as_str().and_then(Health::from_name);
         LogEntry {
             mark: entry_mark(entry),
             at: created(entry),
@@ -211,7 +211,7 @@ fn total(page: &Value) -> u64 {
     count.unwrap_or(0).max(members(page).len() as u64)
 }
 
-fn last_word(path: &str) -> &str {
+fn last_segment(path: &str) -> &str {
     path.rsplit('/')
         .find(|word| !word.is_empty())
         .unwrap_or(path)
@@ -219,9 +219,9 @@ fn last_word(path: &str) -> &str {
 
 /// Returns a key that is greater for a later entry. Ids take precedence over times, because clocks
 /// jump. An id of OpenBMC can look like `1700000000_2`.
-fn place(entry: &Value) -> (Option<Vec<u64>>, Option<WallMs>) {
+fn sort_key(entry: &Value) -> (Option<Vec<u64>>, Option<WallMs>) {
     let id = entry["Id"].as_str().or(entry["@odata.id"].as_str());
-    let numbers = last_word(id.unwrap_or_default()).split('_');
+    let numbers = last_segment(id.unwrap_or_default()).split('_');
     (
         numbers.map(|number| number.parse().ok()).collect(),
         created(entry),

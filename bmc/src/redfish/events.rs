@@ -1,8 +1,8 @@
 //! Event subscriptions of a BMC. Sources: DSP2046 EventService and EventDestination; Ironic
 //! `redfish/vendor.py` for the fields that clients see.
 
-use super::answer;
 use super::conversation::Conversation;
+use super::decode;
 use baton_model::json::Json;
 use baton_model::machine::BmcError;
 use bytes::Bytes;
@@ -33,7 +33,7 @@ impl Conversation<'_> {
             Some(root) => self.linked(&root, "/EventService").await?,
             None => None,
         };
-        let path = service.and_then(|service| answer::link_at(&service, "/Subscriptions"));
+        let path = service.and_then(|service| decode::link_at(&service, "/Subscriptions"));
         let path = path.ok_or_else(|| self.unsupported("it has no event service"))?;
         let collection = self.resource(&path).await?;
         let collection =
@@ -44,18 +44,18 @@ impl Conversation<'_> {
     /// The collection as a client sees it, and each subscription by its id.
     pub(super) async fn read_subscriptions(&mut self) -> Result<Json, BmcError> {
         let (path, collection) = self.subscriptions().await?;
-        let members = answer::members(&collection);
+        let members = decode::members(&collection);
         let listed: Vec<Value> = members
             .iter()
             .map(|path| json!({"@odata.id": path.path()}))
             .collect();
         let mut by_id = Map::new();
         let read = |subscription: &Value| {
-            let id = answer::text(subscription, "Id")?;
+            let id = decode::text(subscription, "Id")?;
             Some((id.into_string(), shown(subscription)))
         };
         by_id.extend(self.each(&members, SUBSCRIPTIONS_MAX, read).await?);
-        let told = json!({
+        let document = json!({
             "collection": {
                 "@odata.id": path.path(),
                 "@odata.type": collection.get("@odata.type"),
@@ -65,15 +65,15 @@ impl Conversation<'_> {
             },
             "by_id": by_id,
         });
-        Ok(told.as_object().map_or(Json::EMPTY, Json::from_map))
+        Ok(document.as_object().map_or(Json::EMPTY, Json::from_map))
     }
 
     /// Makes a subscription.
-    pub(super) async fn subscribe(&mut self, wish: &Json) -> Result<(), BmcError> {
+    pub(super) async fn subscribe(&mut self, subscription: &Json) -> Result<(), BmcError> {
         let (path, _) = self.subscriptions().await?;
-        let body = Bytes::from(wish.as_str().to_owned());
-        let answer = self.request(&Method::POST, &path, Some(body)).await?;
-        self.judge_change(&answer)
+        let body = Bytes::from(subscription.as_str().to_owned());
+        let response = self.request(&Method::POST, &path, Some(body)).await?;
+        self.check_change(&response)
     }
 
     /// Deletes a subscription.
@@ -81,11 +81,11 @@ impl Conversation<'_> {
         let (_, collection) = self.subscriptions().await?;
         // Only a path that the BMC lists is deleted, so a crafted id cannot address another
         // resource.
-        let path = answer::members(&collection)
+        let path = decode::members(&collection)
             .into_iter()
             .find(|path| path.path().trim_end_matches('/').rsplit('/').next() == Some(id))
             .ok_or_else(|| self.unsupported(&format!("it has no subscription {id}")))?;
-        let answer = self.request(&Method::DELETE, &path, None).await?;
-        self.judge_change(&answer)
+        let response = self.request(&Method::DELETE, &path, None).await?;
+        self.check_change(&response)
     }
 }

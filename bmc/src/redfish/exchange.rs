@@ -30,7 +30,7 @@ impl<B: Body<Data = Bytes, Error: Error + Send + Sync> + 'static> Payload for B 
 
 /// A complete response of a BMC.
 #[derive(Debug)]
-pub(super) struct HttpAnswer {
+pub(super) struct HttpResponse {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
     pub(super) body: Bytes,
@@ -54,7 +54,7 @@ pub(super) async fn exchange(
     stream: Stream,
     request: Request<impl Payload>,
     body_max: usize,
-) -> Result<(HttpAnswer, Option<Stream>), ExchangeError> {
+) -> Result<(HttpResponse, Option<Stream>), ExchangeError> {
     let (mut sender, connection) = http1::Builder::new()
         .max_buf_size(HEAD_BYTES_MAX)
         .handshake(TokioIo::new(stream))
@@ -68,7 +68,7 @@ pub(super) async fn exchange(
         // Poll twice: the first round may make the other future ready, which saves a trip through
         // the scheduler.
         for _ in 0..2 {
-            driver.turn(cx);
+            driver.poll_io(cx);
             if let Poll::Ready(response) = pending.as_mut().poll(cx) {
                 return Poll::Ready(response);
             }
@@ -82,12 +82,12 @@ pub(super) async fn exchange(
     drop(incoming);
     let reusable = head.version == Version::HTTP_11 && !closes(&head.headers);
     let stream = if reusable { driver.finish() } else { None };
-    let answer = HttpAnswer {
+    let response = HttpResponse {
         status: head.status,
         headers: head.headers,
         body,
     };
-    Ok((answer, stream))
+    Ok((response, stream))
 }
 
 /// Reads the body up to `max` bytes. A body in one piece is not copied.
@@ -132,7 +132,7 @@ async fn next_data(
                 if let Poll::Ready(frame) = Pin::new(&mut *incoming).poll_frame(cx) {
                     return Poll::Ready(frame);
                 }
-                driver.turn(cx);
+                driver.poll_io(cx);
             }
             Poll::Pending
         })
@@ -157,7 +157,7 @@ struct Driver<B: Payload> {
 
 impl<B: Payload> Driver<B> {
     /// Polls the connection. If it ends, the pending response or body reports that.
-    fn turn(&mut self, cx: &mut Context<'_>) {
+    fn poll_io(&mut self, cx: &mut Context<'_>) {
         if let Some(connection) = &mut self.connection
             && connection.poll_without_shutdown(cx).is_ready()
         {

@@ -2,9 +2,9 @@
 //! one line, and stripped of our own secrets before it goes into an error.
 
 use super::ConnectError;
-use super::answer;
 use super::conversation::Conversation;
-use super::exchange::{ExchangeError, HttpAnswer};
+use super::decode;
+use super::exchange::{ExchangeError, HttpResponse};
 use super::stream::Endpoint;
 use crate::vendor::Vendor;
 use baton_model::machine::BmcError;
@@ -47,32 +47,32 @@ impl Conversation<'_> {
             }
         }
         // The path of a ramdisk is a secret: it is all that is needed to download the ramdisk.
-        let path = self.image.as_deref().and_then(answer::link);
+        let path = self.image.as_deref().and_then(decode::link);
         if let Some(path) = path.as_ref().and_then(Uri::path_and_query) {
             hide(path.as_str());
         }
-        answer::printable(&text).into()
+        decode::printable(&text).into()
     }
 
     /// Returns the status and error message of a response, with a hint from the vendor data if one
     /// matches.
-    pub(super) fn words(&self, answer: &HttpAnswer) -> Box<str> {
-        let words = answer::error_words(&answer.body);
-        let status = answer.status.as_u16();
-        if words.is_empty() {
+    pub(super) fn error_text(&self, response: &HttpResponse) -> Box<str> {
+        let message = decode::error_message(&response.body);
+        let status = response.status.as_u16();
+        if message.is_empty() {
             return format!("HTTP {status}").into();
         }
-        let told = self.clean(&format!("HTTP {status} {words}"));
-        match Vendor::hint(&words) {
-            Some(hint) => format!("{told}; {hint}").into(),
-            None => told,
+        let text = self.clean(&format!("HTTP {status} {message}"));
+        match Vendor::hint(&message) {
+            Some(hint) => format!("{text}; {hint}").into(),
+            None => text,
         }
     }
 
     pub(super) fn garbled(&self, reason: &str) -> BmcError {
         BmcError::Garbled {
             bmc: self.name(),
-            operation: self.turn.operation,
+            operation: self.scope.operation,
             reason: self.clean(reason),
         }
     }
@@ -84,17 +84,17 @@ impl Conversation<'_> {
         }
     }
 
-    pub(super) fn declined(&self, answer: &HttpAnswer) -> BmcError {
+    pub(super) fn declined(&self, response: &HttpResponse) -> BmcError {
         BmcError::Declined {
             bmc: self.name(),
-            operation: self.turn.operation,
-            reason: self.words(answer),
+            operation: self.scope.operation,
+            reason: self.error_text(response),
         }
     }
 
-    pub(super) fn busy(&self, answer: &HttpAnswer) -> BmcError {
-        let mut reason = self.words(answer);
-        if Vendor::means_sessions_full(&answer::error_words(&answer.body)) {
+    pub(super) fn busy(&self, response: &HttpResponse) -> BmcError {
+        let mut reason = self.error_text(response);
+        if Vendor::means_sessions_full(&decode::error_message(&response.body)) {
             let room = match self.link.vendor.sessions_max {
                 Some(max) => format!("all of its {max} sessions are taken"),
                 None => "all of its sessions are taken".to_owned(),
@@ -107,12 +107,12 @@ impl Conversation<'_> {
         BmcError::Busy {
             bmc: self.name(),
             reason,
-            retry_after: retry_after(&answer.headers),
+            retry_after: retry_after(&response.headers),
         }
     }
 
-    pub(super) fn refused(&self, answer: &HttpAnswer) -> BmcError {
-        let mut reason = self.words(answer);
+    pub(super) fn refused(&self, response: &HttpResponse) -> BmcError {
+        let mut reason = self.error_text(response);
         if self.target.username.is_none() {
             reason = format!("{reason}; redfish_username is not set").into();
         }
@@ -124,39 +124,39 @@ impl Conversation<'_> {
     }
 
     /// Returns the error for a response with a status that the caller did not expect.
-    pub(super) fn unexpected(&self, answer: &HttpAnswer) -> BmcError {
-        if Vendor::means_busy(&answer::error_words(&answer.body)) {
-            self.busy(answer)
-        } else if answer.status.is_server_error() {
+    pub(super) fn unexpected(&self, response: &HttpResponse) -> BmcError {
+        if Vendor::means_busy(&decode::error_message(&response.body)) {
+            self.busy(response)
+        } else if response.status.is_server_error() {
             // The failure is on the BMC's side, and a retry may succeed.
-            self.garbled(&self.words(answer))
+            self.garbled(&self.error_text(response))
         } else {
-            self.declined(answer)
+            self.declined(response)
         }
     }
 
     pub(super) fn session_is_over(&self) -> BmcError {
         BmcError::SessionOver {
             bmc: self.name(),
-            operation: self.turn.operation,
+            operation: self.scope.operation,
         }
     }
 
-    pub(super) fn redirected(&self, answer: &HttpAnswer) -> BmcError {
-        let location = answer
+    pub(super) fn redirected(&self, response: &HttpResponse) -> BmcError {
+        let location = response
             .headers
             .get(header::LOCATION)
             .and_then(|location| location.to_str().ok())
             .unwrap_or("nowhere");
-        let why = if self.redirect_on_this_bmc(answer).is_some() {
+        let advice = if self.redirect_on_this_bmc(response).is_some() {
             "baton follows one redirect, and changes only where the BMC repeats them (307, 308); check redfish_address and \
              redfish_system_id"
         } else {
             "baton does not send credentials there; set redfish_address to the correct address"
         };
-        let status = answer.status.as_u16();
+        let status = response.status.as_u16();
         self.misconfigured(&format!(
-            "HTTP {status}: the BMC redirects to {location}. {why}"
+            "HTTP {status}: the BMC redirects to {location}. {advice}"
         ))
     }
 

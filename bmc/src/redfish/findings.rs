@@ -4,8 +4,8 @@
 //!
 //! `bios_registry` reads the types and limits of the settings.
 
-use super::answer;
 use super::conversation::Conversation;
+use super::decode;
 use baton_model::json::Json;
 use baton_model::machine::{BmcError, Findings};
 use baton_model::node::bios::as_text;
@@ -60,7 +60,7 @@ impl Conversation<'_> {
                 components.insert(name.to_owned(), component);
             }
         };
-        add("bios", answer::text(&system, "BiosVersion"));
+        add("bios", decode::text(&system, "BiosVersion"));
         add("bmc", self.identify().await?.firmware);
         components.extend(self.read_adapters(&system).await);
         Ok(Findings {

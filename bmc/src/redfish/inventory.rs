@@ -3,8 +3,8 @@
 //! Every collection is read up to a limit, and missing resources are skipped. Only the system
 //! itself is required.
 
-use super::answer;
 use super::conversation::Conversation;
+use super::decode;
 use super::parts::{Disk, Interface, Parts, Processor, Storage, pci_function, volume};
 use super::resource::links;
 use baton_model::machine::{BmcError, Inventory};
@@ -52,9 +52,9 @@ impl Conversation<'_> {
         let storages = match self.linked(&system, "/Storage").await {
             // OpenStack's emulator sushy-tools always returns 500 for a machine without storage.
             Err(BmcError::Garbled { .. }) => None,
-            told => told?,
+            result => result?,
         };
-        let storages = storages.as_ref().map(answer::members).unwrap_or_default();
+        let storages = storages.as_ref().map(decode::members).unwrap_or_default();
         for path in storages.iter().take(STORAGES_MAX) {
             let Some(resource) = self.resource(path).await? else {
                 continue;
@@ -105,7 +105,7 @@ impl Conversation<'_> {
             };
             match functions.await {
                 Err(BmcError::Garbled { .. }) => {}
-                told => found.extend(told?),
+                result => found.extend(result?),
             }
         }
         Ok(found)

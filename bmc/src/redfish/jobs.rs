@@ -2,10 +2,10 @@
 //! UpdateService, Task, Manager and SecureBoot; Ironic `drac/management.py` for Dell's job queue;
 //! sushy `oem/dell` for its RAID service.
 
-use super::answer;
-use super::change::Order;
+use super::change::JobRequest;
 use super::conversation::Conversation;
-use super::exchange::HttpAnswer;
+use super::decode;
+use super::exchange::HttpResponse;
 use super::multipart::Form;
 use super::upload;
 use baton_model::machine::{BmcError, Job, Receipt, Task, TaskState};
@@ -24,7 +24,7 @@ const WANTS_RESTART: [&str; 4] = [
 
 /// How a job begins.
 enum Start<'a> {
-    Request(Order),
+    Request(JobRequest),
     Upload(Form),
     FinishUpload(&'a str),
 }
@@ -45,11 +45,11 @@ fn is_not_fetched(message: &Value) -> bool {
 
 /// Returns the path at which an accepted job can be polled. The task is preferred to its monitor,
 /// which may return the final result only once.
-fn task_of(accepted: &HttpAnswer) -> Option<Uri> {
-    let body = answer::resource(&accepted.body).unwrap_or_default();
-    let task = answer::link_at(&body, "").filter(|_| body["TaskState"].is_string());
+fn task_of(accepted: &HttpResponse) -> Option<Uri> {
+    let body = decode::resource(&accepted.body).unwrap_or_default();
+    let task = decode::link_at(&body, "").filter(|_| body["TaskState"].is_string());
     task.or_else(|| {
-        let location = answer::link(accepted.headers.get(header::LOCATION)?.to_str().ok()?)?;
+        let location = decode::link(accepted.headers.get(header::LOCATION)?.to_str().ok()?)?;
         (accepted.status == StatusCode::ACCEPTED || location.path().contains("/Task"))
             .then_some(location)
     })
@@ -80,11 +80,11 @@ fn task(resource: &Value) -> Option<Task> {
     let percent = resource["PercentComplete"]
         .as_u64()
         .map(|percent| format!("{percent} %"));
-    let words = [Some(word), percent.as_deref(), message["Message"].as_str()];
+    let parts = [Some(word), percent.as_deref(), message["Message"].as_str()];
     Some(Task {
         state,
         wants_restart: id.is_some_and(|id| WANTS_RESTART.contains(&id)),
-        words: words
+        words: parts
             .into_iter()
             .flatten()
             .collect::<Vec<_>>()
@@ -95,8 +95,8 @@ fn task(resource: &Value) -> Option<Task> {
 
 /// Masks firmware URLs in a text. BMCs quote them, and the URL is all that is needed to download
 /// the file.
-fn without_addresses(words: &str) -> String {
-    let words = words.split(' ').map(|word| {
+fn without_addresses(text: &str) -> String {
+    let words = text.split(' ').map(|word| {
         // A text that was shortened may end after the token and before `/firmware/`.
         let is_cut = word.contains('/') && word.contains('…');
         if is_cut || word.contains("/firmware/") {
@@ -131,15 +131,17 @@ impl Conversation<'_> {
             task: Some(task),
             at_restart: false,
         };
-        let (told, at_restart) = match start {
+        let (response, at_restart) = match start {
             Start::Upload(form) => return Ok(uploads(self.plan_upload(number, form))),
             Start::FinishUpload(task) => match self.finish_upload(task).await? {
                 // OpenBMC may install a file even after a "busy" response, so return an error that
                 // is not retried.
-                Some(told) if matches!(self.judge_change(&told), Err(BmcError::Busy { .. })) => {
-                    return Err(self.garbled(&self.words(&told)));
+                Some(response)
+                    if matches!(self.check_change(&response), Err(BmcError::Busy { .. })) =>
+                {
+                    return Err(self.garbled(&self.error_text(&response)));
                 }
-                Some(told) => (told, false),
+                Some(response) => (response, false),
                 // The next poll reports that the upload was interrupted.
                 None => return Ok(uploads(task.into())),
             },
@@ -156,9 +158,9 @@ impl Conversation<'_> {
                 )
             }
         };
-        self.judge_change(&told)?;
+        self.check_change(&response)?;
         Ok(Receipt {
-            task: task_of(&told).map(|path| path.to_string().into()),
+            task: task_of(&response).map(|path| path.to_string().into()),
             at_restart,
         })
     }
@@ -180,7 +182,7 @@ impl Conversation<'_> {
         let systems = self.linked(&root, "/Systems").await?;
         // Without a target, a BMC with several machines may update all of them.
         let needs_target =
-            targets.is_none() && systems.is_none_or(|systems| answer::members(&systems).len() != 1);
+            targets.is_none() && systems.is_none_or(|systems| decode::members(&systems).len() != 1);
         let service = self
             .linked(&root, "/UpdateService")
             .await?
@@ -210,10 +212,12 @@ impl Conversation<'_> {
     async fn prepare<'j>(&mut self, job: &'j Job) -> Result<Start<'j>, BmcError> {
         let system = self.read_system().await?;
         let (resource, action, body) = match job {
-            Job::CreateVolume(new) => return self.order_volume(new).await.map(Start::Request),
+            Job::CreateVolume(new) => {
+                return self.create_volume_request(new).await.map(Start::Request);
+            }
             Job::DeleteVolume { collection, path } => {
                 return self
-                    .order_deletion(collection, path)
+                    .delete_volume_request(collection, path)
                     .await
                     .map(Start::Request);
             }
@@ -278,8 +282,8 @@ impl Conversation<'_> {
     ) -> Result<Start<'static>, BmcError> {
         let target = resource["Actions"][action]["target"]
             .as_str()
-            .and_then(answer::link);
-        Ok(Start::Request(Order {
+            .and_then(decode::link);
+        Ok(Start::Request(JobRequest {
             target: target
                 .ok_or_else(|| self.unsupported(&format!("it has no action {action}")))?,
             body: Some(body),
@@ -296,12 +300,14 @@ impl Conversation<'_> {
 
     /// Reads a task, or its monitor.
     pub(super) async fn read_task(&mut self, path: &str) -> Result<Task, BmcError> {
-        let told = self.request(&Method::GET, &self.named(path)?, None).await?;
-        let body = answer::resource(&told.body);
+        let response = self
+            .request(&Method::GET, &self.parse_path(path)?, None)
+            .await?;
+        let body = decode::resource(&response.body);
         let mut found = match body.as_ref().ok().and_then(task) {
             Some(found) => found,
             None => Task {
-                state: match told.status.as_u16() {
+                state: match response.status.as_u16() {
                     202 => TaskState::Running,
                     404 | 410 => TaskState::Gone,
                     // When the operation has ended, a monitor returns the response of the operation
@@ -309,12 +315,12 @@ impl Conversation<'_> {
                     _ if !path.to_ascii_lowercase().contains("mon") => {
                         return Err(self.garbled("the task has no TaskState"));
                     }
-                    200 | 201 | 204 if body.is_ok() || told.body.is_empty() => TaskState::Done,
+                    200 | 201 | 204 if body.is_ok() || response.body.is_empty() => TaskState::Done,
                     400 => TaskState::Failed,
-                    _ => return Err(self.garbled(&without_addresses(&self.words(&told)))),
+                    _ => return Err(self.garbled(&without_addresses(&self.error_text(&response)))),
                 },
                 wants_restart: false,
-                words: self.words(&told),
+                words: self.error_text(&response),
             },
         };
         found.words = self.clean(&without_addresses(&found.words));

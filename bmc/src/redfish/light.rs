@@ -2,8 +2,8 @@
 //! `IndicatorLED` and its successor `LocationIndicatorActive`; Ironic `redfish/management.py` for
 //! the names.
 
-use super::answer;
 use super::conversation::Conversation;
+use super::decode;
 use super::resource::links;
 use baton_model::machine::{BmcError, Component, Indicator, IndicatorState};
 use hyper::Uri;
@@ -29,7 +29,7 @@ fn light(component: Component, resource: &Value) -> Option<Indicator> {
         (_, Some(Value::Bool(false))) => IndicatorState::Off,
         (_, _) => return None,
     };
-    let id = answer::text(resource, "UUID").or_else(|| answer::text(resource, "Id"))?;
+    let id = decode::text(resource, "UUID").or_else(|| decode::text(resource, "Id"))?;
     Some(Indicator {
         component,
         id,
@@ -38,7 +38,7 @@ fn light(component: Component, resource: &Value) -> Option<Indicator> {
 }
 
 /// Returns the PATCH body that sets a light to `state`.
-fn wish(resource: &Value, state: IndicatorState) -> Value {
+fn patch_body(resource: &Value, state: IndicatorState) -> Value {
     if resource.get(LED).is_some_and(Value::is_string) {
         let word = match state {
             IndicatorState::On => "Lit",
@@ -55,9 +55,9 @@ impl Conversation<'_> {
     /// Reads the system and its chassis, which may have lights, and returns them with their paths.
     async fn parts(&mut self) -> Result<Vec<(Component, Uri, Value)>, BmcError> {
         let system = self.read_system().await?;
-        let boxes = links(&system, "/Links/Chassis");
+        let chassis_paths = links(&system, "/Links/Chassis");
         let mut parts = vec![(Component::System, self.system_path().await?, system)];
-        for path in boxes.into_iter().take(CHASSIS_MAX) {
+        for path in chassis_paths.into_iter().take(CHASSIS_MAX) {
             if let Some(chassis) = self.resource(&path).await? {
                 parts.push((Component::Chassis, path, chassis));
             }
@@ -84,7 +84,7 @@ impl Conversation<'_> {
                     && light(*component, resource).is_some_and(|light| light.id == wanted.id)
             })
             .ok_or_else(|| self.unsupported(&format!("it has no light {}", wanted.id)))?;
-        self.change_unread(path, &wish(resource, wanted.state))
+        self.change_unread(path, &patch_body(resource, wanted.state))
             .await
     }
 }
@@ -99,14 +99,14 @@ mod tests {
         let found = light(Component::System, &old).expect("a light");
         assert_eq!((&*found.id, found.state), ("u", IndicatorState::Blinking));
         assert_eq!(
-            wish(&old, IndicatorState::On),
+            patch_body(&old, IndicatorState::On),
             json!({"IndicatorLED": "Lit"})
         );
         let new = json!({"Id": "1", "IndicatorLED": null, "LocationIndicatorActive": false});
         let found = light(Component::Chassis, &new).expect("a light");
         assert_eq!((&*found.id, found.state), ("1", IndicatorState::Off));
         assert_eq!(
-            wish(&new, IndicatorState::Blinking),
+            patch_body(&new, IndicatorState::Blinking),
             json!({"LocationIndicatorActive": true})
         );
         assert_eq!(light(Component::System, &json!({"Id": "1"})), None);

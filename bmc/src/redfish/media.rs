@@ -5,10 +5,10 @@
 //! A BMC may need longer than one call to insert an image. The call then fails with "busy", and a
 //! retry of the same command resumes, because the pending insertion is stored in the `Link`.
 
-use super::answer;
 use super::conversation::Conversation;
+use super::decode;
 use super::drive::{self, Action};
-use super::exchange::HttpAnswer;
+use super::exchange::HttpResponse;
 use super::pool::Insertion;
 use baton_model::json::Json;
 use baton_model::machine::BmcError;
@@ -29,7 +29,7 @@ const MANAGERS_MAX: usize = 2;
 const INSERTION_MAX: Duration = Duration::from_secs(60);
 
 /// Interval for polling whether the image is inserted.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Delays before the retries of a drive action after a server error: Dell returns 500 while it
 /// ejects (Ironic, story 2008504: three tries, three seconds apart).
@@ -72,7 +72,7 @@ impl Conversation<'_> {
     pub(super) async fn read_media(&mut self) -> Result<Vec<Json>, BmcError> {
         let show = |found: &Value| {
             let types = found["MediaTypes"].as_array().cloned().unwrap_or_default();
-            let shown = json!({"media_types": types, "inserted": drive::is_full(found), "image": found["Image"].as_str()});
+            let shown = json!({"media_types": types, "inserted": drive::has_media(found), "image": found["Image"].as_str()});
             shown.as_object().map(Json::from_map)
         };
         Ok(self.media().await?.iter().filter_map(show).collect())
@@ -97,14 +97,14 @@ impl Conversation<'_> {
             return Err(self.unsupported("it has no such virtual media"));
         }
         self.link.insertion = None;
-        for media in media.iter().filter(|media| drive::is_full(media)) {
+        for media in media.iter().filter(|media| drive::has_media(media)) {
             let Err(error) = self.eject(media).await else {
                 continue;
             };
             // Some BMCs refuse to eject a drive that has become empty in the meantime.
             let path = self.path_of(media)?;
             let now = self.resource(&path).await?;
-            if !is_about_the_drive(&error) || now.as_ref().is_some_and(drive::is_full) {
+            if !is_about_the_drive(&error) || now.as_ref().is_some_and(drive::has_media) {
                 return Err(error);
             }
         }
@@ -112,8 +112,8 @@ impl Conversation<'_> {
     }
 
     async fn eject(&mut self, media: &Value) -> Result<(), BmcError> {
-        let answer = match drive::target(media, Action::Eject) {
-            Some(target) => self.tell_drive(&target, &Map::new()).await?,
+        let response = match drive::target(media, Action::Eject) {
+            Some(target) => self.invoke_on_drive(&target, &Map::new()).await?,
             // Older services have no action; clearing `Image` ejects it (DSP2046 VirtualMedia
             // `Image`).
             None => {
@@ -122,7 +122,7 @@ impl Conversation<'_> {
                 return self.change_unread(&path, &body).await;
             }
         };
-        self.judge_change(&answer)
+        self.check_change(&response)
     }
 
     // ---
@@ -150,11 +150,11 @@ impl Conversation<'_> {
         };
         // Stored until the insertion has finished, because the call may be cancelled.
         self.link.insertion = Some(begun.clone());
-        let told = self.finish_insertion(&begun).await;
-        if matches!(told, Ok(()) | Err(BmcError::Misconfigured { .. })) {
+        let result = self.finish_insertion(&begun).await;
+        if matches!(result, Ok(()) | Err(BmcError::Misconfigured { .. })) {
             self.link.insertion = None;
         }
-        told
+        result
     }
 
     async fn finish_insertion(&mut self, begun: &Insertion) -> Result<(), BmcError> {
@@ -166,11 +166,11 @@ impl Conversation<'_> {
                     INSERTION_MAX.as_secs()
                 )));
             }
-            if !self.rest(LOOK_EVERY).await {
+            if !self.sleep_if_time_left(POLL_INTERVAL).await {
                 return Err(BmcError::Busy {
                     bmc: self.name(),
                     reason: "it has not inserted the image yet".into(),
-                    retry_after: Some(LOOK_EVERY),
+                    retry_after: Some(POLL_INTERVAL),
                 });
             }
         }
@@ -180,7 +180,7 @@ impl Conversation<'_> {
     /// Whether a drive has media. A busy or failing BMC is assumed to be still inserting.
     async fn has_image(&mut self, path: &Uri) -> Result<bool, BmcError> {
         match self.resource(path).await {
-            Ok(drive) => Ok(drive.as_ref().is_none_or(drive::is_full)),
+            Ok(drive) => Ok(drive.as_ref().is_none_or(drive::has_media)),
             Err(BmcError::Garbled { .. } | BmcError::Busy { .. }) => Ok(false),
             Err(error) => Err(error),
         }
@@ -213,12 +213,12 @@ impl Conversation<'_> {
         image: &str,
     ) -> Result<Box<Insertion>, BmcError> {
         let path = self.path_of(media)?;
-        if drive::is_full(media) {
+        if drive::has_media(media) {
             match self.eject(media).await {
                 // Ignore a failed eject. If it matters, the insert fails too, and its error gives
                 // the reason.
                 Err(error) if is_about_the_drive(&error) => {}
-                told => told?,
+                result => result?,
             }
         }
         let begun = Insertion {
@@ -229,7 +229,7 @@ impl Conversation<'_> {
         };
         self.link.insertion = Some(Box::new(begun.clone()));
         match drive::target(media, Action::Insert) {
-            Some(target) => self.offer(&target, image).await?,
+            Some(target) => self.invoke_insert(&target, image).await?,
             None => {
                 let body = json!({"Image": image, "Inserted": true});
                 self.change_unread(&path, &body).await?;
@@ -243,35 +243,35 @@ impl Conversation<'_> {
     }
 
     /// Invokes `InsertMedia`, and retries with the parameters that the BMC reports as missing.
-    async fn offer(&mut self, target: &Uri, image: &str) -> Result<(), BmcError> {
+    async fn invoke_insert(&mut self, target: &Uri, image: &str) -> Result<(), BmcError> {
         let mut body = drive::insertion(image);
         loop {
-            let answer = self.tell_drive(target, &body).await?;
-            let words = answer::error_words(&answer.body);
-            if !answer.status.is_client_error() || !drive::complete(&mut body, &words) {
-                return self.judge_change(&answer);
+            let response = self.invoke_on_drive(target, &body).await?;
+            let message = decode::error_message(&response.body);
+            if !response.status.is_client_error() || !drive::complete(&mut body, &message) {
+                return self.check_change(&response);
             }
         }
     }
 
     /// Invokes an action of a drive. Retries after a server error, because the drive may still be
     /// busy with the previous action.
-    async fn tell_drive(
+    async fn invoke_on_drive(
         &mut self,
         target: &Uri,
         body: &Map<String, Value>,
-    ) -> Result<HttpAnswer, BmcError> {
+    ) -> Result<HttpResponse, BmcError> {
         let body = Bytes::from(json!(body).to_string());
         let mut pauses = PAUSES.into_iter();
         loop {
-            let answer = self
+            let response = self
                 .request(&Method::POST, target, Some(body.clone()))
                 .await?;
-            let has_stumbled =
-                answer.status.is_server_error() && answer.status != StatusCode::NOT_IMPLEMENTED;
+            let is_transient =
+                response.status.is_server_error() && response.status != StatusCode::NOT_IMPLEMENTED;
             match pauses.next() {
-                Some(pause) if has_stumbled && self.rest(pause).await => {}
-                _ => return Ok(answer),
+                Some(pause) if is_transient && self.sleep_if_time_left(pause).await => {}
+                _ => return Ok(response),
             }
         }
     }

@@ -15,7 +15,6 @@
 //! The sync pool, not this client, decides when and how often a call is retried.
 
 mod adapters;
-mod answer;
 mod bios;
 mod bios_registry;
 mod boot;
@@ -24,6 +23,7 @@ mod change;
 mod config;
 pub(crate) mod console;
 mod conversation;
+mod decode;
 mod delivery;
 mod drive;
 mod event_log;
@@ -66,7 +66,7 @@ use self::stats::Counters;
 use self::stream::Endpoint;
 use self::tls::TlsConfigs;
 use baton_model::driver::redfish::{RedfishAuth, RedfishTarget};
-use baton_model::machine::{Answer, BmcError, Call, PowerReading};
+use baton_model::machine::{BmcError, Call, CallResponse, PowerReading};
 use futures_util::{FutureExt as _, StreamExt as _};
 use std::fmt;
 use std::future::Future;
@@ -199,7 +199,7 @@ impl RedfishClient {
         budget: Duration,
     ) -> Result<PowerReading, BmcError> {
         match self.call(target, &Call::ReadPower, budget).await? {
-            Answer::Power(read) => Ok(read.power),
+            CallResponse::Power(read) => Ok(read.power),
             _ => Ok(PowerReading::Unknown),
         }
     }
@@ -229,8 +229,7 @@ impl RedfishClient {
         }
     }
 
-    // --- One conversation at a
-    // time ----------------------------------------------------------------------------------
+    // --- One conversation at a time --------------------------------------------------------------
 
     /// Locks the link of a target, and waits while another call holds it.
     async fn hold(&self, target: &Arc<RedfishTarget>) -> OwnedMutexGuard<Link> {
@@ -274,8 +273,8 @@ async fn retire(shared: &Shared, link: Retired) {
     let ended = tokio::time::timeout(LOGOUT_BUDGET, async {
         let mut held = link.lock().await;
         let target = Arc::clone(&held.target);
-        let turn = Turn::new(&target, "log out", LOGOUT_BUDGET);
-        turn.talk(shared, &mut held).log_out().await;
+        let scope = CallScope::new(&target, "log out", LOGOUT_BUDGET);
+        scope.conversation(shared, &mut held).log_out().await;
         held.stream = None;
     });
     if ended.await.is_err() {
@@ -284,7 +283,7 @@ async fn retire(shared: &Shared, link: Retired) {
 }
 
 /// The operation, deadline and options of one call.
-struct Turn<'a> {
+struct CallScope<'a> {
     target: &'a RedfishTarget,
     operation: &'static str,
     budget: Duration,
@@ -294,10 +293,10 @@ struct Turn<'a> {
     /// The session that the call is bound to. If that session is not open, no request is sent.
     bound_to: Option<&'a str>,
     /// Whether GET requests are retried after transient failures.
-    is_patient: bool,
+    retries_reads: bool,
 }
 
-impl<'a> Turn<'a> {
+impl<'a> CallScope<'a> {
     fn new(target: &'a RedfishTarget, operation: &'static str, budget: Duration) -> Self {
         Self {
             target,
@@ -306,23 +305,23 @@ impl<'a> Turn<'a> {
             deadline: Instant::now() + budget,
             attempts: AtomicU32::new(0),
             bound_to: None,
-            is_patient: false,
+            retries_reads: false,
         }
     }
 
-    fn talk<'t>(&'t self, shared: &'t Shared, link: &'t mut Link) -> Conversation<'t> {
+    fn conversation<'t>(&'t self, shared: &'t Shared, link: &'t mut Link) -> Conversation<'t> {
         Conversation {
             shared,
             link,
             target: self.target,
-            turn: self,
-            is_patient: self.is_patient,
-            basic_this_turn: false,
+            scope: self,
+            retries_reads: self.retries_reads,
+            basic_this_call: false,
             was_session_refused: false,
             if_match: None,
-            is_known: false,
+            is_authenticated: false,
             body_max: exchange::BODY_BYTES_MAX,
-            answered_at: None,
+            responded_at: None,
             image: None,
         }
     }

@@ -4,7 +4,7 @@
 //! The last byte of the file is held back until [`Transfer::gate`] opens. Before that, the upload
 //! can be aborted at any time without an effect.
 
-use super::exchange::{BODY_BYTES_MAX, ExchangeError, HttpAnswer, exchange};
+use super::exchange::{BODY_BYTES_MAX, ExchangeError, HttpResponse, exchange};
 use super::stream::Stream;
 use baton_model::port::BoxFuture;
 use bytes::Bytes;
@@ -41,14 +41,14 @@ pub(super) type Open =
 /// What all uploads share.
 pub(super) struct Uploads {
     pub(super) open: OnceLock<Open>,
-    pub(super) places: Arc<Semaphore>,
+    pub(super) permits: Arc<Semaphore>,
 }
 
 impl Default for Uploads {
     fn default() -> Self {
         Self {
             open: OnceLock::new(),
-            places: Arc::new(Semaphore::new(UPLOADS_MAX)),
+            permits: Arc::new(Semaphore::new(UPLOADS_MAX)),
         }
     }
 }
@@ -76,7 +76,7 @@ pub(super) struct Transfer {
     /// Bytes of the file that have not been passed to the connection yet.
     left: Arc<AtomicU64>,
     pub(super) gate: oneshot::Sender<()>,
-    pub(super) answer: AbortOnDropHandle<Result<HttpAnswer, ExchangeError>>,
+    pub(super) response: AbortOnDropHandle<Result<HttpResponse, ExchangeError>>,
 }
 
 impl Transfer {
@@ -86,7 +86,7 @@ impl Transfer {
         request: Request<()>,
         form: &Form,
         file: File,
-        place: OwnedSemaphorePermit,
+        permit: OwnedSemaphorePermit,
     ) -> Self {
         let name = form.address.rsplit('/').next().unwrap_or_default();
         let head = format!(
@@ -111,11 +111,11 @@ impl Transfer {
         headers.insert(header::CONTENT_TYPE, kind.expect("it is ASCII"));
         headers.insert(header::CONTENT_LENGTH, length.into());
         let stalled = stalled(Arc::clone(&left));
-        let answer = AbortOnDropHandle::new(tokio::spawn(async move {
-            let _place = place;
+        let response = AbortOnDropHandle::new(tokio::spawn(async move {
+            let _permit = permit;
             tokio::select! {
                 biased;
-                told = exchange(stream, request, BODY_BYTES_MAX) => told.map(|(answer, _)| answer),
+                result = exchange(stream, request, BODY_BYTES_MAX) => result.map(|(response, _)| response),
                 error = stalled => Err(error),
             }
         }));
@@ -123,7 +123,7 @@ impl Transfer {
             bytes,
             left,
             gate,
-            answer,
+            response,
         }
     }
 

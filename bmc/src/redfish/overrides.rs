@@ -6,9 +6,9 @@
 //! changes only in the settings resource. Others have such a resource only for the boot order. So a
 //! property is changed in the resource that has it, and in the settings resource if both have it.
 
-use super::answer;
 use super::change::version_in;
 use super::conversation::Conversation;
+use super::decode;
 use baton_model::machine::BmcError;
 use hyper::Uri;
 use hyper::header::HeaderValue;
@@ -47,7 +47,7 @@ impl Overrides {
     }
 
     /// `Boot` of the system, and then that of its settings.
-    fn places(&self) -> impl Iterator<Item = &Value> {
+    fn boot_objects(&self) -> impl Iterator<Item = &Value> {
         let settings = self.settings.as_ref().map(|settings| &settings.body);
         let all = [Some(&self.system), settings].into_iter().flatten();
         all.filter_map(|resource| resource.get("Boot"))
@@ -56,23 +56,26 @@ impl Overrides {
     /// Returns a property of the override, from the system or else from its settings resource.
     pub(super) fn get(&self, field: &str) -> Option<&str> {
         let key = format!("BootSourceOverride{field}");
-        self.places().find_map(|boot| boot.get(&key)?.as_str())
+        self.boot_objects()
+            .find_map(|boot| boot.get(&key)?.as_str())
     }
 
     /// Whether the BMC has this property, even if its value is null.
-    pub(super) fn names(&self, field: &str) -> bool {
+    pub(super) fn has_property(&self, field: &str) -> bool {
         let key = format!("BootSourceOverride{field}");
-        self.places().any(|boot| boot.get(&key).is_some())
+        self.boot_objects().any(|boot| boot.get(&key).is_some())
     }
 
     /// Returns the URL for HTTP boot, if the BMC has this property.
     pub(super) fn http_uri(&self) -> Option<&Value> {
-        self.places().filter_map(|boot| boot.get(HTTP_URI)).last()
+        self.boot_objects()
+            .filter_map(|boot| boot.get(HTTP_URI))
+            .last()
     }
 
     /// Returns the override targets that the BMC allows; empty if it lists none.
     pub(super) fn allowed(&self) -> Vec<&str> {
-        let list = self.places().find_map(|boot| {
+        let list = self.boot_objects().find_map(|boot| {
             boot.get(ALLOWED)?
                 .as_array()
                 .filter(|list| !list.is_empty())
@@ -96,13 +99,13 @@ impl Overrides {
 impl Conversation<'_> {
     pub(super) async fn read_overrides(&mut self) -> Result<Overrides, BmcError> {
         let (system, headers) = self.read_versioned_system().await?;
-        let path = answer::link_at(&system, "/@Redfish.Settings/SettingsObject");
+        let path = decode::link_at(&system, "/@Redfish.Settings/SettingsObject");
         let settings = match path {
             Some(path) => {
                 let found = self.versioned(&path).await?;
-                found.map(|(body, answer)| Settings {
+                found.map(|(body, response)| Settings {
                     path,
-                    version: version_in(&answer.headers),
+                    version: version_in(&response.headers),
                     body,
                 })
             }
@@ -130,8 +133,8 @@ impl Conversation<'_> {
         for (place, boot) in [(settings, later), (Some(system), now)] {
             if let Some((path, version)) = place.filter(|_| !boot.is_empty()) {
                 let body = json!({ "Boot": boot });
-                let answer = self.change(&path, version, &body).await?;
-                self.judge_change(&answer)?;
+                let response = self.change(&path, version, &body).await?;
+                self.check_change(&response)?;
             }
         }
         Ok(())

@@ -5,7 +5,7 @@
 //! Each resource is converted as soon as it arrives, so a large machine or a verbose BMC costs
 //! little memory.
 
-use super::answer;
+use super::decode;
 use baton_model::json::Json;
 use baton_model::machine::{BootMode, Inventory};
 use serde_json::{Map, Value, json};
@@ -14,7 +14,7 @@ use serde_json::{Map, Value, json};
 const DISK_BYTES_MIN: u64 = 4 << 30;
 
 /// Maximum entries of one list of strings, such as the protocols of a controller.
-const WORDS_MAX: usize = 16;
+const STRINGS_MAX: usize = 16;
 /// Most controllers of one storage subsystem that are shown.
 const CONTROLLERS_MAX: usize = 8;
 
@@ -37,17 +37,17 @@ fn put(map: &mut Map<String, Value>, key: &str, value: Option<impl Into<Value>>)
 }
 
 fn text(resource: &Value, key: &str) -> Option<String> {
-    answer::text(resource, key).map(str::into_string)
+    decode::text(resource, key).map(str::into_string)
 }
 
 fn number(resource: &Value, key: &str) -> Option<u64> {
     resource.get(key)?.as_u64()
 }
 
-fn words(resource: &Value, key: &str) -> Vec<String> {
+fn strings(resource: &Value, key: &str) -> Vec<String> {
     let list = resource.get(key).and_then(Value::as_array);
-    let words = list.into_iter().flatten().filter_map(Value::as_str);
-    words.take(WORDS_MAX).map(answer::printable).collect()
+    let items = list.into_iter().flatten().filter_map(Value::as_str);
+    items.take(STRINGS_MAX).map(decode::printable).collect()
 }
 
 /// `Status` of a resource.
@@ -133,7 +133,7 @@ impl Interface {
     pub(super) fn of(interface: &Value) -> Option<Self> {
         let mac = ["MACAddress", "PermanentMACAddress"]
             .into_iter()
-            .find_map(|key| mac(&answer::text(interface, key)?))?;
+            .find_map(|key| mac(&decode::text(interface, key)?))?;
         let mut shown = Map::new();
         put(&mut shown, "name", text(interface, "Id"));
         put(&mut shown, "mac_address", Some(mac.clone()));
@@ -204,10 +204,10 @@ impl Storage {
         let controllers = controllers.map(|controller| {
             let mut shown = json!({
                 "member_id": text(controller, "MemberId"), "name": text(controller, "Name"),
-                "raid_types": words(controller, "SupportedRAIDTypes"),
+                "raid_types": strings(controller, "SupportedRAIDTypes"),
                 "speed_gbps": controller.get("SpeedGbps").filter(|speed| speed.is_number()),
-                "controller_protocols": words(controller, "SupportedControllerProtocols"),
-                "device_protocols": words(controller, "SupportedDeviceProtocols"),
+                "controller_protocols": strings(controller, "SupportedControllerProtocols"),
+                "device_protocols": strings(controller, "SupportedDeviceProtocols"),
             });
             if let Some(shown) = shown.as_object_mut() {
                 put(shown, "status", status(controller));
@@ -251,8 +251,7 @@ fn smallest(sizes: impl Iterator<Item = u64>) -> Option<u64> {
     sizes.filter(|bytes| *bytes >= DISK_BYTES_MIN).min()
 }
 
-// --- All of
-// it ----------------------------------------------------------------------------------------------------------------
+// --- All of it -----------------------------------------------------------------------------------
 
 /// All that was read of a machine.
 #[derive(Default)]
@@ -401,7 +400,7 @@ impl Parts {
             cpu_arch: self.cpu_arch().map(Into::into),
             local_gb: self.local_gb(),
             boot_mode: self.boot_mode(),
-            vendor: answer::text(&self.system, "Manufacturer"),
+            vendor: decode::text(&self.system, "Manufacturer"),
             ports: macs.into_iter().map(Into::into).collect(),
             document: self.document(),
         }

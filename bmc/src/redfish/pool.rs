@@ -7,8 +7,8 @@
 //! at the moment it leaves the table, so that no call logs in on it afterwards, and a call that
 //! still holds it closes its session.
 
-use super::answer::ResetAction;
 use super::config::Period;
+use super::decode::ResetAction;
 use super::multipart::Upload;
 use super::stream::{Endpoint, Stream};
 use super::tls::TicketSlot;
@@ -33,7 +33,7 @@ const EVICTION_STEPS: usize = 256;
 
 /// The authentication method that is known to work with a BMC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Login {
+pub(super) enum LoginMethod {
     /// Not tried yet.
     Unknown,
     /// A session worked here; nothing weaker is tried any more.
@@ -60,7 +60,7 @@ pub(super) struct Link {
     pub(super) host: HeaderValue,
     /// `Authorization` for basic, made when first needed.
     pub(super) basic: Option<HeaderValue>,
-    pub(super) login: Login,
+    pub(super) login: LoginMethod,
     /// The last response showed that the BMC accepts our basic credentials.
     pub(super) basic_works: bool,
     pub(super) session: Option<RedfishSession>,
@@ -97,7 +97,7 @@ impl Link {
             tickets: Arc::default(),
             host,
             basic: None,
-            login: Login::Unknown,
+            login: LoginMethod::Unknown,
             basic_works: false,
             session: None,
             sessions: None,
@@ -354,14 +354,14 @@ fn millis(duration: Duration) -> u64 {
 
 /// Whether it is safe if a request is carried out twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Twice {
+pub(super) enum RepeatSafety {
     /// The request is idempotent: it reads, deletes, or sets a desired state.
     Harmless,
     /// An action would happen twice.
     Harmful,
 }
 
-impl Twice {
+impl RepeatSafety {
     pub(super) fn of(method: &Method) -> Self {
         if *method == Method::POST {
             Self::Harmful

@@ -5,9 +5,9 @@
 //! Once the reset action is cached, a command is one POST with no read before it. A second POST is
 //! sent only if the BMC rejected the reset type, or the action has moved.
 
-use super::answer;
 use super::conversation::Conversation;
-use super::exchange::HttpAnswer;
+use super::decode;
+use super::exchange::HttpResponse;
 use super::reset_type::ResetType;
 use crate::vendor::Vendor;
 use baton_model::machine::{BmcError, PowerAction, PowerReading};
@@ -16,18 +16,18 @@ use hyper::{Method, StatusCode};
 use tokio::time::Instant;
 
 /// The outcome of requesting one reset type.
-enum Tried {
+enum ResetOutcome {
     /// The BMC accepted the request, or the machine is already in the target state.
     Done,
     /// The BMC does not support this reset type; the next alternative may work.
-    UnknownWord(BmcError),
+    UnsupportedType(BmcError),
     /// The action has moved.
     Gone,
 }
 
 impl Conversation<'_> {
     /// Sends one power command.
-    pub(super) async fn act(&mut self, action: PowerAction) -> Result<(), BmcError> {
+    pub(super) async fn send_power_action(&mut self, action: PowerAction) -> Result<(), BmcError> {
         let mut found_again = false;
         'again: loop {
             let reset = self.reset_action().await?;
@@ -38,15 +38,15 @@ impl Conversation<'_> {
                     continue;
                 }
                 match self.try_reset(&reset.target, action, choice).await? {
-                    Tried::Done => return Ok(()),
-                    Tried::UnknownWord(error) => last = Some(error),
-                    Tried::Gone if found_again => {
+                    ResetOutcome::Done => return Ok(()),
+                    ResetOutcome::UnsupportedType(error) => last = Some(error),
+                    ResetOutcome::Gone if found_again => {
                         return Err(self.misconfigured(&format!(
                             "its reset action {} is not there",
                             reset.target.path()
                         )));
                     }
-                    Tried::Gone => {
+                    ResetOutcome::Gone => {
                         found_again = true;
                         self.link.forget_paths();
                         continue 'again;
@@ -58,7 +58,7 @@ impl Conversation<'_> {
                 let wanted: Vec<&str> = choices.iter().map(|choice| choice.as_str()).collect();
                 BmcError::Unsupported {
                     bmc: self.name(),
-                    operation: self.turn.operation,
+                    operation: self.scope.operation,
                     reason: format!(
                         "the BMC allows the reset types [{allowed}], but baton needs one of [{}]",
                         wanted.join(", ")
@@ -75,37 +75,39 @@ impl Conversation<'_> {
         target: &hyper::Uri,
         action: PowerAction,
         choice: ResetType,
-    ) -> Result<Tried, BmcError> {
-        if choice == ResetType::PushPowerButton && self.is_there_before_a_press(action).await? {
-            return Ok(Tried::Done);
+    ) -> Result<ResetOutcome, BmcError> {
+        if choice == ResetType::PushPowerButton && self.is_in_target_state(action).await? {
+            return Ok(ResetOutcome::Done);
         }
         let body = Bytes::from(format!("{{\"ResetType\": \"{choice}\"}}"));
-        let answer = self.request(&Method::POST, target, Some(body)).await?;
-        if answer.status.is_success() {
+        let response = self.request(&Method::POST, target, Some(body)).await?;
+        if response.status.is_success() {
             self.link.settles_until =
                 restarts(action).then(|| Instant::now() + self.link.vendor.settle);
-            return Ok(Tried::Done);
+            return Ok(ResetOutcome::Done);
         }
-        match answer.status {
-            StatusCode::NOT_FOUND => Ok(Tried::Gone),
+        match response.status {
+            StatusCode::NOT_FOUND => Ok(ResetOutcome::Gone),
             StatusCode::BAD_REQUEST | StatusCode::CONFLICT => {
-                self.judge_refusal(action, &answer).await
+                self.interpret_refusal(action, &response).await
             }
             StatusCode::METHOD_NOT_ALLOWED | StatusCode::NOT_IMPLEMENTED => {
                 Err(BmcError::Unsupported {
                     bmc: self.name(),
-                    operation: self.turn.operation,
-                    reason: self.words(&answer),
+                    operation: self.scope.operation,
+                    reason: self.error_text(&response),
                 })
             }
-            _ if Vendor::means_busy(&answer::error_words(&answer.body)) => Err(self.busy(&answer)),
-            _ => Err(self.unexpected(&answer)),
+            _ if Vendor::means_busy(&decode::error_message(&response.body)) => {
+                Err(self.busy(&response))
+            }
+            _ => Err(self.unexpected(&response)),
         }
     }
 
     /// Reads whether the machine is already in the target state. The power button toggles, so
     /// pressing it in that case would do the opposite of what is wanted.
-    async fn is_there_before_a_press(&mut self, action: PowerAction) -> Result<bool, BmcError> {
+    async fn is_in_target_state(&mut self, action: PowerAction) -> Result<bool, BmcError> {
         let (reading, _) = self.read_power().await?;
         if reaches(action, reading) {
             return Ok(true);
@@ -115,7 +117,7 @@ impl Conversation<'_> {
         }
         Err(BmcError::Declined {
             bmc: self.name(),
-            operation: self.turn.operation,
+            operation: self.scope.operation,
             reason: format!(
                 "the BMC supports only {} for this, which is not safe while the power state is {reading:?}",
                 ResetType::PushPowerButton
@@ -126,28 +128,29 @@ impl Conversation<'_> {
 
     /// Interprets a 400 or 409 response. It counts as success if the machine is already in the
     /// target state.
-    async fn judge_refusal(
+    async fn interpret_refusal(
         &mut self,
         action: PowerAction,
-        answer: &HttpAnswer,
-    ) -> Result<Tried, BmcError> {
-        let words = answer::error_words(&answer.body);
+        response: &HttpResponse,
+    ) -> Result<ResetOutcome, BmcError> {
+        let message = decode::error_message(&response.body);
         if matches!(
             action,
             PowerAction::On | PowerAction::Off | PowerAction::SoftOff
         ) {
             let (reading, _) = self.read_power().await?;
-            let says_so = reading == PowerReading::Unknown && says_already_there(action, &words);
+            let says_so =
+                reading == PowerReading::Unknown && reports_target_state(action, &message);
             if reaches(action, reading) || says_so {
-                return Ok(Tried::Done);
+                return Ok(ResetOutcome::Done);
             }
         }
-        if Vendor::means_busy(&words) {
-            Err(self.busy(answer))
-        } else if is_unknown_word(&words) {
-            Ok(Tried::UnknownWord(self.declined(answer)))
+        if Vendor::means_busy(&message) {
+            Err(self.busy(response))
+        } else if rejects_value(&message) {
+            Ok(ResetOutcome::UnsupportedType(self.declined(response)))
         } else {
-            Err(self.declined(answer))
+            Err(self.declined(response))
         }
     }
 }
@@ -176,19 +179,19 @@ const fn reaches(action: PowerAction, reading: PowerReading) -> bool {
 
 /// Whether the error message reports that the machine is already in the target state. Ironic
 /// matches the same texts.
-fn says_already_there(action: PowerAction, words: &str) -> bool {
-    let words = words.to_ascii_lowercase();
+fn reports_target_state(action: PowerAction, message: &str) -> bool {
+    let message = message.to_ascii_lowercase();
     let state = if action == PowerAction::On {
         "on"
     } else {
         "off"
     };
-    words.contains(&format!("host is powered {state}"))
-        || words.contains(&format!("already powered {state}"))
+    message.contains(&format!("host is powered {state}"))
+        || message.contains(&format!("already powered {state}"))
 }
 
 /// Whether the message has an id of DSP0268's Base registry that rejects the value of a parameter.
-fn is_unknown_word(words: &str) -> bool {
+fn rejects_value(message: &str) -> bool {
     [
         "ActionParameterNotSupported",
         "ActionParameterUnknown",
@@ -198,7 +201,7 @@ fn is_unknown_word(words: &str) -> bool {
         "PropertyValueNotInList",
     ]
     .iter()
-    .any(|id| words.contains(id))
+    .any(|id| message.contains(id))
 }
 
 #[cfg(test)]
@@ -215,14 +218,17 @@ mod tests {
 
     #[test]
     fn reads_the_words_that_mean_already_there() {
-        assert!(says_already_there(
+        assert!(reports_target_state(
             PowerAction::Off,
             "Host is powered OFF. Reset not allowed"
         ));
-        assert!(says_already_there(
+        assert!(reports_target_state(
             PowerAction::On,
             "server is already powered on"
         ));
-        assert!(!says_already_there(PowerAction::On, "host is powered off"));
+        assert!(!reports_target_state(
+            PowerAction::On,
+            "host is powered off"
+        ));
     }
 }

@@ -2,9 +2,9 @@
 //! resources that they do not serve, or serve only with a paid licence. A server error is not
 //! treated as absence, because a result without that resource would be wrong.
 
-use super::answer;
 use super::conversation::Conversation;
-use super::exchange::HttpAnswer;
+use super::decode;
+use super::exchange::HttpResponse;
 use baton_model::json::Json;
 use baton_model::machine::BmcError;
 use hyper::{Method, StatusCode, Uri};
@@ -25,29 +25,29 @@ impl Conversation<'_> {
     pub(super) async fn versioned(
         &mut self,
         path: &Uri,
-    ) -> Result<Option<(Value, HttpAnswer)>, BmcError> {
-        let answer = self.request(&Method::GET, path, None).await?;
-        if is_absent(answer.status) {
+    ) -> Result<Option<(Value, HttpResponse)>, BmcError> {
+        let response = self.request(&Method::GET, path, None).await?;
+        if is_absent(response.status) {
             return Ok(None);
         }
-        if !answer.status.is_success() {
-            let words = self.words(&answer);
-            return Err(self.garbled(&format!("{}: {words}", path.path())));
+        if !response.status.is_success() {
+            let text = self.error_text(&response);
+            return Err(self.garbled(&format!("{}: {text}", path.path())));
         }
-        match answer::resource(&answer.body) {
-            Ok(resource) => Ok(Some((resource, answer))),
+        match decode::resource(&response.body) {
+            Ok(resource) => Ok(Some((resource, response))),
             Err(reason) => Err(self.garbled(&format!("{}: {reason}", path.path()))),
         }
     }
 
     /// Parses a path that the BMC has returned earlier.
-    pub(super) fn named(&self, path: &str) -> Result<Uri, BmcError> {
-        answer::link(path).ok_or_else(|| self.unsupported("this is no path"))
+    pub(super) fn parse_path(&self, path: &str) -> Result<Uri, BmcError> {
+        decode::link(path).ok_or_else(|| self.unsupported("this is no path"))
     }
 
     /// Reads a resource as raw JSON; empty if it is absent.
     pub(super) async fn read_resource(&mut self, path: &str) -> Result<Json, BmcError> {
-        let path = self.named(path)?;
+        let path = self.parse_path(path)?;
         let found = self.resource(&path).await?;
         let found = found.as_ref().and_then(Value::as_object);
         Ok(found.map_or(Json::EMPTY, Json::from_map))
@@ -55,11 +55,11 @@ impl Conversation<'_> {
 
     /// Reads a resource that must exist. The error includes the BMC's message.
     pub(super) async fn required(&mut self, path: &Uri) -> Result<Value, BmcError> {
-        let answer = self.request(&Method::GET, path, None).await?;
-        if !answer.status.is_success() {
-            return Err(self.unexpected(&answer));
+        let response = self.request(&Method::GET, path, None).await?;
+        if !response.status.is_success() {
+            return Err(self.unexpected(&response));
         }
-        answer::resource(&answer.body).map_err(|reason| self.garbled(&reason))
+        decode::resource(&response.body).map_err(|reason| self.garbled(&reason))
     }
 
     /// Reads the resource that `resource` links to at `pointer`.
@@ -68,7 +68,7 @@ impl Conversation<'_> {
         resource: &Value,
         pointer: &str,
     ) -> Result<Option<Value>, BmcError> {
-        match answer::link_at(resource, pointer) {
+        match decode::link_at(resource, pointer) {
             Some(path) => self.resource(&path).await,
             None => Ok(None),
         }
@@ -96,7 +96,7 @@ impl Conversation<'_> {
         let Some(collection) = self.linked(resource, pointer).await? else {
             return Ok(Vec::new());
         };
-        self.each(&answer::members(&collection), max, wanted).await
+        self.each(&decode::members(&collection), max, wanted).await
     }
 
     /// Reads the first `max` of these paths, and maps and filters each resource with `wanted`.
@@ -121,6 +121,6 @@ pub(super) fn links(resource: &Value, pointer: &str) -> Vec<Uri> {
     let list = resource.pointer(pointer).and_then(Value::as_array);
     list.into_iter()
         .flatten()
-        .filter_map(|link| link.get("@odata.id")?.as_str().and_then(answer::link))
+        .filter_map(|link| link.get("@odata.id")?.as_str().and_then(decode::link))
         .collect()
 }

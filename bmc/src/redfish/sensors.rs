@@ -4,8 +4,8 @@
 //! `Thermal` and `Power` return in two requests what their successors return in one request per
 //! sensor, so they are preferred if a chassis has both.
 
-use super::answer::{self, link_at};
 use super::conversation::Conversation;
+use super::decode::{self, link_at};
 use super::resource::links;
 use baton_model::machine::{
     BmcError, Health, Measure, Sensor, SensorId, SensorKind, SensorPart, SensorSource, Unit,
@@ -22,7 +22,7 @@ impl Conversation<'_> {
         let SensorSource::Resource(path) = source else {
             return Ok(of_system(&self.read_system().await?));
         };
-        let path = self.named(path)?;
+        let path = self.parse_path(path)?;
         let found = self.resource(&path).await?;
         Ok(found.as_ref().map(of_resource).unwrap_or_default())
     }
@@ -38,8 +38,8 @@ fn part(sensors: Vec<Sensor>, more: Vec<Uri>) -> SensorPart {
 fn rollup(part: &Value) -> Option<Health> {
     let all = part["Status"]["HealthRollup"]
         .as_str()
-        .and_then(Health::from_word);
-    all.max(answer::health(&part["Status"]))
+        .and_then(Health::from_name);
+    all.max(decode::health(&part["Status"]))
 }
 
 fn of_system(system: &Value) -> SensorPart {
@@ -48,7 +48,7 @@ fn of_system(system: &Value) -> SensorPart {
         (
             SensorKind::System,
             "System",
-            answer::health(&system["Status"]),
+            decode::health(&system["Status"]),
         ),
         (
             SensorKind::System,
@@ -68,7 +68,7 @@ fn of_system(system: &Value) -> SensorPart {
     if more.is_empty() {
         // HPE Cray EX links to no chassis, but has one with the id of the system.
         let path = system["@odata.id"].as_str().unwrap_or_default();
-        more.extend(answer::link(&path.replace("/Systems/", "/Chassis/")));
+        more.extend(decode::link(&path.replace("/Systems/", "/Chassis/")));
     }
     more.extend(link_at(system, "/Storage").or_else(|| link_at(system, "/SimpleStorage")));
     // Each memory module costs a request, so they are read only if the summary is not OK.
@@ -90,13 +90,13 @@ fn of_resource(resource: &Value) -> SensorPart {
         let within = if unit == Unit::Watts { ":Power" } else { "" };
         let key = one["MemberId"]
             .as_str()
-            .map(|id| answer::printable(&format!("{id}{within}@{chassis}")));
+            .map(|id| decode::printable(&format!("{id}{within}@{chassis}")));
         Sensor {
             id: key.map(|key| SensorId::Member(key.into())),
-            ..measuring(one, unit, pointers)
+            ..value_sensor(one, unit, pointers)
         }
     };
-    let (mut sensors, mut more) = (Vec::new(), answer::members(resource));
+    let (mut sensors, mut more) = (Vec::new(), decode::members(resource));
     match schema.unwrap_or_default() {
         "Chassis" => more = of_chassis(resource),
         "Thermal" => {
@@ -111,7 +111,7 @@ fn of_resource(resource: &Value) -> SensorPart {
         "Power" => {
             sensors.extend(list("PowerControl").map(|one| Sensor {
                 kind: SensorKind::Power,
-                name: answer::text(one, "Name").unwrap_or_else(|| "Consumption".into()),
+                name: decode::text(one, "Name").unwrap_or_else(|| "Consumption".into()),
                 id: None,
                 measure: measure(one, Unit::Watts, &["/PowerConsumedWatts"]),
                 // Its status is that of the power limit: `Critical` on a Gigabyte H262 that has
@@ -127,15 +127,15 @@ fn of_resource(resource: &Value) -> SensorPart {
             };
             sensors.extend(numbered(list("PowerSupplies").map(supply).collect()));
             sensors.extend(
-                list("Voltages").map(|one| measuring(one, Unit::Volts, &["/ReadingVolts"])),
+                list("Voltages").map(|one| value_sensor(one, Unit::Volts, &["/ReadingVolts"])),
             );
         }
         "ThermalSubsystem" => more.extend(link_at(resource, "/Fans")),
         "PowerSubsystem" => more.extend(link_at(resource, "/PowerSupplies")),
         "Sensor" => {
-            sensors.extend(unit(resource).map(|unit| measuring(resource, unit, &["/Reading"])))
+            sensors.extend(unit(resource).map(|unit| value_sensor(resource, unit, &["/Reading"])))
         }
-        "Fan" => sensors.push(measuring(
+        "Fan" => sensors.push(value_sensor(
             resource,
             Unit::Percent,
             &["/SpeedPercent/Reading"],
@@ -145,11 +145,13 @@ fn of_resource(resource: &Value) -> SensorPart {
             let health = rollup(resource);
             sensors.push(Sensor {
                 health,
-                ..judged(resource, SensorKind::Disk)
+                ..health_sensor(resource, SensorKind::Disk)
             });
             more = links(resource, "/Drives");
         }
-        "SimpleStorage" => sensors.extend(list("Devices").map(|one| judged(one, SensorKind::Disk))),
+        "SimpleStorage" => {
+            sensors.extend(list("Devices").map(|one| health_sensor(one, SensorKind::Disk)))
+        }
         "Drive" => {
             let mut drive = with_id(resource, SensorKind::Disk);
             let is_failing = resource["FailurePredicted"] == true;
@@ -202,38 +204,38 @@ fn measure(part: &Value, unit: Unit, pointers: &[&str]) -> Option<Measure> {
 }
 
 /// Whether the part is installed. Empty slots report readings of 0, and some report a health.
-fn is_there(part: &Value) -> bool {
+fn is_present(part: &Value) -> bool {
     part["Status"]["State"] != "Absent"
 }
 
 /// Returns a sensor with the name and health of a part.
-fn judged(part: &Value, kind: SensorKind) -> Sensor {
+fn health_sensor(part: &Value, kind: SensorKind) -> Sensor {
     let name = ["Name", "FanName", "MemberId"]
         .into_iter()
-        .find_map(|key| answer::text(part, key));
+        .find_map(|key| decode::text(part, key));
     Sensor {
         kind,
         name: name.unwrap_or_else(|| kind.as_str().into()),
         id: None,
         measure: None,
-        health: answer::health(&part["Status"]).filter(|_| is_there(part)),
+        health: decode::health(&part["Status"]).filter(|_| is_present(part)),
     }
 }
 
 /// Returns a sensor with the name, health and measured value of a part.
-fn measuring(part: &Value, unit: Unit, pointers: &[&str]) -> Sensor {
-    let measures = is_there(part) && part["Status"]["State"] != "Disabled";
+fn value_sensor(part: &Value, unit: Unit, pointers: &[&str]) -> Sensor {
+    let measures = is_present(part) && part["Status"]["State"] != "Disabled";
     Sensor {
         measure: measure(part, unit, pointers).filter(|_| measures),
-        ..judged(part, unit.kind())
+        ..health_sensor(part, unit.kind())
     }
 }
 
 /// Like `health_sensor`, but appends the id to the name. The name may be only the model, and the id
 /// shows which part to replace.
 fn with_id(part: &Value, kind: SensorKind) -> Sensor {
-    let mut sensor = judged(part, kind);
-    if let Some(id) = answer::text(part, "Id").filter(|id| *id != sensor.name) {
+    let mut sensor = health_sensor(part, kind);
+    if let Some(id) = decode::text(part, "Id").filter(|id| *id != sensor.name) {
         sensor.name = format!("{} ({id})", sensor.name).into();
     }
     sensor

@@ -3,11 +3,11 @@
 //! goes back to basic once a session worked.
 
 use super::Counters;
-use super::answer;
 use super::conversation::{Conversation, Credentials, X_AUTH_TOKEN};
-use super::exchange::HttpAnswer;
-use super::pool::Twice;
-use super::pool::{Login, RedfishSession};
+use super::decode;
+use super::exchange::HttpResponse;
+use super::pool::RepeatSafety;
+use super::pool::{LoginMethod, RedfishSession};
 use crate::vendor::Vendor;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -60,7 +60,7 @@ impl Accounts {
 impl Conversation<'_> {
     /// The header for the next request; logs in if there is no session yet.
     pub(super) async fn credentials(&mut self) -> Result<Credentials, BmcError> {
-        if let Some(session) = self.turn.bound_to
+        if let Some(session) = self.scope.bound_to
             && self.link.session_path() != Some(session)
         {
             return Err(self.session_is_over());
@@ -69,7 +69,7 @@ impl Conversation<'_> {
             return Ok(None);
         }
         let session = self.link.session.as_ref();
-        if self.turn.bound_to.is_none()
+        if self.scope.bound_to.is_none()
             && session.is_some_and(|session| session.since.elapsed() > SESSION_AGE_MAX)
         {
             Box::pin(self.log_out()).await;
@@ -103,7 +103,8 @@ impl Conversation<'_> {
 
     /// Opens a session, or settles on basic where `auto` allows it.
     async fn log_in(&mut self) -> Result<(), BmcError> {
-        let may_fall_back = self.auth() == RedfishAuth::Auto && self.link.login != Login::Session;
+        let may_fall_back =
+            self.auth() == RedfishAuth::Auto && self.link.login != LoginMethod::Session;
         let has_had_session = self.shared.had_session.contains(self.target);
         let sessions = self.sessions_path().await?;
         let body = serde_json::json!({
@@ -112,28 +113,28 @@ impl Conversation<'_> {
         });
         let body = Bytes::from(body.to_string());
         // Safe to repeat: at worst two sessions are opened, and one of them expires.
-        let answer = self
+        let response = self
             .fetch(
                 &Method::POST,
                 &sessions,
                 &None,
                 &Some(body),
-                Twice::Harmless,
+                RepeatSafety::Harmless,
             )
             .await?;
-        match self.opened(&answer) {
+        match self.opened(&response) {
             Ok(session) => {
                 Counters::add(&self.shared.counters.logins);
                 self.link.session = Some(session);
-                self.link.login = Login::Session;
+                self.link.login = LoginMethod::Session;
                 self.shared.had_session.insert(self.target);
-                self.is_known = true;
+                self.is_authenticated = true;
                 Ok(())
             }
             // Fall back to basic only if the session table is full. A BMC that is busy for another
             // reason must not get a basic request either.
-            Err(BmcError::Busy { .. }) if may_fall_back && has_no_room(&answer) => {
-                self.basic_this_turn = true;
+            Err(BmcError::Busy { .. }) if may_fall_back && is_out_of_sessions(&response) => {
+                self.basic_this_call = true;
                 Ok(())
             }
             Err(busy @ BmcError::Busy { .. }) => Err(busy),
@@ -144,10 +145,10 @@ impl Conversation<'_> {
                 self.was_session_refused = matches!(error, BmcError::Refused { .. });
                 // A server error may be temporary, so fall back for this call only. Any other
                 // failure is taken as permanent.
-                if answer.status.is_server_error() {
-                    self.basic_this_turn = true;
+                if response.status.is_server_error() {
+                    self.basic_this_call = true;
                 } else {
-                    self.link.login = Login::Basic;
+                    self.link.login = LoginMethod::Basic;
                 }
                 Ok(())
             }
@@ -156,31 +157,31 @@ impl Conversation<'_> {
     }
 
     /// Extracts the new session from the response to a login.
-    fn opened(&self, answer: &HttpAnswer) -> Result<RedfishSession, BmcError> {
-        let status = answer.status;
-        if has_no_room(answer)
+    fn opened(&self, response: &HttpResponse) -> Result<RedfishSession, BmcError> {
+        let status = response.status;
+        if is_out_of_sessions(response)
             || status == StatusCode::SERVICE_UNAVAILABLE
             || status == StatusCode::TOO_MANY_REQUESTS
         {
-            return Err(self.busy(answer));
+            return Err(self.busy(response));
         }
         match status {
             status if status.is_success() => {}
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => return Err(self.refused(answer)),
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => return Err(self.refused(response)),
             // Many BMCs return 400 for a wrong password (DSP0266 leaves the status open).
-            StatusCode::BAD_REQUEST => return Err(self.refused(answer)),
+            StatusCode::BAD_REQUEST => return Err(self.refused(response)),
             StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => {
                 return Err(self.misconfigured(&format!(
                     "it has no session service ({}); set redfish_auth_type to basic",
-                    self.words(answer)
+                    self.error_text(response)
                 )));
             }
-            _ => return Err(self.unexpected(answer)),
+            _ => return Err(self.unexpected(response)),
         }
         // Copied, because a header value of a response keeps hyper's whole read buffer of 8 KiB
         // alive.
         let copy = |token: &HeaderValue| HeaderValue::from_bytes(token.as_bytes()).ok();
-        let token = answer.headers.get(X_AUTH_TOKEN).and_then(copy);
+        let token = response.headers.get(X_AUTH_TOKEN).and_then(copy);
         let mut token = token.ok_or_else(|| {
             self.garbled(
                 "No X-Auth-Token returned from remote host when attempting to establish a session; \
@@ -188,12 +189,12 @@ impl Conversation<'_> {
             )
         })?;
         token.set_sensitive(true);
-        let location = answer
+        let location = response
             .headers
             .get(LOCATION)
             .and_then(|location| location.to_str().ok())
-            .and_then(answer::link)
-            .or_else(|| answer::link_at(&answer::resource(&answer.body).ok()?, ""));
+            .and_then(decode::link)
+            .or_else(|| decode::link_at(&decode::resource(&response.body).ok()?, ""));
         Ok(RedfishSession {
             token,
             location,
@@ -208,42 +209,42 @@ impl Conversation<'_> {
             // The root must be readable without a login (DSP0266). If it is not, the standard path
             // is used.
             let root = self.root_path()?;
-            let answer = self
-                .fetch(&Method::GET, &root, &None, &None, Twice::Harmless)
+            let response = self
+                .fetch(&Method::GET, &root, &None, &None, RepeatSafety::Harmless)
                 .await?;
-            if answer.status.is_success()
-                && let Ok(root) = answer::resource(&answer.body)
+            if response.status.is_success()
+                && let Ok(root) = decode::resource(&response.body)
             {
                 self.learn_root(&root);
-            } else if answer.status == StatusCode::SERVICE_UNAVAILABLE
-                || answer.status == StatusCode::TOO_MANY_REQUESTS
+            } else if response.status == StatusCode::SERVICE_UNAVAILABLE
+                || response.status == StatusCode::TOO_MANY_REQUESTS
             {
-                return Err(self.busy(&answer));
-            } else if answer.status.is_redirection() {
-                return Err(self.redirected(&answer));
+                return Err(self.busy(&response));
+            } else if response.status.is_redirection() {
+                return Err(self.redirected(&response));
             }
         }
         if let Some(sessions) = &self.link.sessions {
             return Ok(sessions.clone());
         }
-        answer::link(&format!("{}SessionService/Sessions", self.target.root))
+        decode::link(&format!("{}SessionService/Sessions", self.target.root))
             .ok_or_else(|| self.misconfigured("redfish_address has an unusable path"))
     }
 
     /// Closes any session by its path. Returns whether the session still existed; either way it is
     /// gone.
     pub(super) async fn close_session(&mut self, session: &str) -> Result<bool, BmcError> {
-        let path = answer::link(session)
+        let path = decode::link(session)
             .filter(|path| path.path().contains(SESSIONS_SEGMENT))
             .ok_or_else(|| self.misconfigured(&format!("{session} is no path of a session")))?;
-        let answer = self.request(&Method::DELETE, &path, None).await?;
+        let response = self.request(&Method::DELETE, &path, None).await?;
         if self.link.session_path() == Some(session) {
             self.link.session = None;
         }
-        match answer.status {
+        match response.status {
             status if status.is_success() => Ok(true),
             StatusCode::NOT_FOUND | StatusCode::GONE => Ok(false),
-            _ => Err(self.unexpected(&answer)),
+            _ => Err(self.unexpected(&response)),
         }
     }
 
@@ -255,7 +256,13 @@ impl Conversation<'_> {
         };
         if let Some(location) = session.location {
             let token = Some((X_AUTH_TOKEN, session.token));
-            let ended = self.fetch(&Method::DELETE, &location, &token, &None, Twice::Harmless);
+            let ended = self.fetch(
+                &Method::DELETE,
+                &location,
+                &token,
+                &None,
+                RepeatSafety::Harmless,
+            );
             if let Err(error) = ended.await {
                 tracing::debug!(bmc = %self.name(), %error, "could not close the Redfish session; it will expire");
             } else {
@@ -266,6 +273,7 @@ impl Conversation<'_> {
 }
 
 /// Whether the BMC reports that all its sessions are in use, whatever the error status.
-fn has_no_room(answer: &HttpAnswer) -> bool {
-    !answer.status.is_success() && Vendor::means_sessions_full(&answer::error_words(&answer.body))
+fn is_out_of_sessions(response: &HttpResponse) -> bool {
+    !response.status.is_success()
+        && Vendor::means_sessions_full(&decode::error_message(&response.body))
 }

@@ -4,9 +4,9 @@
 //! Unlike for an inventory, unreadable resources are errors and are not skipped: the disks of a
 //! skipped volume would look free.
 
-use super::answer;
-use super::change::Order;
+use super::change::JobRequest;
 use super::conversation::Conversation;
+use super::decode;
 use super::resource::links;
 use baton_model::machine::{BmcError, Controller, Drive, NewVolume, Volume};
 use hyper::Uri;
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 const MEMBERS_MAX: usize = 256;
 
 fn word(resource: &Value, key: &str) -> Box<str> {
-    answer::text(resource, key).unwrap_or_default()
+    decode::text(resource, key).unwrap_or_default()
 }
 
 /// Returns the path without a trailing slash, because HPE writes the same path with and without
@@ -135,7 +135,7 @@ impl Conversation<'_> {
         resource: &Value,
         pointer: &str,
     ) -> Result<Vec<(Uri, Value)>, BmcError> {
-        let Some(path) = answer::link_at(resource, pointer) else {
+        let Some(path) = decode::link_at(resource, pointer) else {
             return Ok(Vec::new());
         };
         let collection = self.required(&path).await?;
@@ -147,7 +147,7 @@ impl Conversation<'_> {
         let system = self.read_system().await?;
         let mut found = Vec::new();
         for (_, storage) in self.every_member(&system, "/Storage").await? {
-            let Some(collection) = answer::link_at(&storage, "/Volumes") else {
+            let Some(collection) = decode::link_at(&storage, "/Volumes") else {
                 continue;
             };
             let mut controller = storage["StorageControllers"][0].clone();
@@ -161,7 +161,7 @@ impl Conversation<'_> {
                 .flatten();
             let types: Vec<Box<str>> = types
                 .filter_map(Value::as_str)
-                .map(|one| answer::printable(one).into())
+                .map(|one| decode::printable(one).into())
                 .collect();
             if types.iter().any(|one| &**one != Volume::JBOD) {
                 found.push(Controller {
@@ -187,8 +187,11 @@ impl Conversation<'_> {
     }
 
     /// The request that creates a volume.
-    pub(super) async fn order_volume(&mut self, new: &NewVolume) -> Result<Order, BmcError> {
-        let target = self.named(&new.collection)?;
+    pub(super) async fn create_volume_request(
+        &mut self,
+        new: &NewVolume,
+    ) -> Result<JobRequest, BmcError> {
+        let target = self.parse_path(&new.collection)?;
         let time = apply_time(&self.required(&target).await?);
         let drives: Vec<Value> = new
             .drives
@@ -202,7 +205,7 @@ impl Conversation<'_> {
         if let Value::Object(fields) = &mut body {
             fields.retain(|_, value| !value.is_null());
         }
-        Ok(Order {
+        Ok(JobRequest {
             target,
             body: Some(body),
             at_restart: time == Some("OnReset"),
@@ -210,14 +213,14 @@ impl Conversation<'_> {
     }
 
     /// Builds the request that deletes a volume.
-    pub(super) async fn order_deletion(
+    pub(super) async fn delete_volume_request(
         &mut self,
         collection: &str,
         path: &str,
-    ) -> Result<Order, BmcError> {
-        let collection = self.required(&self.named(collection)?).await?;
-        Ok(Order {
-            target: self.named(path)?,
+    ) -> Result<JobRequest, BmcError> {
+        let collection = self.required(&self.parse_path(collection)?).await?;
+        Ok(JobRequest {
+            target: self.parse_path(path)?,
             body: None,
             at_restart: apply_time(&collection) == Some("OnReset"),
         })

@@ -145,7 +145,7 @@ impl Connector<'_> {
             .connect(name, tcp)
             .await
             .map_err(|error| {
-                self.tls.doubt(&target.verify_ca, target.tls_minimum);
+                self.tls.force_reload(&target.verify_ca, target.tls_minimum);
                 tls::explain(&error, target)
             })?;
         let kind = tls.get_ref().1.handshake_kind();

@@ -4,9 +4,9 @@
 //! A read in steady state is one GET, of which only two fields are parsed. The first read of a BMC
 //! parses the whole resource, so that a later command needs no read before it.
 
-use super::answer::{self, ResetAction};
 use super::conversation::Conversation;
-use super::exchange::HttpAnswer;
+use super::decode::{self, ResetAction};
+use super::exchange::HttpResponse;
 use super::resource::links;
 use crate::vendor::Vendor;
 use baton_model::machine::{BmcError, BmcIdentity, Health, PowerReading};
@@ -29,7 +29,7 @@ impl Conversation<'_> {
             self.get_system().await?.body
         };
         let (reading, health) =
-            answer::power_and_health(&body).map_err(|reason| self.garbled(&reason))?;
+            decode::power_and_health(&body).map_err(|reason| self.garbled(&reason))?;
         Ok((self.settled(reading), health))
     }
 
@@ -56,17 +56,17 @@ impl Conversation<'_> {
 
     /// Like `read_system`, but also returns the response headers.
     pub(super) async fn read_versioned_system(&mut self) -> Result<(Value, HeaderMap), BmcError> {
-        let HttpAnswer { body, headers, .. } = self.get_system().await?;
-        let system = answer::resource(&body).map_err(|reason| self.garbled(&reason))?;
+        let HttpResponse { body, headers, .. } = self.get_system().await?;
+        let system = decode::resource(&body).map_err(|reason| self.garbled(&reason))?;
         // The manufacturer of the machine is used only if the service root did not identify the
         // vendor of the BMC.
         if self.link.vendor.is_generic()
-            && let Some(maker) = answer::text(&system, "Manufacturer")
+            && let Some(maker) = decode::text(&system, "Manufacturer")
             && let Some(vendor) = Vendor::for_maker(&maker)
         {
             self.link.vendor = vendor;
         }
-        if let Some(action) = answer::reset_action(&system) {
+        if let Some(action) = decode::reset_action(&system) {
             self.link.reset = Some(Box::new(action));
         }
         Ok((system, headers))
@@ -82,7 +82,7 @@ impl Conversation<'_> {
             let path = self.link.system.as_ref().map(Uri::path).unwrap_or_default();
             return Err(BmcError::Unsupported {
                 bmc: self.name(),
-                operation: self.turn.operation,
+                operation: self.scope.operation,
                 reason: self.clean(&format!(
                     "The action #ComputerSystem.Reset is missing from the resource {path}"
                 )),
@@ -92,11 +92,11 @@ impl Conversation<'_> {
         if action.allowed.is_none()
             && let Some(path) = action.action_info.take()
         {
-            let answer = self.request(&Method::GET, &path, None).await?;
-            if answer.status.is_success()
-                && let Ok(info) = answer::resource(&answer.body)
+            let response = self.request(&Method::GET, &path, None).await?;
+            if response.status.is_success()
+                && let Ok(info) = decode::resource(&response.body)
             {
-                action.allowed = answer::action_info(&info);
+                action.allowed = decode::action_info(&info);
             }
             // Cache the action, so that the ActionInfo is read only once even if it lists no
             // values.
@@ -107,16 +107,16 @@ impl Conversation<'_> {
 
     /// GETs the system. If a cached path returns 404, the system is looked up once more, because
     /// firmware updates rename resources.
-    async fn get_system(&mut self) -> Result<HttpAnswer, BmcError> {
+    async fn get_system(&mut self) -> Result<HttpResponse, BmcError> {
         let known = self.link.system.is_some();
         for last in [!known, true] {
             let path = self.system_path().await?;
-            let answer = self.request(&Method::GET, &path, None).await?;
-            if answer.status.is_success() {
-                return Ok(answer);
+            let response = self.request(&Method::GET, &path, None).await?;
+            if response.status.is_success() {
+                return Ok(response);
             }
-            if answer.status != StatusCode::NOT_FOUND {
-                return Err(self.unexpected(&answer));
+            if response.status != StatusCode::NOT_FOUND {
+                return Err(self.unexpected(&response));
             }
             self.link.forget_paths();
             if last || self.target.system_id.is_some() {
@@ -136,7 +136,7 @@ impl Conversation<'_> {
             return Ok(path.clone());
         }
         let path = match &self.target.system_id {
-            Some(id) => answer::link(id)
+            Some(id) => decode::link(id)
                 .ok_or_else(|| self.misconfigured("redfish_system_id is no usable path"))?,
             None => Box::pin(self.only_member()).await?,
         };
@@ -147,12 +147,13 @@ impl Conversation<'_> {
     /// The only member of `Systems`.
     async fn only_member(&mut self) -> Result<Uri, BmcError> {
         let systems = self.systems_path().await?;
-        let answer = self.request(&Method::GET, &systems, None).await?;
-        if !answer.status.is_success() {
-            return Err(self.unexpected(&answer));
+        let response = self.request(&Method::GET, &systems, None).await?;
+        if !response.status.is_success() {
+            return Err(self.unexpected(&response));
         }
-        let collection = answer::resource(&answer.body).map_err(|reason| self.garbled(&reason))?;
-        let members = answer::members(&collection);
+        let collection =
+            decode::resource(&response.body).map_err(|reason| self.garbled(&reason))?;
+        let members = decode::members(&collection);
         if let [only] = members.as_slice() {
             return Ok(only.clone());
         }
@@ -171,17 +172,17 @@ impl Conversation<'_> {
         self.credentials().await?;
         if self.link.systems.is_none() {
             let root = self.root_path()?;
-            let answer = self.request(&Method::GET, &root, None).await?;
-            if answer.status == StatusCode::NOT_FOUND {
+            let response = self.request(&Method::GET, &root, None).await?;
+            if response.status == StatusCode::NOT_FOUND {
                 return Err(self.misconfigured(&format!(
                     "it has no Redfish service at {}; check redfish_address",
                     self.target.root
                 )));
             }
-            if !answer.status.is_success() {
-                return Err(self.unexpected(&answer));
+            if !response.status.is_success() {
+                return Err(self.unexpected(&response));
             }
-            let root = answer::resource(&answer.body).map_err(|reason| self.garbled(&reason))?;
+            let root = decode::resource(&response.body).map_err(|reason| self.garbled(&reason))?;
             self.learn_root(&root);
         }
         self.link
@@ -192,10 +193,10 @@ impl Conversation<'_> {
 
     /// Caches the links and the vendor from the service root.
     pub(super) fn learn_root(&mut self, root: &Value) {
-        self.link.sessions = answer::link_at(root, "/Links/Sessions");
-        self.link.systems = answer::link_at(root, "/Systems");
+        self.link.sessions = decode::link_at(root, "/Links/Sessions");
+        self.link.systems = decode::link_at(root, "/Systems");
         let oem = root.get("Oem").and_then(Value::as_object);
-        let named = answer::text(root, "Vendor").and_then(|maker| Vendor::for_maker(&maker));
+        let named = decode::text(root, "Vendor").and_then(|maker| Vendor::for_maker(&maker));
         let found = named.or_else(|| {
             oem.into_iter()
                 .flat_map(|oem| oem.keys())
@@ -208,7 +209,7 @@ impl Conversation<'_> {
 
     /// The service root.
     pub(super) fn root_path(&self) -> Result<Uri, BmcError> {
-        answer::link(&self.target.root)
+        decode::link(&self.target.root)
             .ok_or_else(|| self.misconfigured("redfish_address has an unusable path"))
     }
 
@@ -227,7 +228,7 @@ impl Conversation<'_> {
             Some(root) => self.linked(&root, "/Managers").await?,
             None => None,
         };
-        let members = managers.as_ref().map(answer::members);
+        let members = managers.as_ref().map(decode::members);
         Ok(members.filter(|all| all.len() == 1).unwrap_or_default())
     }
 
@@ -239,14 +240,14 @@ impl Conversation<'_> {
             // The firmware version is optional, so a manager that fails to load is ignored.
             Some(manager) => match self.resource(manager).await {
                 Err(BmcError::Garbled { .. }) => None,
-                told => told?,
+                result => result?,
             },
             None => None,
         };
         Ok(BmcIdentity {
-            vendor: answer::text(&system, "Manufacturer"),
-            model: answer::text(&system, "Model"),
-            firmware: manager.and_then(|manager| answer::text(&manager, "FirmwareVersion")),
+            vendor: decode::text(&system, "Manufacturer"),
+            model: decode::text(&system, "Model"),
+            firmware: manager.and_then(|manager| decode::text(&manager, "FirmwareVersion")),
         })
     }
 }

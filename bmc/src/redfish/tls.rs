@@ -34,7 +34,7 @@ use tokio::time::Instant;
 const CONFIGS_MAX: usize = 64;
 /// How long loaded CA files are used before they are reloaded. A removed CA stays trusted for
 /// connections made within this time. Reading a system's whole bundle takes a millisecond.
-const CA_BELIEVED_FOR: Duration = Duration::from_secs(10);
+const CA_RELOAD_AFTER: Duration = Duration::from_secs(10);
 /// Most files of a CA directory that are read. `/etc/ssl/certs` has about 300.
 const CA_FILES_MAX: usize = 4096;
 /// Largest CA file that is read; Mozilla's whole bundle has 0.25 MiB.
@@ -49,17 +49,17 @@ pub(super) struct TlsConfigs {
     default_ca: Option<Box<str>>,
     /// `[redfish]tls_minimum_version`, for nodes that do not set one.
     default_minimum: TlsMinimum,
-    made: Mutex<HashMap<Mode, Made>>,
+    cache: Mutex<HashMap<Mode, CachedConfig>>,
 }
 
 /// The verify mode of a node: its CA setting and minimum TLS version.
 type Mode = (VerifyCa, TlsMinimum);
 
-struct Made {
+struct CachedConfig {
     config: Arc<ClientConfig>,
     trust: Trust,
     /// When `trust` was last compared with the files; `None` after a failed handshake.
-    looked: Option<Instant>,
+    checked_at: Option<Instant>,
 }
 
 type Certificates = Arc<[CertificateDer<'static>]>;
@@ -73,7 +73,7 @@ impl TlsConfigs {
         Self {
             default_ca,
             default_minimum,
-            made: Mutex::new(HashMap::new()),
+            cache: Mutex::new(HashMap::new()),
         }
     }
 
@@ -85,14 +85,14 @@ impl TlsConfigs {
         minimum: Option<TlsMinimum>,
     ) -> Result<Arc<ClientConfig>, String> {
         let mode = self.mode(verify, minimum);
-        let is_fresh = |looked: Instant| looked.elapsed() < CA_BELIEVED_FOR;
-        if let Some(made) = self.lock().get_mut(&mode) {
-            if made.looked.is_some_and(is_fresh) {
-                return Ok(Arc::clone(&made.config));
+        let is_fresh = |checked_at: Instant| checked_at.elapsed() < CA_RELOAD_AFTER;
+        if let Some(cached) = self.lock().get_mut(&mode) {
+            if cached.checked_at.is_some_and(is_fresh) {
+                return Ok(Arc::clone(&cached.config));
             }
             // This caller reloads the files; other callers keep using the cached configuration
             // meanwhile.
-            made.looked = Some(Instant::now());
+            cached.checked_at = Some(Instant::now());
         }
         let trust = match self.trust(verify).await {
             Ok(trust) => trust,
@@ -104,28 +104,28 @@ impl TlsConfigs {
         let mut all = self.lock();
         // Keep the configuration if the certificates are unchanged, because tickets are valid only
         // for the configuration that created them.
-        if let Some(made) = all.get(&mode).filter(|made| made.trust == trust) {
-            return Ok(Arc::clone(&made.config));
+        if let Some(cached) = all.get(&mode).filter(|made| made.trust == trust) {
+            return Ok(Arc::clone(&cached.config));
         }
         all.remove(&mode);
         let config = Arc::new(client_config(&trust, mode.1)?);
         if all.len() >= CONFIGS_MAX {
             all.clear();
         }
-        let made = Made {
+        let cached = CachedConfig {
             config: Arc::clone(&config),
             trust,
-            looked: Some(Instant::now()),
+            checked_at: Some(Instant::now()),
         };
-        all.insert(mode, made);
+        all.insert(mode, cached);
         Ok(config)
     }
 
     /// Forces a reload of the CA files before the next connection, so that a corrected file takes
     /// effect at once.
-    pub(super) fn doubt(&self, verify: &VerifyCa, minimum: Option<TlsMinimum>) {
-        if let Some(made) = self.lock().get_mut(&self.mode(verify, minimum)) {
-            made.looked = None;
+    pub(super) fn force_reload(&self, verify: &VerifyCa, minimum: Option<TlsMinimum>) {
+        if let Some(cached) = self.lock().get_mut(&self.mode(verify, minimum)) {
+            cached.checked_at = None;
         }
     }
 
@@ -133,8 +133,8 @@ impl TlsConfigs {
         (verify.clone(), minimum.unwrap_or(self.default_minimum))
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<Mode, Made>> {
-        self.made.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<Mode, CachedConfig>> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn trust(&self, verify: &VerifyCa) -> Result<Trust, String> {

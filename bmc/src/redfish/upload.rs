@@ -3,9 +3,9 @@
 //! Only its completion is a command (ADR 33).
 
 use super::RedfishClient;
-use super::answer;
 use super::conversation::Conversation;
-use super::exchange::{ExchangeError, HttpAnswer};
+use super::decode;
+use super::exchange::{ExchangeError, HttpResponse};
 use super::multipart::{File, Form, Open, Transfer, Upload};
 use baton_model::machine::{BmcError, Receipt, Task, TaskState};
 use bytes::Bytes;
@@ -38,18 +38,18 @@ pub(super) fn needed(service: &Value, protocol: &str) -> Option<Uri> {
     let protocols = action["TransferProtocol@Redfish.AllowableValues"].as_array();
     let fetches = action["target"].is_string()
         && protocols.is_none_or(|all| all.iter().any(|one| one == protocol));
-    answer::link(
+    decode::link(
         service["MultipartHttpPushUri"]
             .as_str()
             .filter(|_| !fetches)?,
     )
 }
 
-fn task(state: TaskState, words: &str) -> Task {
+fn task(state: TaskState, text: &str) -> Task {
     Task {
         state,
         wants_restart: false,
-        words: words.into(),
+        words: text.into(),
     }
 }
 
@@ -96,27 +96,27 @@ impl Conversation<'_> {
         };
         if let Some(ended) = upload
             .transfer
-            .take_if(|transfer| transfer.answer.is_finished())
+            .take_if(|transfer| transfer.response.is_finished())
         {
             self.link.upload = None;
-            let why = match ended.answer.await {
-                Ok(Ok(told)) if matches!(told.status.as_u16(), 401 | 429 | 503) => {
-                    self.words(&told).into()
+            let reason = match ended.response.await {
+                Ok(Ok(response)) if matches!(response.status.as_u16(), 401 | 429 | 503) => {
+                    self.error_text(&response).into()
                 }
-                Ok(Ok(told)) => {
-                    let words = format!("the upload was refused: {}", self.words(&told));
-                    return Ok(task(TaskState::Failed, &words));
+                Ok(Ok(response)) => {
+                    let text = format!("the upload was refused: {}", self.error_text(&response));
+                    return Ok(task(TaskState::Failed, &text));
                 }
                 Ok(Err(
-                    ExchangeError::Closed(why)
-                    | ExchangeError::Cut(why)
-                    | ExchangeError::Malformed(why),
-                )) => why,
+                    ExchangeError::Closed(reason)
+                    | ExchangeError::Cut(reason)
+                    | ExchangeError::Malformed(reason),
+                )) => reason,
                 Err(error) => error.to_string(),
             };
             return Ok(task(
                 TaskState::NotReceived,
-                &self.clean(&format!("the upload was interrupted: {why}")),
+                &self.clean(&format!("the upload was interrupted: {reason}")),
             ));
         }
         match upload.transfer.as_ref().map(Transfer::percent) {
@@ -131,8 +131,8 @@ impl Conversation<'_> {
 
     async fn begin_upload(&mut self, form: &Form) -> Result<Task, BmcError> {
         let uploads = &self.shared.uploads;
-        let place = Arc::clone(&uploads.places).try_acquire_owned();
-        let (Ok(place), Some(open)) = (place, uploads.open.get()) else {
+        let permit = Arc::clone(&uploads.permits).try_acquire_owned();
+        let (Ok(permit), Some(open)) = (permit, uploads.open.get()) else {
             return Ok(task(
                 TaskState::Waiting,
                 "Waiting for other uploads of this conductor",
@@ -140,12 +140,12 @@ impl Conversation<'_> {
         };
         let file = match open(form.address.clone()).await {
             Ok(file) => file,
-            Err(why) => return Ok(task(TaskState::NotReceived, &why)),
+            Err(reason) => return Ok(task(TaskState::NotReceived, &reason)),
         };
         let bytes = file.size_hint().lower();
         if let Some(max) = form.bytes_max.filter(|max| (1..bytes).contains(max)) {
-            let words = format!("the file has {bytes} bytes, and the BMC takes at most {max}");
-            return Ok(task(TaskState::Failed, &words));
+            let text = format!("the file has {bytes} bytes, and the BMC takes at most {max}");
+            return Ok(task(TaskState::Failed, &text));
         }
         // The BMC session may have expired during the wait.
         self.read_system().await?;
@@ -158,7 +158,7 @@ impl Conversation<'_> {
                 request.map(drop),
                 form,
                 file,
-                place,
+                permit,
             ));
         }
         Ok(task(TaskState::Running, "Uploading, 0 %"))
@@ -169,7 +169,7 @@ impl Conversation<'_> {
     pub(super) async fn finish_upload(
         &mut self,
         name: &str,
-    ) -> Result<Option<HttpAnswer>, BmcError> {
+    ) -> Result<Option<HttpResponse>, BmcError> {
         let upload = self.link.upload.take_if(|upload| *upload.task == *name);
         let Some(transfer) = upload.and_then(|upload| upload.transfer) else {
             return Ok(None);
@@ -177,8 +177,8 @@ impl Conversation<'_> {
         if transfer.gate.send(()).is_err() {
             return Ok(None);
         }
-        match transfer.answer.await {
-            Ok(told) => told
+        match transfer.response.await {
+            Ok(result) => result
                 .map(Some)
                 .map_err(|error| self.broken(&Method::POST, error)),
             Err(error) => Err(self.garbled(&error.to_string())),

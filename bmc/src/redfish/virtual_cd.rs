@@ -2,8 +2,8 @@
 //! Such a BMC selects the virtual drive through attributes of its manager. The vendor file defines
 //! which BMCs these are, and the attributes.
 
-use super::answer;
 use super::conversation::Conversation;
+use super::decode;
 use super::resource::links;
 use crate::vendor::VirtualCd;
 use baton_model::machine::BmcError;
@@ -26,7 +26,7 @@ impl FirstDevice {
     pub(super) fn is_persistent(&self) -> Option<bool> {
         let text = |key: &str| self.attributes.get(key).and_then(Value::as_str);
         let [device, word] = &self.names.device;
-        let is_virtual = text(device).is_some_and(|told| told.eq_ignore_ascii_case(word));
+        let is_virtual = text(device).is_some_and(|value| value.eq_ignore_ascii_case(word));
         let [once, yes, _] = &self.names.once;
         is_virtual.then(|| text(once) != Some(&**yes))
     }
@@ -47,7 +47,7 @@ impl Conversation<'_> {
             return Ok(None);
         };
         let manager = self.required(path).await?;
-        let Some(firmware) = answer::text(&manager, "FirmwareVersion") else {
+        let Some(firmware) = decode::text(&manager, "FirmwareVersion") else {
             return Ok(None);
         };
         let mut standard = names.standard_firmware.iter();
@@ -57,7 +57,7 @@ impl Conversation<'_> {
         let mut sets = links(&manager, &names.sets);
         if sets.is_empty() {
             let path = path.path().trim_end_matches('/');
-            sets.extend(answer::link(&format!("{path}/{}", names.old_set)));
+            sets.extend(decode::link(&format!("{path}/{}", names.old_set)));
         }
         for path in sets.into_iter().take(SETS_MAX) {
             let found = self.resource(&path).await?;
@@ -91,10 +91,10 @@ impl Conversation<'_> {
             .map(|(name, word)| (name.to_string(), Value::from(&**word)))
             .collect();
         let body = json!({ "Attributes": changes });
-        let answer = self.try_change(&first.path, &body).await?;
-        if answer.status == StatusCode::NOT_FOUND {
+        let response = self.try_change(&first.path, &body).await?;
+        if response.status == StatusCode::NOT_FOUND {
             return Ok(false);
         }
-        self.judge_change(&answer).map(|()| true)
+        self.check_change(&response).map(|()| true)
     }
 }

@@ -23,7 +23,7 @@ const SHORT: Duration = Duration::from_millis(1200);
 const TABLE: &str = include_str!("../../../docs/reference/bad-bmcs.md");
 
 /// The problem in a row: a fault of the BMC, or wrong `driver_info`.
-enum Wrong {
+enum Problem {
     Bmc(Fault),
     Password,
     Locked,
@@ -31,21 +31,21 @@ enum Wrong {
 }
 
 /// Returns the problem for the first cell of a row.
-fn wrong(case: &str) -> Wrong {
+fn problem_of(case: &str) -> Problem {
     match case {
-        "wrong or rotated credentials" => Wrong::Password,
-        "account locked by the BMC" => Wrong::Locked,
-        "wrong address, nobody there" | "wrong address, closed port" => Wrong::Address,
-        "silent, or hangs" => Wrong::Bmc(Fault::Silent),
-        "out of sessions" | "out of sessions (iDRAC: RAC0218)" => Wrong::Bmc(Fault::SessionFull),
-        "busy" => Wrong::Bmc(Fault::Busy {
+        "wrong or rotated credentials" => Problem::Password,
+        "account locked by the BMC" => Problem::Locked,
+        "wrong address, nobody there" | "wrong address, closed port" => Problem::Address,
+        "silent, or hangs" => Problem::Bmc(Fault::Silent),
+        "out of sessions" | "out of sessions (iDRAC: RAC0218)" => Problem::Bmc(Fault::SessionFull),
+        "busy" => Problem::Bmc(Fault::Busy {
             retry_after_s: Some(7),
         }),
-        "speaks TLS 1.0 only" => Wrong::Bmc(Fault::OldTls),
-        "changed certificate" => Wrong::Bmc(Fault::ChangedCertificate),
-        "answers with noise" => Wrong::Bmc(Fault::Garbage { fraction: 1.0 }),
-        "breaks off in the middle" => Wrong::Bmc(Fault::ResetMidBody { fraction: 1.0 }),
-        "does not know the state" => Wrong::Bmc(Fault::WrongState {
+        "speaks TLS 1.0 only" => Problem::Bmc(Fault::OldTls),
+        "changed certificate" => Problem::Bmc(Fault::ChangedCertificate),
+        "answers with noise" => Problem::Bmc(Fault::Garbage { fraction: 1.0 }),
+        "breaks off in the middle" => Problem::Bmc(Fault::ResetMidBody { fraction: 1.0 }),
+        "does not know the state" => Problem::Bmc(Fault::WrongState {
             reports: Claim::Unknown,
         }),
         other => {
@@ -96,12 +96,12 @@ impl Bench {
     }
 
     /// Returns the error of a power read with this problem.
-    async fn read(&self, protocol: &str, wrong: &Wrong) -> BmcError {
-        let budget = match wrong {
-            Wrong::Bmc(Fault::Silent | Fault::Garbage { .. }) | Wrong::Address => SHORT,
+    async fn read(&self, protocol: &str, problem: &Problem) -> BmcError {
+        let budget = match problem {
+            Problem::Bmc(Fault::Silent | Fault::Garbage { .. }) | Problem::Address => SHORT,
             _ => BUDGET,
         };
-        let password = if matches!(wrong, Wrong::Password) {
+        let password = if matches!(problem, Problem::Password) {
             "outdated"
         } else {
             "password"
@@ -110,7 +110,7 @@ impl Bench {
         let mut info = Map::new();
         if protocol == "ipmi" {
             let mut at = self.farm.machine(0).unwrap().ipmi.unwrap();
-            if matches!(wrong, Wrong::Address) {
+            if matches!(problem, Problem::Address) {
                 at.set_ip(IpAddr::V4(Ipv4Addr::new(127, 9, 9, 9)));
             }
             info.insert("ipmi_address".into(), at.ip().to_string().into());
@@ -125,7 +125,7 @@ impl Bench {
                 .expect_err("a bad BMC");
         }
         let mut address = self.farm.machine(0).unwrap().redfish.unwrap();
-        if matches!(wrong, Wrong::Address) {
+        if matches!(problem, Problem::Address) {
             address = "https://127.9.9.9:9".into();
         }
         info.insert("redfish_address".into(), address.into());
@@ -150,23 +150,23 @@ async fn every_bad_bmc_is_answered_in_the_words_of_the_table() {
     let dir = tempfile::tempdir().unwrap();
     let rows = rows();
     assert!(rows.len() >= 15, "{} rows", rows.len());
-    for (case, protocol, words) in rows {
+    for (case, protocol, expected) in rows {
         let bench = Bench::new(dir.path()).await;
-        let wrong = wrong(case);
-        match &wrong {
-            Wrong::Bmc(fault) => bench.farm.inject(0, *fault).unwrap(),
-            Wrong::Locked => {
+        let problem = problem_of(case);
+        match &problem {
+            Problem::Bmc(fault) => bench.farm.inject(0, *fault).unwrap(),
+            Problem::Locked => {
                 let fault = Fault::Lockout {
                     after: 1,
                     for_ms: 60_000,
                 };
                 bench.farm.inject(0, fault).unwrap();
-                bench.read(protocol, &Wrong::Password).await;
+                bench.read(protocol, &Problem::Password).await;
             }
-            Wrong::Password | Wrong::Address => {}
+            Problem::Password | Problem::Address => {}
         }
-        let error = bench.read(protocol, &wrong).await.to_string();
-        assert!(error.contains(words), "{case} ({protocol}): {error}");
+        let error = bench.read(protocol, &problem).await.to_string();
+        assert!(error.contains(expected), "{case} ({protocol}): {error}");
         assert!(!error.contains("outdated"), "a secret in: {error}");
     }
 }

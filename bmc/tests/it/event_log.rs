@@ -2,18 +2,18 @@
 
 use crate::ipmi_sim::{BUDGET, Sim, client, send};
 use crate::sensors::ipmitool;
-use baton_model::machine::{Answer, BmcCommand, BmcError, Call, Health, LogPart, LogSource};
+use baton_model::machine::{BmcCommand, BmcError, Call, CallResponse, Health, LogPart, LogSource};
 
 /// Reads the log from `from` to its end, and merges the parts.
 pub(crate) async fn walk(
     from: LogSource,
-    ask: impl AsyncFn(Call) -> Result<Answer, BmcError>,
+    call_bmc: impl AsyncFn(Call) -> Result<CallResponse, BmcError>,
 ) -> LogPart {
     let mut all = LogPart::from(from);
     while let Some(source) = all.next.take() {
-        let told = ask(Call::ReadLog(Box::new(source))).await;
-        let Ok(Answer::LogPart(part)) = told else {
-            panic!("{told:?}");
+        let result = call_bmc(Call::ReadLog(Box::new(source))).await;
+        let Ok(CallResponse::LogPart(part)) = result else {
+            panic!("{result:?}");
         };
         all.entries.extend(part.entries);
         (all.changed, all.next) = (part.changed.or(all.changed), part.next);
@@ -50,12 +50,12 @@ async fn events_have_the_meaning_that_ipmitool_gives_them() {
         client.call(&target, &call, BUDGET).await
     })
     .await;
-    let said = ipmitool(&target, ["sel", "list"]).await.to_lowercase();
+    let output = ipmitool(&target, ["sel", "list"]).await.to_lowercase();
     assert_eq!(
-        [read.entries.len(), said.lines().count()],
+        [read.entries.len(), output.lines().count()],
         [events.len(); 2]
     );
-    let pairs = read.entries.iter().zip(said.lines());
+    let pairs = read.entries.iter().zip(output.lines());
     let mut known = Vec::from_iter(pairs.filter(|(entry, _)| !entry.text.contains(": event 0x")));
     assert!(known.len() > 120, "{known:#?}");
     known.retain(|(entry, line)| {
@@ -74,8 +74,8 @@ async fn the_end_of_a_long_log_is_read_and_the_log_is_cleared() {
     events.push([0x0C, 0x6F, 0x31]);
     let sim = with_events(&events).await;
     let (client, target) = (client(), sim.target());
-    let ask = async |call| client.call(&target, &call, BUDGET).await;
-    let read = walk(LogSource::Start, &ask).await;
+    let call_bmc = async |call| client.call(&target, &call, BUDGET).await;
+    let read = walk(LogSource::Start, &call_bmc).await;
     let (total, watch) = read.changed.expect("a log");
     assert_eq!((total, read.entries.len()), (200, 30));
     let last = &read.entries[29];
@@ -86,21 +86,21 @@ async fn the_end_of_a_long_log_is_read_and_the_log_is_cleared() {
             "Memory #0x07: uncorrectable ECC, module 3"
         )
     );
-    assert_eq!(walk(watch.clone(), &ask).await, LogPart::default());
+    assert_eq!(walk(watch.clone(), &call_bmc).await, LogPart::default());
 
     // Each call reads one entry, so a slow BMC has the whole budget for it.
-    let told = ask(Call::ReadLog(Box::new(LogSource::Record(0)))).await;
-    assert!(matches!(told, Ok(Answer::LogPart(part)) if part.entries.len() == 1));
+    let result = call_bmc(Call::ReadLog(Box::new(LogSource::Record(0)))).await;
+    assert!(matches!(result, Ok(CallResponse::LogPart(part)) if part.entries.len() == 1));
 
     // Delete the record at which the newest entries are estimated to begin.
     let delete = BmcCommand::SendRaw("0x0a 0x46 0 0 171 0".into());
     send(&client, &target, delete).await.expect("deleted");
-    let read = walk(watch.clone(), &ask).await;
+    let read = walk(watch.clone(), &call_bmc).await;
     assert_eq!((read.entries.len(), read.entries.last()), (199, Some(last)));
 
     send(&client, &target, BmcCommand::ClearLog)
         .await
         .expect("cleared");
     assert_eq!(ipmitool(&target, ["sel", "list"]).await, "");
-    assert!(matches!(walk(watch, &ask).await.changed, Some((0, _))));
+    assert!(matches!(walk(watch, &call_bmc).await.changed, Some((0, _))));
 }

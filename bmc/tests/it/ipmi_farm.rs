@@ -209,7 +209,7 @@ async fn strangers_are_not_listened_to() {
     let mut fake = (*target).clone();
     fake.address = "127.0.0.1".into();
     fake.port = stand_in.local_addr().unwrap().port();
-    let answers = std::thread::spawn(move || {
+    let responder = std::thread::spawn(move || {
         let mut buffer = [0; 1024];
         stand_in
             .set_read_timeout(Some(Duration::from_secs(5)))
@@ -226,7 +226,7 @@ async fn strangers_are_not_listened_to() {
         .await
         .unwrap_err();
     assert!(matches!(error, BmcError::Silent { .. }), "{error}");
-    answers.join().unwrap();
+    responder.join().unwrap();
     let stats = client.stats();
     assert!(stats.garbage >= 4 && stats.unexpected >= 1, "{stats:?}");
     assert_eq!(read(&client, &target).await, Ok(PowerReading::On));
@@ -275,13 +275,13 @@ async fn boot_devices_are_set_and_read_back() {
             let set = BmcCommand::SetBootDevice(order);
             send(&client, &target, set).await.unwrap();
             let state = client.boot_state(&target, BUDGET).await.unwrap();
-            let told = BootState {
+            let expected = BootState {
                 device: Some(device),
                 persistent: Some(persistent),
                 mode: Some(mode),
                 secure_boot: None,
             };
-            assert_eq!(state, told);
+            assert_eq!(state, expected);
         }
     }
     for command in [
@@ -308,8 +308,8 @@ async fn raw_commands_and_restarts_of_the_bmc_are_sent_and_judged() {
     assert_eq!(raw("0x06 0x01").await, Ok(()));
     let unknown = raw("0x2e 0x7f 1 2").await;
     assert!(unknown.is_err(), "the BMC knows no such command");
-    let told = raw("six one").await.expect_err("no bytes").to_string();
-    assert!(told.contains("'six' is not a byte"), "{told}");
+    let error = raw("six one").await.expect_err("no bytes").to_string();
+    assert!(error.contains("'six' is not a byte"), "{error}");
     for warm in [true, false] {
         let restart = BmcCommand::ResetBmc { warm };
         assert_eq!(send(&client, &target, restart).await, Ok(()));

@@ -5,8 +5,8 @@ use baton_bmc::ipmi::{IpmiClient, IpmiSettings};
 use baton_model::driver::ipmi::{Bridge, CipherSuite, Hop, IpmiProtocol, IpmiTarget, Privilege};
 use baton_model::env::Entropy;
 use baton_model::machine::{
-    Answer, BmcCommand, BmcError, BootDevice, BootMode, BootOrder, BootState, Call, PowerAction,
-    PowerReading,
+    BmcCommand, BmcError, BootDevice, BootMode, BootOrder, BootState, Call, CallResponse,
+    PowerAction, PowerReading,
 };
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
@@ -28,7 +28,7 @@ use tokio::time::{Instant, timeout};
 /// Budget of one call. Everything is local; the margin is for a host that also runs other tests.
 pub(crate) const BUDGET: Duration = Duration::from_secs(10);
 /// Timeout for waiting on a condition.
-const PATIENCE: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Entropy for tests: every value is different, which is all they need.
 struct Counting(AtomicU64);
@@ -165,7 +165,7 @@ impl Sim {
 
     async fn until_it_answers(&self) {
         let client = client();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             match client
                 .power_state(&self.target(), Duration::from_millis(500))
@@ -215,7 +215,7 @@ pub(crate) async fn send(
     target: &Arc<IpmiTarget>,
     command: BmcCommand,
 ) -> Result<(), BmcError> {
-    let Answer::Power(read) = client.call(target, &Call::ReadPower, BUDGET).await? else {
+    let CallResponse::Power(read) = client.call(target, &Call::ReadPower, BUDGET).await? else {
         panic!("another answer");
     };
     let session = read.session.unwrap();
@@ -419,9 +419,14 @@ async fn the_console_stays_with_its_first_reader_who_gets_all_in_order() {
     let sim = Sim::start().await;
     let read = || {
         let (client, target) = (client(), sim.target());
-        let (told, mut heard) = mpsc::unbounded_channel();
-        tokio::spawn(async move { client.console(&target, &Reader(told)).await });
-        async move || timeout(PATIENCE, heard.recv()).await.unwrap().unwrap()
+        let (sender, mut receiver) = mpsc::unbounded_channel();
+        tokio::spawn(async move { client.console(&target, &Reader(sender)).await });
+        async move || {
+            timeout(WAIT_TIMEOUT, receiver.recv())
+                .await
+                .unwrap()
+                .unwrap()
+        }
     };
     let mut first = read();
     assert_eq!(first().await, "Ok(())");
@@ -456,8 +461,8 @@ async fn boot_devices_reach_the_machine() {
             persistent: true,
             mode: BootMode::Uefi,
         };
-        let told = send(&client, &target, BmcCommand::SetBootDevice(order)).await;
-        assert_eq!(told, Ok(()), "{device}");
+        let result = send(&client, &target, BmcCommand::SetBootDevice(order)).await;
+        assert_eq!(result, Ok(()), "{device}");
         let known = fs::read_to_string(sim.dir.path().join("boot")).unwrap();
         assert_eq!(known.trim(), word);
         let state = client.boot_state(&target, BUDGET).await;
@@ -495,14 +500,14 @@ async fn blades_share_a_session_and_each_gets_only_its_own_commands() {
             .await
     };
     // The satellite controllers of `ipmi_sim` do not forward requests.
-    for (target, words) in [
+    for (target, expected) in [
         (behind(None, 0x86), "no controller"),
         (behind(Some(0x82), 0x84), "not passed on"),
     ] {
-        let told = switch(&target, PowerAction::Off, BUDGET).await;
+        let result = switch(&target, PowerAction::Off, BUDGET).await;
         assert!(
-            matches!(&told, Err(BmcError::Declined { reason, .. }) if reason.contains(words)),
-            "{told:?}"
+            matches!(&result, Err(BmcError::Declined { reason, .. }) if reason.contains(expected)),
+            "{result:?}"
         );
     }
     let both = tokio::join!(

@@ -6,7 +6,7 @@ use baton_bmc_sim::fault::Part;
 use baton_bmc_sim::{Farm, FarmConfig, Fault, Layout};
 use baton_model::driver::ipmi::{Bridge, Hop, IpmiProtocol, IpmiTarget, Privilege};
 use baton_model::machine::{
-    Answer, BmcCommand, BmcError, Call, Health, LogSource, Sensor, SensorSource, Unit,
+    BmcCommand, BmcError, Call, CallResponse, Health, LogSource, Sensor, SensorSource, Unit,
 };
 use baton_model::secret::Secret;
 use std::collections::VecDeque;
@@ -15,10 +15,14 @@ use std::sync::Arc;
 use tokio::process::Command;
 
 /// Reads all sensors, and returns those that have a value or a health.
-pub(crate) async fn walk(ask: impl AsyncFn(Call) -> Result<Answer, BmcError>) -> Vec<Sensor> {
+pub(crate) async fn walk(
+    call_bmc: impl AsyncFn(Call) -> Result<CallResponse, BmcError>,
+) -> Vec<Sensor> {
     let (mut sources, mut sensors) = (VecDeque::from([SensorSource::All]), Vec::new());
     while let Some(source) = sources.pop_front() {
-        let Answer::SensorPart(part) = ask(Call::ReadSensors(source)).await.expect("an answer")
+        let CallResponse::SensorPart(part) = call_bmc(Call::ReadSensors(source))
+            .await
+            .expect("an answer")
         else {
             panic!("another answer");
         };
@@ -46,18 +50,18 @@ pub(crate) async fn ipmitool(target: &IpmiTarget, command: [&str; 2]) -> String 
         .args(["-U", &target.username, "-P", target.password.expose(), "-c"])
         .args(command)
         .output();
-    let said = tool.await.expect("run scripts/setup").stdout;
-    String::from_utf8_lossy(&said).into_owned()
+    let output = tool.await.expect("run scripts/setup").stdout;
+    String::from_utf8_lossy(&output).into_owned()
 }
 
 /// Reads the sensors, and checks each against the output of `ipmitool`.
 async fn confirmed(target: IpmiTarget) -> Vec<Sensor> {
     let (client, target) = (client(), Arc::new(target));
     let sensors = walk(async |call| client.call(&target, &call, BUDGET).await).await;
-    let said = ipmitool(&target, ["sdr", "elist"]).await;
+    let output = ipmitool(&target, ["sdr", "elist"]).await;
     for sensor in &sensors {
-        let line = said.lines().find(|line| line.starts_with(&*sensor.name));
-        let line = line.unwrap_or_else(|| panic!("{sensor:?} is not in {said}"));
+        let line = output.lines().find(|line| line.starts_with(&*sensor.name));
+        let line = line.unwrap_or_else(|| panic!("{sensor:?} is not in {output}"));
         let has = |words: &[&str]| words.iter().any(|word| line.contains(word));
         let health = if has(&["nc,", "Predictive"]) || line.ends_with("nc") {
             Health::Warning
@@ -262,10 +266,10 @@ async fn a_blade_has_its_own_sensors_and_log() {
         ..IpmiTarget::clone(&chassis)
     });
     let has = async |target: &Arc<IpmiTarget>, name: &str, events: &[Option<u8>]| {
-        let ask = async |call| client.call(target, &call, BUDGET).await;
-        let sensors = walk(&ask).await;
+        let call_bmc = async |call| client.call(target, &call, BUDGET).await;
+        let sensors = walk(&call_bmc).await;
         assert_eq!(Vec::from_iter(sensors.iter().map(|one| &*one.name)), [name]);
-        let log = crate::event_log::walk(LogSource::Start, &ask).await;
+        let log = crate::event_log::walk(LogSource::Start, &call_bmc).await;
         assert_eq!(
             Vec::from_iter(log.entries.iter().map(|one| one.sensor)),
             events

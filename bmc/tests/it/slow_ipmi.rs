@@ -30,7 +30,7 @@ struct World {
     now: Mono,
     rng: StdRng,
     /// Responses in flight, with their arrival times.
-    answers: Vec<(Mono, Vec<u8>)>,
+    responses: Vec<(Mono, Vec<u8>)>,
 }
 
 impl World {
@@ -42,7 +42,7 @@ impl World {
             limits: Limits::default(),
             timing: Timing::INSTANT,
             on: true,
-            journal_room: 16,
+            journal_capacity: 16,
             seed: 1,
         };
         let mut bmc = Bmc::new(0, &blueprint);
@@ -58,7 +58,7 @@ impl World {
             bmc,
             now,
             rng: StdRng::seed_from_u64(1),
-            answers: Vec::new(),
+            responses: Vec::new(),
         }
     }
 
@@ -72,10 +72,10 @@ impl World {
         let reaction = self
             .bmc
             .datagram(self.now, remote, datagram, &mut clear, &mut out);
-        if let Reaction::Answer((), delay) = reaction {
-            self.answers
+        if let Reaction::Respond((), delay) = reaction {
+            self.responses
                 .push((self.now + delay.max(Duration::from_millis(2)), out));
-            self.answers.sort_by_key(|(at, _)| *at);
+            self.responses.sort_by_key(|(at, _)| *at);
         }
     }
 
@@ -88,7 +88,7 @@ impl World {
             rng: &mut self.rng,
         };
         if self.conversation.is_stale(self.now) {
-            self.conversation.farewell(&mut io);
+            self.conversation.close_session(&mut io);
             self.deliver(&out);
             out.clear();
         }
@@ -110,8 +110,8 @@ impl World {
                 clear: &mut clear,
                 rng: &mut self.rng,
             };
-            if self.answers.first().is_some_and(|(at, _)| *at <= until) {
-                let (at, answer) = self.answers.remove(0);
+            if self.responses.first().is_some_and(|(at, _)| *at <= until) {
+                let (at, answer) = self.responses.remove(0);
                 self.now = self.now.max(at);
                 let packet = decode(&answer).unwrap();
                 let taken = self.conversation.datagram(self.now, &packet, &mut io);
@@ -130,7 +130,7 @@ impl World {
     }
 
     /// Advances the clock, so that the BMC finishes its queued requests.
-    fn rest(&mut self, seconds: u64) {
+    fn advance(&mut self, seconds: u64) {
         self.now = self.now + Duration::from_secs(seconds);
     }
 }
@@ -153,7 +153,7 @@ fn a_slow_check_of_the_password_is_no_failed_login() {
         let refused = world.bmc.core.counters.logins_refused;
         assert_eq!(refused, 0, "{for_ms} ms");
         // Once the client has measured the delay, no login is restarted.
-        world.rest(120);
+        world.advance(120);
         let before = world.bmc.core.counters.datagrams;
         assert_eq!(world.read(), Ok(PowerReading::On), "{for_ms} ms");
         let sent = world.bmc.core.counters.datagrams - before;
@@ -166,7 +166,7 @@ fn a_bmc_that_carries_out_each_repeated_request_can_be_read() {
     for for_ms in [700, 3000, 5000] {
         let mut world = World::new(queued(for_ms));
         assert_eq!(world.read(), Ok(PowerReading::On), "{for_ms} ms");
-        world.rest(30);
+        world.advance(30);
         let reads = world.bmc.core.counters.power_reads;
         for _ in 0..3 {
             assert_eq!(world.read(), Ok(PowerReading::On), "{for_ms} ms");

@@ -5,7 +5,7 @@ use crate::requests::object;
 use baton_model::hardware::Provided;
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
-use baton_model::node::core::{Knobs, WaitLimits};
+use baton_model::node::core::{NodeSettings, WaitLimits};
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState as State;
 use baton_model::node::record::NodeRecord;
@@ -73,9 +73,9 @@ pub fn instance_info(node: &NodeRecord) -> Json {
 /// Returns `base` with all services enabled that flows use. `wait` is the timeout of every waiting
 /// state.
 #[must_use]
-pub fn knobs(base: Knobs, wait: Duration) -> Knobs {
+pub fn settings(base: NodeSettings, wait: Duration) -> NodeSettings {
     let wait = Some(wait);
-    Knobs {
+    NodeSettings {
         health: false,
         files_url: Some("http://192.0.2.9".into()),
         provided: Provided {

@@ -1,7 +1,7 @@
 //! Many machines are off at once: by hand, for planned work, or after an outage.
 
 use super::script::{Nodes, Script, expect};
-use crate::workload::Ask;
+use crate::workload::ClientRequest;
 use baton_model::corrections::CorrectionsCommand;
 use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
@@ -39,10 +39,10 @@ pub(super) fn planned_work(script: &mut Script<'_>) -> Result<(), String> {
         until: None,
     };
     if let Some(node) = running.first() {
-        let ask = Ask::Corrections(hold);
-        script.world.ask(script.world.now(), *node, ask);
+        let ask = ClientRequest::Corrections(hold);
+        script.world.send_request(script.world.now(), *node, ask);
     }
-    script.until("corrections are held", |script| {
+    script.wait_until("corrections are held", |script| {
         let mut conductors = script.world.conductors().into_values();
         conductors.any(|one| one.state.read().corrections().hold.is_some())
     })?;
@@ -76,8 +76,8 @@ pub(super) fn long_outage(script: &mut Script<'_>) -> Result<(), String> {
     set_silent(script, true);
     script.pass(SHORT_OUTAGE_MS);
     // Each takeover resets the count of failed reads.
-    script.calm();
-    script.until("all nodes have a fault", |script| {
+    script.stop_kills();
+    script.wait_until("all nodes have a fault", |script| {
         script.recorded(|node| node.fault.is_none()).is_empty()
     })?;
     script.kills = true;
@@ -96,9 +96,9 @@ fn start_most(script: &mut Script<'_>) -> Result<Nodes, String> {
         let is_asked =
             |node: &NodeRecord| node.target_power_state.or(node.power_state) == Some(state);
         let request = PowerRequest::from(state);
-        script.ask(nodes, |_| Ask::PacedPower(request), is_asked)?;
+        script.request_until(nodes, |_| ClientRequest::PacedPower(request), is_asked)?;
     }
-    script.until("the machines are as requested", |script| {
+    script.wait_until("the machines are as requested", |script| {
         script.running() == running && script.recorded(is_switching).is_empty()
     })?;
     Ok(running)
@@ -118,7 +118,7 @@ fn set_silent(script: &Script<'_>, silent: bool) {
 /// Returns the corrected nodes; the invariant `braked` limits their number.
 fn unattended(script: &mut Script<'_>, ran: &Nodes, since: u64) -> Result<Nodes, String> {
     let awaiting = |script: &Script<'_>| script.recorded(|node| node.awaiting_decision().is_some());
-    script.until("each machine runs or awaits a decision", |script| {
+    script.wait_until("each machine runs or awaits a decision", |script| {
         awaiting(script) == ran - &script.running()
     })?;
     script.pass(UNATTENDED_MS);
@@ -133,15 +133,17 @@ fn unattended(script: &mut Script<'_>, ran: &Nodes, since: u64) -> Result<Nodes,
 
 /// The operator resumes all corrections, which must start exactly these machines.
 fn resume(script: &mut Script<'_>, expected: &Nodes) -> Result<(), String> {
-    let request = |node| Ask::Corrections(CorrectionsCommand::Resume(vec![node]));
+    let request = |node| ClientRequest::Corrections(CorrectionsCommand::Resume(vec![node]));
     let all = script.every(1, 0);
     for node in &all {
-        script.world.ask(script.world.now(), *node, request(*node));
+        script
+            .world
+            .send_request(script.world.now(), *node, request(*node));
     }
-    script.ask(&all, request, |node| !node.can_resume())?;
-    script.until("all starts are over", |script| {
+    script.request_until(&all, request, |node| !node.can_resume())?;
+    script.wait_until("all starts are over", |script| {
         script.recorded(is_switching).is_empty()
     })?;
-    script.calm();
+    script.stop_kills();
     expect("running at the end", &script.running(), expected)
 }

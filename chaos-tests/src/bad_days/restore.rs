@@ -1,7 +1,7 @@
 //! The cluster is restored from a backup that lists machines as free although they are now in use.
 
 use super::script::{Nodes, Script, expect};
-use crate::workload::Ask;
+use crate::workload::ClientRequest;
 use crate::world::World;
 use baton_model::corrections::CorrectionsCommand;
 use baton_model::node::power::{PowerRequest, PowerState};
@@ -14,9 +14,13 @@ const ATTEMPTS: u32 = 20;
 pub(super) fn run(script: &mut Script<'_>) -> Result<(), String> {
     let (all, available) = (script.every(1, 0), script.every(2, 0));
     let is_off = |node: &NodeRecord| node.power_state == Some(PowerState::Off) && !node.is_locked();
-    script.ask(&all, |_| Ask::Power(PowerRequest::Off), is_off)?;
-    script.ask(&all, |_| Ask::Release, |node| node.instance_uuid.is_none())?;
-    script.ask(&available, |_| Ask::Provide, is_available)?;
+    script.request_until(&all, |_| ClientRequest::Power(PowerRequest::Off), is_off)?;
+    script.request_until(
+        &all,
+        |_| ClientRequest::Release,
+        |node| node.instance_uuid.is_none(),
+    )?;
+    script.request_until(&available, |_| ClientRequest::Provide, is_available)?;
     let backup = script.world.backup()?;
 
     // The same machines, with a new cluster that has no records of the previous one.
@@ -28,13 +32,13 @@ pub(super) fn run(script: &mut Script<'_>) -> Result<(), String> {
         script.kills = attempt > 0 && (script.kills || script.world.is_whole());
         claim(script, &all);
     }
-    script.until("all conductors have joined", |script| {
+    script.wait_until("all conductors have joined", |script| {
         script.kills || script.world.is_whole()
     })?;
     script.kills = true;
     let free = &all - &in_use;
-    script.ask(&free, |_| Ask::Provide, is_available)?;
-    script.ask(&free, |_| Ask::Allocate, is_allocated)?;
+    script.request_until(&free, |_| ClientRequest::Provide, is_available)?;
+    script.request_until(&free, |_| ClientRequest::Allocate, is_allocated)?;
     claim(script, &all);
     expect("allocated", &script.recorded(is_allocated), &free)?;
     expect(
@@ -45,15 +49,19 @@ pub(super) fn run(script: &mut Script<'_>) -> Result<(), String> {
     let awaiting = script.recorded(|node| node.awaiting_decision().is_some() && node.maintenance);
     expect("awaiting a decision", &awaiting, &in_use)?;
 
-    let accept = |node| Ask::Corrections(CorrectionsCommand::Accept(vec![node]));
-    script.ask(&in_use, accept, |node| node.held.is_none())?;
+    let accept = |node| ClientRequest::Corrections(CorrectionsCommand::Accept(vec![node]));
+    script.request_until(&in_use, accept, |node| node.held.is_none())?;
     expect(
         "commanded",
         &(&script.commanded_since(0) & &in_use),
         &Nodes::new(),
     )?;
-    script.ask(&(&in_use & &available), |_| Ask::Allocate, is_allocated)?;
-    script.calm();
+    script.request_until(
+        &(&in_use & &available),
+        |_| ClientRequest::Allocate,
+        is_allocated,
+    )?;
+    script.stop_kills();
     Ok(())
 }
 
@@ -63,11 +71,11 @@ fn claim(script: &mut Script<'_>, nodes: &Nodes) {
     let available = script.recorded(is_available);
     for node in nodes {
         let ask = if available.contains(node) {
-            Ask::Allocate
+            ClientRequest::Allocate
         } else {
-            Ask::Provide
+            ClientRequest::Provide
         };
-        script.world.ask(script.world.now(), *node, ask);
+        script.world.send_request(script.world.now(), *node, ask);
     }
     script.pass(500);
 }

@@ -1,7 +1,7 @@
 //! The passwords of all BMCs change, in both orders, while clients send power requests.
 
 use super::script::{Nodes, Script, expect};
-use crate::workload::Ask;
+use crate::workload::ClientRequest;
 use baton_model::json::Json;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::record::NodeRecord;
@@ -24,9 +24,9 @@ fn change_in_baton(script: &mut Script<'_>, nodes: &Nodes) -> Result<(), String>
         let info = format!(
             r#"{{"ipmi_address":"{address}","ipmi_username":"admin","ipmi_password":"{NEW_PASSWORD}"}}"#
         );
-        Ask::Edit(NodeEdit::DriverInfo(Json::parse(&info).unwrap_or_default()))
+        ClientRequest::Edit(NodeEdit::DriverInfo(Json::parse(&info).unwrap_or_default()))
     };
-    script.ask(nodes, edit, |node| {
+    script.request_until(nodes, edit, |node| {
         node.driver_info.as_str().contains(NEW_PASSWORD)
     })
 }
@@ -44,7 +44,7 @@ pub(super) fn run(script: &mut Script<'_>) -> Result<(), String> {
     change_in_baton(script, &baton_first)?;
     script.pass(20_000);
     script.world.clients_work = false;
-    script.until("the previous passwords are in use", |script| {
+    script.wait_until("the previous passwords are in use", |script| {
         let is_busy = script.recorded(NodeRecord::is_locked);
         let relying = script.recorded(|node| node.relies_on_previous_password().is_some());
         relying == baton_first && is_busy.is_empty()
@@ -52,7 +52,7 @@ pub(super) fn run(script: &mut Script<'_>) -> Result<(), String> {
 
     change_on_bmcs(script, &baton_first);
     change_in_baton(script, &bmc_first)?;
-    script.calm();
+    script.stop_kills();
     script.pass(NOTICED_WITHIN_MS);
     let none = Nodes::new();
     let open = script.recorded(|node| node.logins.is_some() || node.maintenance);

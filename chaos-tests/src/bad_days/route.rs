@@ -1,7 +1,7 @@
 //! One conductor loses its route to the BMCs, or all do.
 
 use super::script::{Nodes, Script, expect};
-use crate::workload::Ask;
+use crate::workload::ClientRequest;
 use crate::world::net::Host;
 use baton_model::ids::NodeId;
 use baton_model::node::edit::NodeEdit;
@@ -32,7 +32,7 @@ fn avoided(node: &NodeRecord) -> impl Iterator<Item = &str> {
 
 fn repair(script: &mut Script<'_>, host: Host) -> Result<(), String> {
     script.world.farm().set_cut(host, false);
-    script.until("all nodes have returned", |script| {
+    script.wait_until("all nodes have returned", |script| {
         let away = script.recorded(|node| avoided(node).next().is_some());
         away.is_empty()
     })
@@ -43,16 +43,16 @@ pub(super) fn broken_route(script: &mut Script<'_>) -> Result<(), String> {
     let (cut, none) = (first_owner(script)?, Nodes::new());
     let name = format!("conductor-{cut}");
     let pinned = Nodes::from_iter(script.every(1, 0).pop_last());
-    let pin = Ask::Edit(NodeEdit::Pin(Some(name.as_str().into())));
-    script.ask(&pinned, |_| pin.clone(), |node| node.pin.is_some())?;
+    let pin = ClientRequest::Edit(NodeEdit::Pin(Some(name.as_str().into())));
+    script.request_until(&pinned, |_| pin.clone(), |node| node.pin.is_some())?;
     let its_own = owned_by(script, cut);
 
     script.world.farm().set_cut(cut, true);
     (script.world.clients_work, script.kills) = (true, true);
     script.pass(20_000);
     script.world.clients_work = false;
-    script.calm();
-    script.until("each of its nodes names the conductor", |script| {
+    script.stop_kills();
+    script.wait_until("each of its nodes names the conductor", |script| {
         its_own.is_subset(&script.recorded(|node| node.avoids(&name)))
     })?;
     script.pass(15_000);
@@ -60,7 +60,7 @@ pub(super) fn broken_route(script: &mut Script<'_>) -> Result<(), String> {
 
     script.kills = true;
     repair(script, cut)?;
-    script.calm();
+    script.stop_kills();
     expect("back there", &owned_by(script, cut), &its_own)?;
     let faulted = script.ever(|node| node.fault.is_some());
     expect("in maintenance", &(&faulted - &pinned), &none)?;
@@ -82,8 +82,8 @@ pub(super) fn dead_rack(script: &mut Script<'_>) -> Result<(), String> {
     set_silent(script, true);
     script.kills = true;
     script.pass(10_000);
-    script.calm();
-    script.until("all nodes have a fault", |script| {
+    script.stop_kills();
+    script.wait_until("all nodes have a fault", |script| {
         script.recorded(|node| node.fault.is_none()).is_empty()
     })?;
     script.pass(10_000);
@@ -107,7 +107,7 @@ pub(super) fn dead_rack(script: &mut Script<'_>) -> Result<(), String> {
     let cut = first_owner(script)?;
     script.world.farm().set_cut(cut, true);
     set_silent(script, false);
-    script.until("no node has a fault", |script| {
+    script.wait_until("no node has a fault", |script| {
         script.recorded(|node| node.fault.is_some()).is_empty()
     })?;
     repair(script, cut)

@@ -3,7 +3,7 @@
 
 use crate::plan::Plan;
 use crate::rng::Rng;
-use crate::workload::Ask;
+use crate::workload::ClientRequest;
 use crate::world::World;
 use crate::world::net::Host;
 use baton_model::ids::NodeId;
@@ -25,7 +25,7 @@ const AWAY_MS: (u64, u64) = (500, 2500);
 const TOGETHER_MS: (u64, u64) = (1500, 5000);
 
 /// The intervals at which a script polls the world and retries a request.
-const LOOK_MS: u64 = 100;
+const POLL_MS: u64 = 100;
 const RETRY_MS: u64 = 2000;
 
 pub(super) type Nodes = BTreeSet<NodeId>;
@@ -36,7 +36,7 @@ pub(super) struct Script<'a> {
     pub(super) plan: Plan,
     /// Whether conductors are killed while time passes.
     pub(super) kills: bool,
-    chance: Rng,
+    randomness: Rng,
     killed: Option<Host>,
     next_at: u64,
 }
@@ -47,7 +47,7 @@ impl<'a> Script<'a> {
             world,
             plan,
             kills: false,
-            chance: Rng::seeded(plan.seed).child("bad day"),
+            randomness: Rng::seeded(plan.seed).child("bad day"),
             killed: None,
             next_at: 0,
         }
@@ -55,8 +55,8 @@ impl<'a> Script<'a> {
 
     /// Lets time pass.
     pub(super) fn pass(&mut self, span_ms: u64) {
-        for _ in 0..span_ms.div_ceil(LOOK_MS) {
-            self.world.wait(LOOK_MS, LOOK_MS, |_| false);
+        for _ in 0..span_ms.div_ceil(POLL_MS) {
+            self.world.wait(POLL_MS, POLL_MS, |_| false);
             self.kill_or_restart();
         }
     }
@@ -81,27 +81,27 @@ impl<'a> Script<'a> {
             TOGETHER_MS
         } else {
             let hosts = self.world.hosts();
-            let Some(host) = self.chance.pick(&hosts).copied().filter(|_| self.kills) else {
+            let Some(host) = self.randomness.pick(&hosts).copied().filter(|_| self.kills) else {
                 return;
             };
             let trace = self.world.trace();
-            trace.note(format_args!("NEMESIS kills conductor {host}"));
+            trace.log(format_args!("NEMESIS kills conductor {host}"));
             *self.world.nemesis.made.entry("kill").or_default() += 1;
             self.world.kill(host);
             self.killed = Some(host);
             AWAY_MS
         };
-        self.next_at = now + self.chance.between(low, high);
+        self.next_at = now + self.randomness.between(low, high);
     }
 
     /// Ends the kills, and waits until all conductors run.
-    pub(super) fn calm(&mut self) {
+    pub(super) fn stop_kills(&mut self) {
         self.kills = false;
-        self.pass(AWAY_MS.1 + LOOK_MS);
+        self.pass(AWAY_MS.1 + POLL_MS);
     }
 
     /// Waits until a condition holds.
-    pub(super) fn until(
+    pub(super) fn wait_until(
         &mut self,
         what: &str,
         holds: impl Fn(&Self) -> bool,
@@ -113,18 +113,18 @@ impl<'a> Script<'a> {
                 return Err(format!("not within {STEP_LIMIT_MS} ms: {what}"));
             }
             self.kills &= waited < KILLS_MS;
-            self.pass(LOOK_MS);
+            self.pass(POLL_MS);
         }
         self.kills = kills;
-        self.world.trace().note(format_args!("STEP {what}"));
+        self.world.trace().log(format_args!("STEP {what}"));
         Ok(())
     }
 
     /// Retries a request for each of these nodes until the node's record satisfies `is_done`.
-    pub(super) fn ask(
+    pub(super) fn request_until(
         &mut self,
         nodes: &Nodes,
-        request: impl Fn(NodeId) -> Ask,
+        request: impl Fn(NodeId) -> ClientRequest,
         is_done: impl Fn(&NodeRecord) -> bool,
     ) -> Result<(), String> {
         for _ in 0..STEP_LIMIT_MS / RETRY_MS {
@@ -133,7 +133,8 @@ impl<'a> Script<'a> {
                 return Ok(());
             }
             for node in open {
-                self.world.ask(self.world.now(), node, request(node));
+                self.world
+                    .send_request(self.world.now(), node, request(node));
             }
             self.pass(RETRY_MS);
         }

@@ -1,8 +1,8 @@
 //! Clients: they write, read, switch machines, break locks, create and delete nodes, through any
 //! member.
 
-use super::history::{Ask, Call, Field, INITIAL, Told};
-use super::http::{Answer, Lost};
+use super::history::{Call, ClientRequest, ClientResult, Field, INITIAL};
+use super::http::{HttpResult, NoResponse};
 use super::world::{World, pause};
 use crate::rng::Rng;
 use serde_json::{Value, json};
@@ -12,19 +12,19 @@ use std::time::Duration;
 /// The number of concurrent clients. Each waits for its responses, so this bounds the load.
 pub(super) const CLIENTS: u64 = 6;
 /// The timeout of a client's request. A takeover takes two seconds.
-const PATIENCE: Duration = Duration::from_secs(8);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// The most nodes that one client has created and not yet deleted.
 const OWN_MAX: usize = 3;
 
 /// State that all clients share.
 #[derive(Default)]
-pub(super) struct Work {
+pub(super) struct ClientState {
     stop: AtomicBool,
     /// The last number that was written anywhere: no number is written twice.
     written: AtomicU64,
 }
 
-impl Work {
+impl ClientState {
     pub(super) fn stop(&self) {
         self.stop.store(true, Ordering::Relaxed);
     }
@@ -39,7 +39,13 @@ impl Work {
 }
 
 /// Runs one client until `work` is stopped.
-pub(super) async fn run(world: &World, work: &Work, client: u64, mut rng: Rng, shared: &[String]) {
+pub(super) async fn run(
+    world: &World,
+    work: &ClientState,
+    client: u64,
+    mut rng: Rng,
+    shared: &[String],
+) {
     let mut own: Vec<String> = Vec::new();
     let mut created = 0;
     while !work.is_stopped() {
@@ -55,32 +61,32 @@ pub(super) async fn run(world: &World, work: &Work, client: u64, mut rng: Rng, s
         let busy = shared.len() - if rng.chance(85) { 2 } else { 0 };
         let machine = rng.pick(&shared[..busy]).cloned().unwrap_or_default();
         match rng.below(100) {
-            0..40 => drop(perform(world, member, &node, Ask::Read).await),
+            0..40 => drop(perform(world, member, &node, ClientRequest::Read).await),
             40..70 => {
                 let field = Field::ALL[usize::from(rng.chance(50))];
-                drop(perform(world, member, &node, Ask::Write(field, number)).await);
+                drop(perform(world, member, &node, ClientRequest::Write(field, number)).await);
             }
             70..80 => {
                 let targets = ["power on", "power off", "rebooting", "soft power off"];
                 let target = rng.pick(&targets).copied().unwrap_or("power on");
-                drop(perform(world, member, &machine, Ask::Power(target)).await);
+                drop(perform(world, member, &machine, ClientRequest::Power(target)).await);
             }
-            80..82 => drop(perform(world, member, &machine, Ask::BreakLock).await),
+            80..82 => drop(perform(world, member, &machine, ClientRequest::BreakLock).await),
             82..92 if own.len() < OWN_MAX => {
                 created += 1;
                 let name = format!("own-{client}-{created}");
-                let told = perform(world, member, &name, Ask::Create).await;
-                if told == Told::Done {
+                let result = perform(world, member, &name, ClientRequest::Create).await;
+                if result == ClientResult::Done {
                     // Read the new node immediately, through a random member.
                     let other = usize::try_from(rng.below(world.members.len() as u64)).unwrap_or(0);
-                    drop(perform(world, other + 1, &name, Ask::Read).await);
+                    drop(perform(world, other + 1, &name, ClientRequest::Read).await);
                     own.push(name);
                 }
             }
             _ => {
                 if own.len() == OWN_MAX {
                     let name = own.remove(0);
-                    drop(perform(world, member, &name, Ask::Delete).await);
+                    drop(perform(world, member, &name, ClientRequest::Delete).await);
                 }
             }
         }
@@ -88,58 +94,70 @@ pub(super) async fn run(world: &World, work: &Work, client: u64, mut rng: Rng, s
 }
 
 /// Sends a request to a member, and adds the request and its result to the history.
-pub(super) async fn perform(world: &World, member: usize, node: &str, ask: Ask) -> Told {
+pub(super) async fn perform(
+    world: &World,
+    member: usize,
+    node: &str,
+    request: ClientRequest,
+) -> ClientResult {
     let at = world.member(member);
     let path = format!("/v1/nodes/{node}");
     let start = world.now();
-    let answer = match &ask {
-        Ask::Create => {
+    let response = match &request {
+        ClientRequest::Create => {
             let body = json!({"name": node, "driver": "fake-hardware", "extra": {"turn": INITIAL},
                 "description": INITIAL.to_string()});
-            at.api("POST", "/v1/nodes", &body, PATIENCE).await
+            at.api("POST", "/v1/nodes", &body, REQUEST_TIMEOUT).await
         }
-        Ask::Delete => at.api("DELETE", &path, &Value::Null, PATIENCE).await,
-        Ask::Read => at.api("GET", &path, &Value::Null, PATIENCE).await,
-        Ask::Write(field, number) => {
+        ClientRequest::Delete => at.api("DELETE", &path, &Value::Null, REQUEST_TIMEOUT).await,
+        ClientRequest::Read => at.api("GET", &path, &Value::Null, REQUEST_TIMEOUT).await,
+        ClientRequest::Write(field, number) => {
             let (path_of, value) = match field {
                 Field::Extra => ("/extra/turn", json!(number)),
                 Field::Description => ("/description", json!(number.to_string())),
             };
             let patch = json!([{"op": "replace", "path": path_of, "value": value}]);
-            at.api("PATCH", &path, &patch, PATIENCE).await
+            at.api("PATCH", &path, &patch, REQUEST_TIMEOUT).await
         }
-        Ask::Power(target) => {
+        ClientRequest::Power(target) => {
             let body = json!({ "target": target });
-            at.api("PUT", &format!("{path}/states/power"), &body, PATIENCE)
-                .await
+            at.api(
+                "PUT",
+                &format!("{path}/states/power"),
+                &body,
+                REQUEST_TIMEOUT,
+            )
+            .await
         }
-        Ask::BreakLock => {
+        ClientRequest::BreakLock => {
             let path = format!("/admin/v1/nodes/{node}/lock/break");
-            at.operate(&path, &json!({"reason": "chaos"})).await
+            at.admin_post(&path, &json!({"reason": "chaos"})).await
         }
     };
-    let told = understand(&ask, answer);
+    let result = classify(&request, response);
     let call = Call {
         node: node.to_owned(),
         member,
         start,
         end: world.now(),
-        ask,
-        told: told.clone(),
+        request,
+        result: result.clone(),
     };
     world.records().calls.push(call);
-    told
+    result
 }
 
-fn understand(ask: &Ask, answer: Answer) -> Told {
-    match answer {
-        Err(Lost::NotSent) => Told::Refused(0, "no connection".to_owned()),
-        Err(Lost::Unknown(error)) => Told::Unknown(error),
-        Ok((200..=299, node)) if *ask == Ask::Read => Told::Saw(values(&node)),
-        Ok((200..=299, _)) => Told::Done,
-        Ok((404, _)) => Told::Absent,
-        Ok((status @ 400..=499, body)) => Told::Refused(status, body.to_string()),
-        Ok((status, body)) => Told::Unknown(format!("{status}: {body}")),
+fn classify(request: &ClientRequest, response: HttpResult) -> ClientResult {
+    match response {
+        Err(NoResponse::NotSent) => ClientResult::Refused(0, "no connection".to_owned()),
+        Err(NoResponse::Unknown(error)) => ClientResult::Unknown(error),
+        Ok((200..=299, node)) if *request == ClientRequest::Read => {
+            ClientResult::Saw(values(&node))
+        }
+        Ok((200..=299, _)) => ClientResult::Done,
+        Ok((404, _)) => ClientResult::Absent,
+        Ok((status @ 400..=499, body)) => ClientResult::Refused(status, body.to_string()),
+        Ok((status, body)) => ClientResult::Unknown(format!("{status}: {body}")),
     }
 }
 

@@ -28,7 +28,7 @@ fn unshare() -> anyhow::Result<Command> {
 }
 
 /// Returns the reason why this host cannot run the black box, if there is one.
-pub(super) fn obstacle() -> anyhow::Result<Option<String>> {
+pub(super) fn unsupported_reason() -> anyhow::Result<Option<String>> {
     let needed = "ip -V && nft --version && nft add table inet try && mount -t tmpfs none /run";
     let tried = unshare()?.args(["sh", "-c", needed]).output();
     Ok(match tried {

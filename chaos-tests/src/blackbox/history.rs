@@ -23,7 +23,7 @@ impl Field {
 
 /// A client's request.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Ask {
+pub(super) enum ClientRequest {
     Create,
     Delete,
     Read,
@@ -32,7 +32,7 @@ pub(super) enum Ask {
     BreakLock,
 }
 
-impl fmt::Display for Ask {
+impl fmt::Display for ClientRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Create => f.write_str("create"),
@@ -47,7 +47,7 @@ impl fmt::Display for Ask {
 
 /// The result of a request, as the client sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Told {
+pub(super) enum ClientResult {
     /// The request was executed, or durably accepted.
     Done,
     /// A successful read, with the values of [`Field::ALL`].
@@ -68,15 +68,15 @@ pub(super) struct Call {
     pub(super) member: usize,
     pub(super) start: Ms,
     pub(super) end: Ms,
-    pub(super) ask: Ask,
-    pub(super) told: Told,
+    pub(super) request: ClientRequest,
+    pub(super) result: ClientResult,
 }
 
 impl Call {
     /// Returns the latest time at which the request can have taken effect.
     pub(super) const fn latest(&self) -> Ms {
-        match self.told {
-            Told::Unknown(_) => Ms::MAX,
+        match self.result {
+            ClientResult::Unknown(_) => Ms::MAX,
             _ => self.end,
         }
     }
@@ -92,8 +92,8 @@ impl fmt::Display for Call {
             seconds(self.end),
             self.node,
             self.member,
-            self.ask,
-            self.told
+            self.request,
+            self.result
         )
     }
 }

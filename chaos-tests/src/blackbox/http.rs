@@ -13,7 +13,7 @@ pub(super) const TOKEN: &str = "open-sesame";
 
 /// The reason why a request got no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Lost {
+pub(super) enum NoResponse {
     /// The connection failed, so the request was not sent.
     NotSent,
     /// The request was sent, and may or may not have been executed.
@@ -21,24 +21,24 @@ pub(super) enum Lost {
 }
 
 /// The status and body of a response. A body that is not JSON becomes null.
-pub(super) type Answer = Result<(u16, Value), Lost>;
+pub(super) type HttpResult = Result<(u16, Value), NoResponse>;
 
 /// Sends a request. `limit` is the timeout for connecting, and again for the response.
-pub(super) async fn ask(
+pub(super) async fn request(
     at: SocketAddr,
     method: &str,
     path: &str,
     body: &Value,
     limit: Duration,
-) -> Answer {
+) -> HttpResult {
     let connected = timeout(limit, TcpStream::connect(at)).await;
     let Ok(Ok(stream)) = connected else {
-        return Err(Lost::NotSent);
+        return Err(NoResponse::NotSent);
     };
     match timeout(limit, exchange(stream, at.port(), method, path, body)).await {
-        Ok(Ok(answer)) => Ok(answer),
-        Ok(Err(error)) => Err(Lost::Unknown(error)),
-        Err(_) => Err(Lost::Unknown(format!("no answer in {limit:?}"))),
+        Ok(Ok(response)) => Ok(response),
+        Ok(Err(error)) => Err(NoResponse::Unknown(error)),
+        Err(_) => Err(NoResponse::Unknown(format!("no answer in {limit:?}"))),
     }
 }
 
@@ -62,10 +62,10 @@ async fn exchange(
     );
     let written = stream.write_all(request.as_bytes()).await;
     written.map_err(|error| error.to_string())?;
-    let mut answer = Vec::new();
-    let read = stream.read_to_end(&mut answer).await;
+    let mut response = Vec::new();
+    let read = stream.read_to_end(&mut response).await;
     read.map_err(|error| error.to_string())?;
-    let text = String::from_utf8_lossy(&answer);
+    let text = String::from_utf8_lossy(&response);
     let status = text.get(9..12).and_then(|status| status.parse().ok());
     let (status, (head, body)) = status
         .zip(text.split_once("\r\n\r\n"))

@@ -2,7 +2,7 @@
 //! when it exits.
 
 use super::history::Ms;
-use super::http::{self, Answer};
+use super::http::{self, HttpResult};
 use super::network;
 use super::shell;
 use anyhow::Context as _;
@@ -24,11 +24,11 @@ pub(super) const NEEDS_OPERATOR: i32 = 78;
 /// The size of a member's disk: room for a store after hundreds of writes, and quickly filled.
 const DISK: &str = "96m";
 /// The timeout of the harness's own requests.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Faults to inject into one start of the process.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Handicap {
+pub(super) struct StartFaults {
     /// The number of the file system call that fails, counted from the start of the process, and
     /// the failure: `eio`, `enospc` or `kill`.
     pub(super) call: Option<(u64, &'static str)>,
@@ -62,7 +62,7 @@ struct Process {
 pub(super) struct Ended {
     pub(super) status: ExitStatus,
     /// The last line of its log.
-    pub(super) said: String,
+    pub(super) last_line: String,
 }
 
 impl Member {
@@ -123,25 +123,24 @@ impl Member {
         String::from_utf8_lossy(&log).into_owned()
     }
 
-    // --- Its
-    // process --------------------------------------------------------------------------------
+    // --- Its process -----------------------------------------------------------------------------
 
     /// A command in the member's network.
     pub(super) fn command(&self, program: &Path) -> Command {
         let mut command = Command::new("ip");
-        command.args(["netns", "exec", &network::space(self.number)]);
+        command.args(["netns", "exec", &network::namespace(self.number)]);
         command.arg(program);
         command
     }
 
     /// Starts the process, and has the service manager restart it whenever it exits.
-    pub(super) fn start(&self, handicap: &Handicap) -> anyhow::Result<()> {
+    pub(super) fn start(&self, faults: &StartFaults) -> anyhow::Result<()> {
         let mut process = self.process();
         process.wanted = true;
-        self.spawn(&mut process, handicap)
+        self.spawn(&mut process, faults)
     }
 
-    fn spawn(&self, process: &mut Process, handicap: &Handicap) -> anyhow::Result<()> {
+    fn spawn(&self, process: &mut Process, faults: &StartFaults) -> anyhow::Result<()> {
         if process.child.is_some() {
             return Ok(());
         }
@@ -149,7 +148,7 @@ impl Member {
             .create(true)
             .append(true)
             .open(self.dir.join("log"))?;
-        let mut command = match handicap.files_max {
+        let mut command = match faults.files_max {
             Some(max) => {
                 let mut command = self.command(Path::new("prlimit"));
                 command.arg(format!("--nofile={max}")).arg(&process.program);
@@ -164,7 +163,7 @@ impl Member {
             .env("BATON_HOLD_WRITES", self.fault(HOLD))
             .env("BATON_FAULTS", self.dir.join("faults"))
             .env("BATON_FAULTS_DATA", self.data());
-        if let Some((call, how)) = handicap.call {
+        if let Some((call, how)) = faults.call {
             command.env("BATON_FAULTS_CALL", format!("{how} {call}"));
         }
         if let Some(plant) = &self.plant {
@@ -183,7 +182,7 @@ impl Member {
 
     /// Acts as the service manager: returns an exit of the process, or restarts the process when
     /// that is due.
-    pub(super) fn tend(&self, now: Ms) -> anyhow::Result<Option<Ended>> {
+    pub(super) fn supervise(&self, now: Ms) -> anyhow::Result<Option<Ended>> {
         let mut process = self.process();
         let ended = match &mut process.child {
             Some(child) => child.try_wait()?,
@@ -196,11 +195,11 @@ impl Member {
                 process.wanted = false;
             }
             drop(process);
-            let said = self.log().lines().last().unwrap_or_default().to_owned();
-            return Ok(Some(Ended { status, said }));
+            let last_line = self.log().lines().last().unwrap_or_default().to_owned();
+            return Ok(Some(Ended { status, last_line }));
         }
         if process.wanted && process.child.is_none() && now >= process.again_at {
-            self.spawn(&mut process, &Handicap::default())?;
+            self.spawn(&mut process, &StartFaults::default())?;
         }
         Ok(None)
     }
@@ -285,8 +284,7 @@ impl Member {
         id.with_context(|| format!("{} does not run", self.host))
     }
 
-    // --- What it
-    // says -------------------------------------------------------------------------------
+    // --- What it says ----------------------------------------------------------------------------
 
     fn at(&self, offset: u16) -> SocketAddr {
         SocketAddr::new(network::address(self.number), network::API_PORT + offset)
@@ -298,36 +296,43 @@ impl Member {
         path: &str,
         body: &Value,
         limit: Duration,
-    ) -> Answer {
-        http::ask(self.at(0), method, path, body, limit).await
+    ) -> HttpResult {
+        http::request(self.at(0), method, path, body, limit).await
     }
 
     /// Reads from the API, for the harness itself.
-    pub(super) async fn look(&self, path: &str) -> Option<Value> {
-        let answer = self.api("GET", path, &Value::Null, PATIENCE).await;
-        answer
+    pub(super) async fn get_json(&self, path: &str) -> Option<Value> {
+        let response = self.api("GET", path, &Value::Null, REQUEST_TIMEOUT).await;
+        response
             .ok()
             .filter(|(status, _)| *status == 200)
             .map(|it| it.1)
     }
 
     /// Sends a heartbeat to the endpoint for deploy agents.
-    pub(super) async fn heartbeat(&self, node: &str, body: &Value) -> Answer {
+    pub(super) async fn heartbeat(&self, node: &str, body: &Value) -> HttpResult {
         let at = SocketAddr::new(network::address(self.number), network::FILES_PORT);
-        http::ask(at, "POST", &format!("/v1/heartbeat/{node}"), body, PATIENCE).await
+        http::request(
+            at,
+            "POST",
+            &format!("/v1/heartbeat/{node}"),
+            body,
+            REQUEST_TIMEOUT,
+        )
+        .await
     }
 
     /// Reads from the admin endpoint.
     pub(super) async fn admin(&self, path: &str) -> Option<Value> {
-        let answer = http::ask(self.at(1), "GET", path, &Value::Null, PATIENCE).await;
-        answer
+        let response = http::request(self.at(1), "GET", path, &Value::Null, REQUEST_TIMEOUT).await;
+        response
             .ok()
             .filter(|(status, _)| *status == 200)
             .map(|it| it.1)
     }
 
     /// Sends a POST request to the admin endpoint.
-    pub(super) async fn operate(&self, path: &str, body: &Value) -> Answer {
-        http::ask(self.at(1), "POST", path, body, Duration::from_secs(15)).await
+    pub(super) async fn admin_post(&self, path: &str, body: &Value) -> HttpResult {
+        http::request(self.at(1), "POST", path, body, Duration::from_secs(15)).await
     }
 }

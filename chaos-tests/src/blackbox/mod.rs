@@ -44,7 +44,7 @@ const MEMBERS_MAX: usize = 5;
 pub(super) struct Plan {
     pub(super) seed: u64,
     pub(super) members: usize,
-    pub(super) trouble_ms: Ms,
+    pub(super) faults_ms: Ms,
     pub(super) dir: PathBuf,
     pub(super) programs: Programs,
     pub(super) plant: Option<String>,
@@ -131,8 +131,8 @@ pub fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
             .build()?;
         return runtime.block_on(rounds(arguments, out));
     }
-    if let Some(reason) = enclosure::obstacle()? {
-        say(&format!(
+    if let Some(reason) = enclosure::unsupported_reason()? {
+        print(&format!(
             "SKIPPED: the black box needs namespaces of its own and nftables: {reason}\n"
         ))?;
         return Ok(SKIPPED.into());
@@ -156,7 +156,7 @@ async fn rounds(arguments: &Arguments, out: PathBuf) -> anyhow::Result<ExitCode>
         let plan = Plan {
             seed,
             members: arguments.members.map_or(drawn, usize::from),
-            trouble_ms: arguments.trouble_s * 1000,
+            faults_ms: arguments.trouble_s * 1000,
             dir: round::dir(&out, seed),
             programs: build::built(&out),
             plant: arguments.plant.clone(),
@@ -165,12 +165,12 @@ async fn rounds(arguments: &Arguments, out: PathBuf) -> anyhow::Result<ExitCode>
             fast_track: arguments.fast_track.unwrap_or(fast_track),
         };
         drop(std::fs::remove_dir_all(&plan.dir));
-        say(&format!("seed {seed}, {} members … ", plan.members))?;
+        print(&format!("seed {seed}, {} members … ", plan.members))?;
         let played = tokio::select! {
             biased;
             stopped = tokio::signal::ctrl_c() => {
                 stopped?;
-                say("stopped\n")?;
+                print("stopped\n")?;
                 break;
             }
             played = round::play(plan) => played,
@@ -181,7 +181,7 @@ async fn rounds(arguments: &Arguments, out: PathBuf) -> anyhow::Result<ExitCode>
                 out.display()
             )
         })?;
-        say(&report::words(&round))?;
+        print(&report::text_summary(&round))?;
         let is_broken = !round.violations.is_empty();
         done.add(&round)?;
         if (is_broken && !arguments.keep_going)
@@ -191,7 +191,7 @@ async fn rounds(arguments: &Arguments, out: PathBuf) -> anyhow::Result<ExitCode>
         }
     }
     if out.join(report::PAGE).exists() {
-        say(&format!("report: {}\n", out.join(report::PAGE).display()))?;
+        print(&format!("report: {}\n", out.join(report::PAGE).display()))?;
     }
     Ok(if done.is_broken() {
         ExitCode::FAILURE
@@ -200,7 +200,7 @@ async fn rounds(arguments: &Arguments, out: PathBuf) -> anyhow::Result<ExitCode>
     })
 }
 
-fn say(text: &str) -> anyhow::Result<()> {
+fn print(text: &str) -> anyhow::Result<()> {
     let mut out = std::io::stdout().lock();
     out.write_all(text.as_bytes())
         .and_then(|()| out.flush())

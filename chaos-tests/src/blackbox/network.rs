@@ -30,7 +30,7 @@ pub(super) fn member_at(address: &str) -> Option<usize> {
 }
 
 /// The namespace of a member.
-pub(super) fn space(member: usize) -> String {
+pub(super) fn namespace(member: usize) -> String {
     format!("c{member}")
 }
 
@@ -57,7 +57,7 @@ pub(super) async fn make(members: usize) -> anyhow::Result<()> {
          tcp dport {{ {API_PORT}, {admin_port} }} dnat to 127.0.0.1\n}}\n}}\n"
     );
     for member in 1..=members {
-        let (space, address) = (space(member), address(member));
+        let (space, address) = (namespace(member), address(member));
         run(&format!("ip netns add {space}")).await?;
         run(&format!(
             "ip link add v{member} type veth peer name eth0 netns {space}"
@@ -75,7 +75,7 @@ pub(super) async fn make(members: usize) -> anyhow::Result<()> {
 
 /// Drops all packets from `from` to `to`.
 pub(super) async fn cut(from: usize, to: usize) -> anyhow::Result<()> {
-    let (space, from) = (space(to), address(from));
+    let (space, from) = (namespace(to), address(from));
     let rule = format!("nft add rule inet cut arriving ip saddr {from} drop");
     run(&format!("ip netns exec {space} {rule}")).await?;
     Ok(())
@@ -84,7 +84,7 @@ pub(super) async fn cut(from: usize, to: usize) -> anyhow::Result<()> {
 /// Removes all partitions.
 pub(super) async fn heal(members: usize) -> anyhow::Result<()> {
     for member in 1..=members {
-        let space = space(member);
+        let space = namespace(member);
         run(&format!(
             "ip netns exec {space} nft flush chain inet cut arriving"
         ))

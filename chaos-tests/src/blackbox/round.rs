@@ -2,10 +2,10 @@
 //! run the checks.
 
 use super::checks::{self, Violation};
-use super::clients::{self, CLIENTS, Work};
+use super::clients::{self, CLIENTS, ClientState};
 use super::flows::{self, Fleet, is_flow_node};
-use super::history::{Ask, INITIAL, Ms, Told};
-use super::member::{Handicap, Member};
+use super::history::{ClientRequest, ClientResult, INITIAL, Ms};
+use super::member::{Member, StartFaults};
 use super::nemesis;
 use super::services::{CARD, CHASSIS, Machine, Services, compute_control, instance};
 use super::world::{Final, Records, World, pause};
@@ -31,18 +31,18 @@ pub(super) struct Round {
     pub(super) records: Records,
     pub(super) last: Final,
     pub(super) violations: Vec<Violation>,
-    pub(super) peace_ms: Ms,
+    pub(super) faults_end_ms: Ms,
     pub(super) end_ms: Ms,
 }
 
 /// Plays a round.
 pub(super) async fn play(plan: Plan) -> anyhow::Result<Round> {
-    let world = Arc::new(found(&plan).await?);
+    let world = Arc::new(start_cluster(&plan).await?);
     let mut watchers = JoinSet::new();
     let tended = Arc::clone(&world);
-    watchers.spawn(async move { watch::tend(&tended).await });
+    watchers.spawn(async move { watch::supervise(&tended).await });
     let (peace_ms, mut last) = match enroll(&world).await {
-        Ok(names) => trouble(&world, &plan, &names, &mut watchers).await?,
+        Ok(names) => run_with_faults(&world, &plan, &names, &mut watchers).await?,
         Err(error) => {
             let unhealed = vec![format!("before any fault: {error:#}")];
             let last = Final {
@@ -57,7 +57,7 @@ pub(super) async fn play(plan: Plan) -> anyhow::Result<Round> {
     last.compute["servers"] = compute_control("/servers").await?["servers"].take();
     last.networks = flows::network_changes().await?;
     watchers.shutdown().await;
-    watch::Seen::of(&world).read(&world).await?;
+    watch::ReadPosition::of(&world).read(&world).await?;
     let violations = checks::judge(&world, &last);
     let end_ms = world.now();
     if !violations.is_empty() {
@@ -70,14 +70,14 @@ pub(super) async fn play(plan: Plan) -> anyhow::Result<Round> {
         records,
         last,
         violations,
-        peace_ms,
+        faults_end_ms: peace_ms,
         end_ms,
     })
 }
 
 /// Runs clients while faults are injected, and then waits until the cluster has healed. Returns
 /// when the last fault ended, and the result of the healing.
-async fn trouble(
+async fn run_with_faults(
     world: &Arc<World>,
     plan: &Plan,
     names: &[String],
@@ -85,7 +85,7 @@ async fn trouble(
 ) -> anyhow::Result<(Ms, Final)> {
     for number in 1..=plan.members {
         let watched = Arc::clone(world);
-        watchers.spawn(async move { watch::look(&watched, number).await });
+        watchers.spawn(async move { watch::poll_status(&watched, number).await });
         let viewed = Arc::clone(world);
         watchers.spawn(async move { watch::view(&viewed, number).await });
     }
@@ -93,7 +93,7 @@ async fn trouble(
     watchers.spawn(async move { watch::collect(&collected).await });
 
     let rng = Rng::seeded(plan.seed);
-    let work = Arc::new(Work::default());
+    let work = Arc::new(ClientState::default());
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
         let (world, work) = (Arc::clone(world), Arc::clone(&work));
@@ -122,7 +122,7 @@ async fn trouble(
 }
 
 /// Starts the services and the members of a new cluster.
-async fn found(plan: &Plan) -> anyhow::Result<World> {
+async fn start_cluster(plan: &Plan) -> anyhow::Result<World> {
     let programs = &plan.programs;
     let certificates = plan.dir.join("tls");
     let hosts: Vec<String> = (1..=plan.members)
@@ -145,7 +145,7 @@ async fn found(plan: &Plan) -> anyhow::Result<World> {
         let member = Member::new(number, dir, baton, faults, plan.plant.clone()).await?;
         let text = config::text(number, plan, &member.data(), &certificates);
         std::fs::write(member.config(), text)?;
-        member.start(&Handicap::default())?;
+        member.start(&StartFaults::default())?;
         members.push(member);
     }
     Ok(World::new(members, services, fleet))
@@ -171,7 +171,10 @@ async fn enroll(world: &Arc<World>) -> anyhow::Result<Vec<String>> {
     }
     names.sort();
     let card = format!("/v1/nodes/m{CARD}");
-    let chassis = world.member(1).look(&format!("/v1/nodes/m{CHASSIS}")).await;
+    let chassis = world
+        .member(1)
+        .get_json(&format!("/v1/nodes/m{CHASSIS}"))
+        .await;
     let chassis = chassis.context("a node that was enrolled is not there")?;
     let uuid = chassis["uuid"].as_str().unwrap_or_default();
     set(world.member(1), &card, "parent_node", uuid).await?;
@@ -199,12 +202,12 @@ async fn enroll_one(world: &World, machine: &Machine) -> anyhow::Result<String> 
         member: member.number,
         start,
         end: world.now(),
-        ask: Ask::Create,
-        told: Told::Done,
+        request: ClientRequest::Create,
+        result: ClientResult::Done,
     });
     let path = format!("/v1/nodes/{name}");
     while world.now() < START_LIMIT_MS * 2 {
-        let node = member.look(&path).await.unwrap_or_default();
+        let node = member.get_json(&path).await.unwrap_or_default();
         let target = match node["provision_state"].as_str() {
             Some("enroll") => Some("manage"),
             Some("manageable") => Some("provide"),
@@ -247,12 +250,12 @@ async fn heal(world: &World, peace_ms: Ms, quiet_ms: Ms) -> Final {
     loop {
         for member in &world.members {
             match member.rescue() {
-                Ok(Some(done)) => world.note(member.number, done.to_owned()),
+                Ok(Some(done)) => world.record_event(member.number, done.to_owned()),
                 Ok(None) => {}
-                Err(error) => world.note(member.number, format!("{error:#}")),
+                Err(error) => world.record_event(member.number, format!("{error:#}")),
             }
         }
-        let unhealed = ailments(world, quiet_ms).await;
+        let unhealed = problems(world, quiet_ms).await;
         let took = world.now() - peace_ms;
         if unhealed.is_empty() || took > HEAL_LIMIT_MS {
             return Final {
@@ -266,52 +269,52 @@ async fn heal(world: &World, peace_ms: Ms, quiet_ms: Ms) -> Final {
 }
 
 /// Describes each problem that has not healed yet.
-async fn ailments(world: &World, quiet_ms: Ms) -> Vec<String> {
-    let mut ailing = Vec::new();
+async fn problems(world: &World, quiet_ms: Ms) -> Vec<String> {
+    let mut found = Vec::new();
     for member in &world.members {
         let host = &member.host;
-        let Some(list) = member.look(views::ALL).await else {
+        let Some(list) = member.get_json(views::ALL).await else {
             let last = member.log().lines().last().unwrap_or_default().to_owned();
-            ailing.push(format!("{host} does not answer; it said last: {last}"));
+            found.push(format!("{host} does not answer; it said last: {last}"));
             continue;
         };
         for node in list["nodes"].as_array().into_iter().flatten() {
             let name = node["name"].as_str().unwrap_or_default();
             if node["conductor"].is_null() {
-                ailing.push(format!("{host}: node {name} has no owner"));
+                found.push(format!("{host}: node {name} has no owner"));
             }
             if is_flow_node(name) {
                 continue;
             }
             if !node["reservation"].is_null() {
                 let holder = &node["reservation"];
-                ailing.push(format!("{host}: node {name} is locked by {holder}"));
+                found.push(format!("{host}: node {name} is locked by {holder}"));
             }
             if !node["fault"].is_null() || node["maintenance"] == true {
                 let (fault, error) = (&node["fault"], &node["last_error"]);
-                ailing.push(format!("{host}: node {name} has fault {fault}: {error}"));
+                found.push(format!("{host}: node {name} has fault {fault}: {error}"));
             }
         }
     }
-    if ailing.is_empty() {
-        ailing.extend(stale(world, quiet_ms).await);
-        ailing.extend(untold(world).await);
+    if found.is_empty() {
+        found.extend(stale(world, quiet_ms).await);
+        found.extend(undelivered_events(world).await);
     }
-    if ailing.is_empty() && !world.all_up().await {
-        ailing.push("not every member takes every other one for alive".to_owned());
+    if found.is_empty() && !world.all_up().await {
+        found.push("not every member takes every other one for alive".to_owned());
     }
-    ailing
+    found
 }
 
 /// Reports power events that the compute service has not accepted.
-async fn untold(world: &World) -> Option<String> {
+async fn undelivered_events(world: &World) -> Option<String> {
     let report = world.members.first()?.admin("/admin/v1/compute").await;
     let Some(report) = report else {
         return Some("no report of compute events".to_owned());
     };
     let (waiting, dead) = (&report["waiting"], &report["dead"]);
-    let is_told = *waiting == 0 && *dead == 0;
-    (!is_told).then(|| format!("{waiting} compute events wait, {dead} were given up"))
+    let is_delivered = *waiting == 0 && *dead == 0;
+    (!is_delivered).then(|| format!("{waiting} compute events wait, {dead} were given up"))
 }
 
 /// Reports a machine that power sync has not read since the clients stopped. Machines for flows are
@@ -337,7 +340,7 @@ async fn read_all(world: &World) -> BTreeMap<usize, BTreeMap<String, Value>> {
     let mut all = BTreeMap::new();
     for member in &world.members {
         let start = world.now();
-        let Some(list) = member.look(views::ALL).await else {
+        let Some(list) = member.get_json(views::ALL).await else {
             continue;
         };
         let end = world.now();
@@ -350,8 +353,8 @@ async fn read_all(world: &World) -> BTreeMap<usize, BTreeMap<String, Value>> {
                     member: member.number,
                     start,
                     end,
-                    ask: Ask::Read,
-                    told: Told::Saw(clients::values(node)),
+                    request: ClientRequest::Read,
+                    result: ClientResult::Saw(clients::values(node)),
                 });
             }
             let fields = [

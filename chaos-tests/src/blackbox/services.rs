@@ -20,7 +20,7 @@ pub(super) const CHASSIS: usize = MACHINES - 2;
 pub(super) const CARD: usize = MACHINES - 1;
 pub(super) const COMPUTE_PORT: u16 = 8774;
 const CONTROL_PORT: u16 = 6390;
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a machine takes to change its power: long enough for a conductor to die meanwhile.
 const POWER_MS: u64 = 300;
 
@@ -59,7 +59,7 @@ async fn spawn<F: Future<Output = anyhow::Result<Value>>>(
     baton: &Path,
     log: &Path,
     line: &str,
-    ask: impl Fn() -> F,
+    probe: impl Fn() -> F,
 ) -> anyhow::Result<(Child, Value)> {
     let file = std::fs::File::create(log)?;
     let child = Command::new(baton)
@@ -71,7 +71,7 @@ async fn spawn<F: Future<Output = anyhow::Result<Value>>>(
         .spawn()
         .with_context(|| format!("could not start {line}"))?;
     for _ in 0..100 {
-        if let Ok(response) = ask().await {
+        if let Ok(response) = probe().await {
             return Ok((child, response));
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -148,8 +148,8 @@ fn machine((number, shown): (usize, &Value)) -> Machine {
 }
 
 async fn must(port: SocketAddr, method: &str, path: &str, body: &Value) -> anyhow::Result<Value> {
-    match http::ask(port, method, path, body, PATIENCE).await {
-        Ok((200..=299, answer)) => Ok(answer),
+    match http::request(port, method, path, body, REQUEST_TIMEOUT).await {
+        Ok((200..=299, response)) => Ok(response),
         other => bail!("{method} {path}: {other:?}"),
     }
 }
@@ -194,12 +194,12 @@ pub(super) struct Entry {
     pub(super) at: Ms,
     /// The member that sent the command; `None` for actions of the harness.
     pub(super) by: Option<usize>,
-    pub(super) what: What,
+    pub(super) event: PowerActivity,
 }
 
 /// The content of a journal entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum What {
+pub(super) enum PowerActivity {
     /// The machine changed: `on`, `off`, `reset`.
     Edge(String),
     /// The BMC received a command; holds the command and its outcome.
@@ -221,9 +221,9 @@ pub(super) fn entry(machine: usize, number: u64, at: Ms, shown: &Value) -> Entry
         number,
         at,
         by: address.and_then(|(address, _)| member_at(address)),
-        what: match text("edge") {
-            Some(edge) => What::Edge(edge),
-            None => What::Command(
+        event: match text("edge") {
+            Some(edge) => PowerActivity::Edge(edge),
+            None => PowerActivity::Command(
                 text("command").unwrap_or_default(),
                 plain(&shown["outcome"]),
             ),

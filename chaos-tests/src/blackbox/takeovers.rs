@@ -5,7 +5,7 @@ use super::history::Ms;
 use super::world::{Injection, Records, Sample};
 
 /// A member that was killed, paused or cut off while it owned nodes.
-pub(super) struct Away<'a> {
+pub(super) struct Absence<'a> {
     pub(super) injection: &'a Injection,
     pub(super) member: usize,
     /// The time until the other members owned all nodes; `None` if that did not happen during the
@@ -14,7 +14,7 @@ pub(super) struct Away<'a> {
 }
 
 /// Returns all absences of members, the earliest first.
-pub(super) fn of(records: &Records) -> impl Iterator<Item = Away<'_>> {
+pub(super) fn of(records: &Records) -> impl Iterator<Item = Absence<'_>> {
     let injections = records.injections.iter();
     let away = injections.filter(|one| ["kill", "pause", "isolate"].contains(&one.name));
     away.filter_map(|injection| {
@@ -28,7 +28,7 @@ pub(super) fn of(records: &Records) -> impl Iterator<Item = Away<'_>> {
         }
         let during = others().filter(|one| (injection.start..injection.end).contains(&one.at));
         let taken = during.filter(|sample| !owns(sample) && sample.unowned == 0);
-        Some(Away {
+        Some(Absence {
             injection,
             member,
             taken_after: taken.map(|sample| sample.at - injection.start).min(),

@@ -2,45 +2,45 @@
 //! the machines' journals and the compute service's power events.
 
 use super::history::Ms;
-use super::services::{CARD, CHASSIS, What, compute_control, control, entry};
+use super::services::{CARD, CHASSIS, PowerActivity, compute_control, control, entry};
 use super::views;
 use super::world::{PowerEvent, Sample, World, pause};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The poll interval of the service manager.
-const TEND_MS: Ms = 100;
+const SUPERVISE_MS: Ms = 100;
 /// The interval at which each member's cluster status is sampled.
-const LOOK_MS: Ms = 300;
+const SAMPLE_MS: Ms = 300;
 /// The interval at which the nodes' owners and locks are read from each member.
 const VIEW_MS: Ms = 80;
 /// How often journals are read: a machine keeps 64 entries.
 const JOURNAL_MS: Ms = 500;
 
 /// Restarts members that have exited.
-pub(super) async fn tend(world: &World) {
+pub(super) async fn supervise(world: &World) {
     loop {
         for member in &world.members {
-            match member.tend(world.now()) {
+            match member.supervise(world.now()) {
                 Ok(None) => {}
                 Ok(Some(ended)) => {
-                    let text = format!("ended, {}: {}", ended.status, ended.said);
-                    world.note(member.number, text);
+                    let text = format!("ended, {}: {}", ended.status, ended.last_line);
+                    world.record_event(member.number, text);
                 }
-                Err(error) => world.note(member.number, format!("{error:#}")),
+                Err(error) => world.record_event(member.number, format!("{error:#}")),
             }
         }
-        pause(TEND_MS).await;
+        pause(SUPERVISE_MS).await;
     }
 }
 
 /// Polls a member's view of the cluster.
-pub(super) async fn look(world: &World, number: usize) {
+pub(super) async fn poll_status(world: &World, number: usize) {
     loop {
         if let Some(sample) = sample(world, number).await {
             world.records().samples.push(sample);
         }
-        pause(LOOK_MS).await;
+        pause(SAMPLE_MS).await;
     }
 }
 
@@ -50,7 +50,7 @@ pub(super) async fn look(world: &World, number: usize) {
 pub(super) async fn view(world: &World, number: usize) {
     loop {
         let start = world.now();
-        if let Some(list) = world.member(number).look(views::WATCHED).await {
+        if let Some(list) = world.member(number).get_json(views::WATCHED).await {
             let views = views::of(&list, start, world.now());
             world.records().views.extend(views);
         }
@@ -88,10 +88,10 @@ async fn sample(world: &World, number: usize) -> Option<Sample> {
 /// Collects the machines' journals and the compute service's power events until the end of the
 /// round.
 pub(super) async fn collect(world: &World) {
-    let mut seen = Seen::default();
+    let mut seen = ReadPosition::default();
     loop {
         if let Err(error) = seen.read(world).await {
-            world.note(0, format!("{error:#}"));
+            world.record_event(0, format!("{error:#}"));
         }
         pause(JOURNAL_MS).await;
     }
@@ -100,16 +100,16 @@ pub(super) async fn collect(world: &World) {
 /// The position up to which journals and power events have been read. They are read once more at
 /// the end of a round.
 #[derive(Default)]
-pub(super) struct Seen {
+pub(super) struct ReadPosition {
     journals: BTreeMap<usize, u64>,
     events: u64,
 }
 
-impl Seen {
+impl ReadPosition {
     /// Returns the position after the last entries in the round's records.
     pub(super) fn of(world: &World) -> Self {
         let records = world.records();
-        let events = records.told.iter().map(|event| event.number).max();
+        let events = records.power_events.iter().map(|event| event.number).max();
         let mut journals = BTreeMap::new();
         for entry in &records.journal {
             let last: &mut u64 = journals.entry(entry.machine).or_default();
@@ -125,10 +125,10 @@ impl Seen {
         for machine in &world.services.machines {
             let after = self.journals.entry(machine.number).or_default();
             let path = format!("/v1/machines/{}/journal?after={after}", machine.number);
-            let answer = control("GET", &path, &Value::Null).await?;
+            let response = control("GET", &path, &Value::Null).await?;
             let now = world.now();
-            let farm_now = answer["now_ms"].as_u64().unwrap_or(0);
-            let entries = answer["entries"].as_array().cloned().unwrap_or_default();
+            let farm_now = response["now_ms"].as_u64().unwrap_or(0);
+            let entries = response["entries"].as_array().cloned().unwrap_or_default();
             for shown in entries {
                 let number = shown["seq"].as_u64().unwrap_or(0);
                 if number > *after + 1 {
@@ -137,7 +137,8 @@ impl Seen {
                 *after = number;
                 let ago = farm_now.saturating_sub(shown["at_ms"].as_u64().unwrap_or(0));
                 let entry = entry(machine.number, number, now.saturating_sub(ago), &shown);
-                if machine.number == CHASSIS && entry.what == What::Edge("off".to_owned()) {
+                if machine.number == CHASSIS && entry.event == PowerActivity::Edge("off".to_owned())
+                {
                     // The card loses its power with the chassis, but its BMC keeps running.
                     let path = format!("/v1/machines/{CARD}/power");
                     control("PUT", &path, &json!({"state": "off"})).await?;
@@ -145,9 +146,9 @@ impl Seen {
                 world.records().journal.push(entry);
             }
         }
-        let answer = compute_control("/events").await?;
+        let response = compute_control("/events").await?;
         let now = world.now();
-        let mut events = answer["events"].as_array().cloned().unwrap_or_default();
+        let mut events = response["events"].as_array().cloned().unwrap_or_default();
         events.reverse();
         for event in events {
             let number = event["number"].as_u64().unwrap_or(0);
@@ -155,7 +156,7 @@ impl Seen {
                 continue;
             }
             self.events = number;
-            world.records().told.push(PowerEvent {
+            world.records().power_events.push(PowerEvent {
                 number,
                 at: now,
                 instance: event["server"].as_str().unwrap_or_default().to_owned(),

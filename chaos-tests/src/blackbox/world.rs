@@ -44,7 +44,7 @@ pub(super) struct Records {
     pub(super) samples: Vec<Sample>,
     pub(super) views: Vec<View>,
     pub(super) journal: Vec<Entry>,
-    pub(super) told: Vec<PowerEvent>,
+    pub(super) power_events: Vec<PowerEvent>,
     pub(super) flows: Vec<Flow>,
     /// Flows that were refused as bad requests.
     pub(super) refusals: Vec<(Ms, String)>,
@@ -108,7 +108,7 @@ impl World {
     /// Whether every member reports all members as alive.
     pub(super) async fn all_up(&self) -> bool {
         for member in &self.members {
-            let Some(list) = member.look("/v1/conductors").await else {
+            let Some(list) = member.get_json("/v1/conductors").await else {
                 return false;
             };
             let alive = list["conductors"].as_array().map_or(0, |all| {
@@ -147,7 +147,7 @@ impl World {
     }
 
     /// Records an event of a member; 0 is the harness.
-    pub(super) fn note(&self, member: usize, text: String) {
+    pub(super) fn record_event(&self, member: usize, text: String) {
         let at = self.now();
         self.records().events.push(Event { at, member, text });
     }

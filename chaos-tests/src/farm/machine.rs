@@ -1,11 +1,11 @@
 //! One simulated machine: the power model of `baton-bmc-sim`, a ledger of received commands, and
 //! the sessions of its BMC.
 
-use super::{Account, Asker};
+use super::{Account, ProcessId};
 use crate::rng::Rng;
 use crate::trace::{Trace, short};
 use crate::world::net::Host;
-use baton_bmc_sim::journal::{Origin, Via, What};
+use baton_bmc_sim::journal::{JournalEvent, Origin, Via};
 use baton_bmc_sim::machine::{self, Timing};
 use baton_model::env::Mono;
 use baton_model::ids::{Epoch, NodeId};
@@ -31,7 +31,7 @@ pub struct Received {
     /// When it arrived.
     pub arrived: u64,
     /// The process that sent the command.
-    pub from: Asker,
+    pub from: ProcessId,
     /// The node's epoch at the sender's last lease check; `None` if the sender never checked its
     /// lease.
     pub epoch: Option<Epoch>,
@@ -109,7 +109,7 @@ impl Machine {
         self.reads.get(&host).copied()
     }
 
-    pub(super) fn note_read(&mut self, host: Host, now: u64) {
+    pub(super) fn record_read(&mut self, host: Host, now: u64) {
         self.reads.insert(host, now);
     }
 
@@ -137,13 +137,13 @@ impl Machine {
         self.reading = self.power.power(Mono(now));
         let journal = self.power.journal(Mono(now));
         for entry in journal.after(self.traced) {
-            if let What::Edge(edge) = entry.what {
-                let why = match entry.origin.via {
+            if let JournalEvent::Edge(edge) = entry.event {
+                let cause = match entry.origin.via {
                     Via::BehindTheBack => "by its button",
                     Via::Ipmi | Via::Redfish | Via::Control => "as commanded",
                 };
-                trace.note(format_args!(
-                    "machine {}: {edge:?}, {why}",
+                trace.log(format_args!(
+                    "machine {}: {edge:?}, {cause}",
                     short(self.node)
                 ));
             }
@@ -167,7 +167,7 @@ impl Machine {
             ..
         } = received;
         let tenure = epoch.map_or_else(|| "none".to_owned(), |epoch| epoch.to_string());
-        trace.note(format_args!(
+        trace.log(format_args!(
             "machine {} is told `{action}` by conductor {} (boot {}, epoch {tenure})",
             short(self.node),
             from.host,

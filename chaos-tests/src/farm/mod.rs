@@ -43,7 +43,7 @@ pub(crate) const fn packet_delay(chance: &mut Rng) -> u64 {
 
 /// A request to a BMC.
 #[derive(Clone, Debug)]
-pub(crate) enum Question {
+pub(crate) enum BmcRequest {
     /// Reads the power state. Opens a new session if `session` is not open.
     Read {
         session: Option<u32>,
@@ -61,7 +61,7 @@ pub(crate) enum Question {
 
 /// The response of a BMC.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Answer {
+pub(crate) enum BmcResponse {
     Reading {
         reading: PowerReading,
         session: u32,
@@ -74,7 +74,7 @@ pub(crate) enum Answer {
 
 /// Identifies one conductor process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Asker {
+pub struct ProcessId {
     /// The host that the process runs on.
     pub host: Host,
     /// The number of the process's start on that host, counted from one.
@@ -82,23 +82,23 @@ pub struct Asker {
 }
 
 enum Event {
-    Ask {
+    Request {
         machine: Box<str>,
-        from: Asker,
+        from: ProcessId,
         sent: u64,
-        question: Question,
-        reply: oneshot::Sender<Answer>,
+        request: BmcRequest,
+        reply: oneshot::Sender<BmcResponse>,
     },
-    Answer {
+    Response {
         to: Host,
-        answer: Answer,
-        reply: oneshot::Sender<Answer>,
+        response: BmcResponse,
+        reply: oneshot::Sender<BmcResponse>,
     },
 }
 
 struct Inner {
     due: Timeline<Event>,
-    chance: Rng,
+    randomness: Rng,
     trace: Trace,
     machines: BTreeMap<Box<str>, Machine>,
     /// Conductors that are cut off from all BMCs.
@@ -112,10 +112,10 @@ pub struct Farm(Arc<Mutex<Inner>>);
 impl Farm {
     /// A farm without machines.
     #[must_use]
-    pub fn new(chance: Rng, trace: Trace) -> Self {
+    pub fn new(randomness: Rng, trace: Trace) -> Self {
         Self(Arc::new(Mutex::new(Inner {
             due: Timeline::default(),
-            chance,
+            randomness,
             trace,
             machines: BTreeMap::new(),
             cut: BTreeSet::new(),
@@ -129,7 +129,7 @@ impl Farm {
     /// A new machine, whose BMC is found at `address`.
     pub fn add(&self, address: &str, node: NodeId, on: bool) {
         let mut inner = self.inner();
-        let chance = inner.chance.child(address);
+        let chance = inner.randomness.child(address);
         inner
             .machines
             .insert(address.into(), Machine::new(node, on, chance));
@@ -155,7 +155,7 @@ impl Farm {
     }
 
     /// Calls the closure with the machine at this address, if there is one.
-    pub fn look<R>(&self, address: &str, look: impl FnOnce(&Machine) -> R) -> Option<R> {
+    pub fn with_machine<R>(&self, address: &str, look: impl FnOnce(&Machine) -> R) -> Option<R> {
         self.inner().machines.get(address).map(look)
     }
 
@@ -217,33 +217,33 @@ impl Farm {
     // ---
     // Conversations ------------------------------------------------------------------------------
 
-    pub(crate) fn ask(
+    pub(crate) fn request(
         &self,
-        from: Asker,
+        from: ProcessId,
         machine: &str,
-        question: Question,
-    ) -> oneshot::Receiver<Answer> {
-        let (reply, answer) = oneshot::channel();
+        request: BmcRequest,
+    ) -> oneshot::Receiver<BmcResponse> {
+        let (reply, response) = oneshot::channel();
         let mut inner = self.inner();
         let sent = inner.due.now();
-        inner.send(Event::Ask {
+        inner.send(Event::Request {
             machine: machine.into(),
             from,
             sent,
-            question,
+            request,
             reply,
         });
-        answer
+        response
     }
 
     pub(crate) fn node_at(&self, address: &str) -> Option<NodeId> {
-        self.look(address, |machine| machine.node)
+        self.with_machine(address, |machine| machine.node)
     }
 }
 
 impl Inner {
     fn send(&mut self, event: Event) {
-        let delay = packet_delay(&mut self.chance);
+        let delay = packet_delay(&mut self.randomness);
         self.due.send(delay, event);
     }
 
@@ -251,11 +251,11 @@ impl Inner {
     /// out.
     fn arrive(&mut self, event: Event) {
         match event {
-            Event::Ask {
+            Event::Request {
                 machine,
                 from,
                 sent,
-                question,
+                request: question,
                 reply,
             } => {
                 if self.cut.contains(&from.host) {
@@ -265,42 +265,42 @@ impl Inner {
                 let Some(known) = self.machines.get_mut(&machine) else {
                     return;
                 };
-                if matches!(question, Question::Read { .. }) {
+                if matches!(question, BmcRequest::Read { .. }) {
                     known.calls.push((now, from.host));
                 }
                 if known.is_silent() {
                     return;
                 }
-                let answer = match question {
-                    Question::Read { session, password }
+                let response = match question {
+                    BmcRequest::Read { session, password }
                         if !session.is_some_and(|session| known.has_session(session))
                             && !known.account.log_in(&password, now) =>
                     {
-                        trace.note(format_args!(
+                        trace.log(format_args!(
                             "BMC {machine} refuses the login of conductor {}",
                             from.host
                         ));
-                        Answer::Refused
+                        BmcResponse::Refused
                     }
-                    Question::Read { session, .. } => {
-                        known.note_read(from.host, now);
-                        Answer::Reading {
+                    BmcRequest::Read { session, .. } => {
+                        known.record_read(from.host, now);
+                        BmcResponse::Reading {
                             reading: known.reading(),
                             session: known.session(session),
                             health: known.health,
                         }
                     }
-                    Question::Act {
+                    BmcRequest::Act {
                         action,
                         epoch,
                         session,
                     } => {
                         if session.is_some_and(|session| !known.has_session(session)) {
-                            trace.note(format_args!(
+                            trace.log(format_args!(
                                 "BMC {machine} refuses `{action}` of conductor {}: its session has ended",
                                 from.host
                             ));
-                            Answer::SessionOver
+                            BmcResponse::SessionOver
                         } else {
                             let received = Received {
                                 sent,
@@ -310,25 +310,29 @@ impl Inner {
                                 action,
                             };
                             known.command(received, &trace);
-                            Answer::Done
+                            BmcResponse::Done
                         }
                     }
-                    Question::End { session } => {
+                    BmcRequest::End { session } => {
                         known.end_session(session);
-                        trace.note(format_args!(
+                        trace.log(format_args!(
                             "conductor {} ends session {session} of BMC {machine}",
                             from.host
                         ));
-                        Answer::Done
+                        BmcResponse::Done
                     }
                 };
-                self.send(Event::Answer {
+                self.send(Event::Response {
                     to: from.host,
-                    answer,
+                    response,
                     reply,
                 });
             }
-            Event::Answer { to, answer, reply } => {
+            Event::Response {
+                to,
+                response: answer,
+                reply,
+            } => {
                 if !self.cut.contains(&to) {
                     // The caller may have timed out or died.
                     reply.send(answer).ok();

@@ -1,12 +1,13 @@
 //! The farm as one conductor process sees it.
 
-use super::{Answer, Asker, Farm, Question};
+use super::{BmcRequest, BmcResponse, Farm, ProcessId};
 use crate::plant::Plant;
 use crate::world::net::Host;
 use baton_model::driver::BmcTarget;
 use baton_model::ids::{Epoch, NodeId};
 use baton_model::machine::{
-    Answer as Heard, BmcCommand, BmcError, BmcIdentity, BmcSession, Call, PowerAction, PowerRead,
+    BmcCommand, BmcError, BmcIdentity, BmcSession, Call, CallResponse as Heard, PowerAction,
+    PowerRead,
 };
 use baton_model::port::BoxFuture;
 use baton_model::port::machine::Machines;
@@ -17,7 +18,7 @@ use std::time::Duration;
 /// The BMC client of one conductor process, which sends its calls to the farm.
 pub struct FarmPort {
     farm: Farm,
-    me: Asker,
+    me: ProcessId,
     /// The epoch of each node at the last lease check, which comes right before a command.
     checked: Mutex<BTreeMap<NodeId, Epoch>>,
     /// The open session with each BMC.
@@ -46,7 +47,7 @@ impl FarmPort {
     pub const fn new(farm: Farm, host: Host, boot: u64, plant: Plant) -> Self {
         Self {
             farm,
-            me: Asker { host, boot },
+            me: ProcessId { host, boot },
             checked: Mutex::new(BTreeMap::new()),
             sessions: Mutex::new(BTreeMap::new()),
             plant,
@@ -87,26 +88,26 @@ impl FarmPort {
         let mut reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
         *reads += 1;
         if self.plant == Plant::StrayCommand && reads.is_multiple_of(STRAY_ONE_IN) {
-            let question = Question::Act {
+            let request = BmcRequest::Act {
                 action: PowerAction::Off,
                 epoch: self.checked_epoch(address),
                 session: None,
             };
-            drop(self.farm.ask(self.me, address, question));
+            drop(self.farm.request(self.me, address, request));
         }
     }
 
-    async fn converse(
+    async fn exchange(
         &self,
         address: &str,
-        question: Question,
+        request: BmcRequest,
         operation: &'static str,
         budget: Duration,
-    ) -> Result<Answer, BmcError> {
+    ) -> Result<BmcResponse, BmcError> {
         let deadline = tokio::time::Instant::now() + budget;
-        let answer = self.farm.ask(self.me, address, question);
-        if let Ok(Ok(answer)) = tokio::time::timeout_at(deadline, answer).await {
-            return Ok(answer);
+        let receiver = self.farm.request(self.me, address, request);
+        if let Ok(Ok(response)) = tokio::time::timeout_at(deadline, receiver).await {
+            return Ok(response);
         }
         // A caller cannot distinguish a lost packet from a slow BMC, so wait for the full timeout.
         tokio::time::sleep_until(deadline).await;
@@ -146,18 +147,18 @@ impl FarmPort {
             .known_session(address, password)
             .filter(|_| has_sessions(address));
         self.stray(address);
-        let question = Question::Read {
+        let request = BmcRequest::Read {
             session,
             password: password.into(),
         };
-        let answer = self
-            .converse(address, question, "power status", budget)
+        let response = self
+            .exchange(address, request, "power status", budget)
             .await?;
-        let Answer::Reading {
+        let BmcResponse::Reading {
             reading,
             session,
             health,
-        } = answer
+        } = response
         else {
             return Err(BmcError::Refused {
                 bmc: address.into(),
@@ -185,7 +186,7 @@ impl FarmPort {
         session: &BmcSession,
         budget: Duration,
     ) -> Result<Heard, BmcError> {
-        let question = Question::Act {
+        let request = BmcRequest::Act {
             action,
             epoch: self.checked_epoch(address),
             session: match session {
@@ -194,15 +195,17 @@ impl FarmPort {
             },
         };
         let operation = "power command";
-        match self.converse(address, question, operation, budget).await? {
-            Answer::SessionOver => {
+        match self.exchange(address, request, operation, budget).await? {
+            BmcResponse::SessionOver => {
                 self.set_session(address, None);
                 Err(BmcError::SessionOver {
                     bmc: address.into(),
                     operation,
                 })
             }
-            Answer::Done | Answer::Reading { .. } | Answer::Refused => Ok(Heard::Done),
+            BmcResponse::Done | BmcResponse::Reading { .. } | BmcResponse::Refused => {
+                Ok(Heard::Done)
+            }
         }
     }
 }
@@ -224,8 +227,8 @@ impl Machines for FarmPort {
                     session,
                 } => self.send(address, *action, session, budget).await,
                 Call::EndSession(BmcSession::Ipmi(session)) => {
-                    let question = Question::End { session: *session };
-                    let ended = self.converse(address, question, "session end", budget);
+                    let request = BmcRequest::End { session: *session };
+                    let ended = self.exchange(address, request, "session end", budget);
                     ended.await.map(|_| Heard::Done)
                 }
                 Call::EndSession(_) => Ok(Heard::Done),

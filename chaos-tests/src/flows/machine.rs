@@ -1,7 +1,7 @@
 //! One machine that runs flows, with the committed record of its node and an invariant checker.
 
 use super::{Kind, Reply, Request, Response};
-use crate::farm::{Asker, address};
+use crate::farm::{ProcessId, address};
 use crate::oracle::Oracle;
 use crate::rng::Rng;
 use crate::trace::{Trace, short};
@@ -12,7 +12,7 @@ use baton_flows::{nodes, requests};
 use baton_model::env::Mono;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::{NodeId, RequestId};
-use baton_model::machine::{AgentCall, Answer, Call};
+use baton_model::machine::{AgentCall, Call, CallResponse};
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState as State;
@@ -104,7 +104,7 @@ fn node(number: u64, chance: &mut Rng) -> NodeRecord {
     node
 }
 
-fn respond<E: Send + 'static>(reply: Reply<E>, result: Result<Answer, E>) -> Response {
+fn respond<E: Send + 'static>(reply: Reply<E>, result: Result<CallResponse, E>) -> Response {
     // The caller may have given up, or be gone.
     Box::new(move || drop(reply.send(result)))
 }
@@ -112,7 +112,7 @@ fn respond<E: Send + 'static>(reply: Reply<E>, result: Result<Answer, E>) -> Res
 impl FlowMachine {
     pub(super) fn new(number: u64, chance: &mut Rng, trace: &Trace) -> Self {
         let node = node(number, chance);
-        trace.note(format_args!(
+        trace.log(format_args!(
             "machine {} runs flows: {}, storage '{}', disable_power_off {}",
             short(node.id),
             node.driver,
@@ -207,7 +207,7 @@ impl FlowMachine {
     }
 
     /// Carries out a call. A silent BMC has no response.
-    pub(super) fn call(&mut self, from: Asker, request: Request) -> Option<Response> {
+    pub(super) fn call(&mut self, from: ProcessId, request: Request) -> Option<Response> {
         let response = match request {
             Request::Bmc(..) if self.is_silent => return None,
             Request::Bmc(call, reply) => {
@@ -216,7 +216,7 @@ impl FlowMachine {
                 if let Call::Send { command, .. } = &call {
                     let error = result.as_ref().err().map(|error| format!(": {error}"));
                     let (host, error) = (from.host, error.unwrap_or_default());
-                    self.note(format_args!(
+                    self.log(format_args!(
                         "gets `{command}` from conductor {host}{error}"
                     ));
                 }
@@ -226,13 +226,13 @@ impl FlowMachine {
                 let result = match call {
                     AgentCall::Connect(network) if known.epoch < self.node.epoch => {
                         self.machine.connect_late(&known, network);
-                        Ok(Answer::Done)
+                        Ok(CallResponse::Done)
                     }
                     _ => self.machine.call_agent(&known, &call),
                 };
                 if let AgentCall::Connect(network) = call {
                     let (host, now) = (from.host, self.machine.connections());
-                    self.note(format_args!(
+                    self.log(format_args!(
                         "is connected to {network:?} by conductor {host}: {now:?}"
                     ));
                 }
@@ -243,14 +243,14 @@ impl FlowMachine {
         Some(response)
     }
 
-    fn note(&self, what: impl std::fmt::Display) {
+    fn log(&self, what: impl std::fmt::Display) {
         let name = short(self.node.id);
-        self.trace.note(format_args!("machine {name} {what}"));
+        self.trace.log(format_args!("machine {name} {what}"));
     }
 
     fn observe(&mut self) {
         for (_, event) in self.machine.journal().iter().skip(self.traced) {
-            self.note(format_args!("records {event:?}"));
+            self.log(format_args!("records {event:?}"));
         }
         self.traced = self.machine.journal().len();
         let result = self.checker.observe(&self.node, &self.machine);
@@ -262,7 +262,7 @@ impl FlowMachine {
         if let Err(violation) = result
             && self.violations.iter().all(|(_, known)| *known != violation)
         {
-            self.note(format_args!("VIOLATES {violation}"));
+            self.log(format_args!("VIOLATES {violation}"));
             self.violations.push((self.trace.now(), violation));
         }
     }
@@ -302,8 +302,8 @@ impl FlowMachine {
             return;
         };
         match error {
-            None => self.note(format_args!("completes {}", kind.name())),
-            Some(error) => self.note(format_args!("ends {} early: {error}", kind.name())),
+            None => self.log(format_args!("completes {}", kind.name())),
+            Some(error) => self.log(format_args!("ends {} early: {error}", kind.name())),
         }
         let is_complete = error.is_none();
         self.outcomes.push(Outcome { kind, is_complete });

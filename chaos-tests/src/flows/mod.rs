@@ -12,21 +12,21 @@ pub use machine::{FlowMachine, Outcome};
 pub use port::FleetPort;
 pub use user::Users;
 
-use crate::farm::{Asker, Farm, packet_delay};
+use crate::farm::{Farm, ProcessId, packet_delay};
 use crate::oracle::Oracle;
 use crate::rng::Rng;
 use crate::timeline::Timeline;
 use crate::trace::Trace;
 use crate::world::net::Host;
 use baton_model::ids::NodeId;
-use baton_model::machine::{AgentCall, AgentFailure, Answer, BmcError, Call};
+use baton_model::machine::{AgentCall, AgentFailure, BmcError, Call, CallResponse};
 use baton_model::node::record::NodeRecord;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 
 /// Where the response to a call goes.
-type Reply<E> = oneshot::Sender<Result<Answer, E>>;
+type Reply<E> = oneshot::Sender<Result<CallResponse, E>>;
 
 /// A call for a machine.
 enum Request {
@@ -53,8 +53,8 @@ pub enum Breakpoint {
 }
 
 struct Inner {
-    due: Timeline<(Asker, Packet)>,
-    chance: Rng,
+    due: Timeline<(ProcessId, Packet)>,
+    randomness: Rng,
     machines: Vec<FlowMachine>,
     /// The next conductor that reaches one of these points is paused for the given milliseconds.
     breakpoints: BTreeMap<Breakpoint, u64>,
@@ -69,12 +69,12 @@ pub struct Fleet(Arc<Mutex<Inner>>);
 impl Fleet {
     /// A fleet of `count` machines, none of which is enrolled yet.
     #[must_use]
-    pub fn new(mut chance: Rng, trace: &Trace, count: u64) -> Self {
-        let machines = (0..count).map(|number| FlowMachine::new(number, &mut chance, trace));
+    pub fn new(mut randomness: Rng, trace: &Trace, count: u64) -> Self {
+        let machines = (0..count).map(|number| FlowMachine::new(number, &mut randomness, trace));
         Self(Arc::new(Mutex::new(Inner {
             due: Timeline::default(),
             machines: machines.collect(),
-            chance,
+            randomness,
             breakpoints: BTreeMap::new(),
             pauses: Vec::new(),
         })))
@@ -161,14 +161,14 @@ impl Fleet {
         machine.map(|machine| machine.node().id)
     }
 
-    fn send(&self, from: Asker, node: NodeId, request: Request) {
+    fn send(&self, from: ProcessId, node: NodeId, request: Request) {
         self.inner().send(from, Packet::Request(node, request));
     }
 }
 
 impl Inner {
-    fn send(&mut self, conductor: Asker, packet: Packet) {
-        let delay = packet_delay(&mut self.chance);
+    fn send(&mut self, conductor: ProcessId, packet: Packet) {
+        let delay = packet_delay(&mut self.randomness);
         self.due.send(delay, (conductor, packet));
     }
 }

@@ -4,7 +4,7 @@ use crate::world::process::Conductor;
 use baton_model::command::{Command, Reply};
 use baton_model::ids::{NodeId, RequestId, Revision};
 use baton_model::node::early_end;
-use baton_model::port::node::{NodeAnswer, NodeError, NodeRequest};
+use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 
 /// The text in `waiting_for` while baton waits for a job that may never have reached the BMC.
 const LOST_JOB: &str = "the response to the command was lost";
@@ -35,12 +35,12 @@ pub(super) async fn perform(
     action: Action,
 ) -> Result<(), Failure> {
     match action {
-        Action::Request(request) => ask(conductor, node, id, request).await.map(drop),
+        Action::Request(request) => request_node(conductor, node, id, request).await.map(drop),
         Action::Propose(command) => propose(conductor, *command).await,
         Action::BreakLock => break_lock(conductor, node, None).await,
         Action::BreakLostJob(revision) => {
-            let waiting_for = match ask(conductor, node, id, NodeRequest::Inspect).await? {
-                NodeAnswer::Live(live) => live.waiting_for.unwrap_or_default(),
+            let waiting_for = match request_node(conductor, node, id, NodeRequest::Inspect).await? {
+                NodeResponse::Live(live) => live.waiting_for.unwrap_or_default(),
                 _ => Box::default(),
             };
             if !waiting_for.contains(LOST_JOB) {
@@ -51,12 +51,12 @@ pub(super) async fn perform(
     }
 }
 
-async fn ask(
+async fn request_node(
     conductor: &Conductor,
     node: NodeId,
     id: RequestId,
     request: NodeRequest,
-) -> Result<NodeAnswer, Failure> {
+) -> Result<NodeResponse, Failure> {
     let nodes = conductor.actors.nodes();
     let result = nodes.request(node, id, request).await;
     result.map_err(|error| match error {

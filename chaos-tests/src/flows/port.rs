@@ -1,11 +1,11 @@
 //! The fleet as one conductor process sees it: BMCs, deploy agents, Neutron and Cinder.
 
 use super::{Breakpoint, Fleet, Request};
-use crate::farm::{Asker, FarmPort, address, silent};
+use crate::farm::{FarmPort, ProcessId, address, silent};
 use crate::plant::Plant;
 use baton_flows::machine::ERASE_STEP;
 use baton_model::driver::BmcTarget;
-use baton_model::machine::{AgentCall, AgentFailure, Answer, BmcCommand, BmcError, Call};
+use baton_model::machine::{AgentCall, AgentFailure, BmcCommand, BmcError, Call, CallResponse};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
 use baton_model::port::BoxFuture;
@@ -31,7 +31,7 @@ pub struct FleetPort {
     /// The machines that are only switched.
     pub farm: Arc<FarmPort>,
     /// This process.
-    pub me: Asker,
+    pub me: ProcessId,
     /// The bug that was planted, if any.
     pub plant: Plant,
 }
@@ -53,7 +53,7 @@ impl Machines for FleetPort {
         target: &'a BmcTarget,
         call: &'a Call,
         budget: Duration,
-    ) -> BoxFuture<'a, Result<Answer, BmcError>> {
+    ) -> BoxFuture<'a, Result<CallResponse, BmcError>> {
         let address = address(target);
         let Some(node) = self.fleet.node_at(address) else {
             return self.farm.call(target, call, budget);
@@ -105,9 +105,9 @@ impl Agents for FleetPort {
         &self,
         node: Arc<NodeRecord>,
         call: AgentCall,
-    ) -> BoxFuture<'static, Result<Answer, AgentFailure>> {
+    ) -> BoxFuture<'static, Result<CallResponse, AgentFailure>> {
         let Some(call) = self.planted(&node, call) else {
-            return Box::pin(async { Ok(Answer::Done) });
+            return Box::pin(async { Ok(CallResponse::Done) });
         };
         let (fleet, me) = (self.fleet.clone(), self.me);
         let is_connect = matches!(call, AgentCall::Connect(_));
@@ -125,7 +125,7 @@ impl Agents for FleetPort {
         });
         Box::pin(async move {
             let result = response(receiver, AGENT_TIMEOUT).await;
-            result.unwrap_or_else(|| Err(AgentFailure::later("no response")))
+            result.unwrap_or_else(|| Err(AgentFailure::transient("no response")))
         })
     }
 }

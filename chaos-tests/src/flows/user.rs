@@ -54,7 +54,7 @@ struct Pending {
 }
 
 struct User {
-    chance: Rng,
+    randomness: Rng,
     /// Whether the next flow waits until the last one has left nothing behind, and a late request
     /// has arrived and is repaired. A next flow would change the networks, and so hide a missing
     /// repair.
@@ -70,17 +70,17 @@ pub struct Users {
     pub done: BTreeMap<&'static str, u64>,
     users: Vec<User>,
     requests: u64,
-    chance: Rng,
+    randomness: Rng,
     trace: Trace,
 }
 
 impl Users {
     /// The users of `count` machines.
     #[must_use]
-    pub fn new(mut chance: Rng, trace: Trace, count: u64) -> Self {
+    pub fn new(mut randomness: Rng, trace: Trace, count: u64) -> Self {
         let user = |number| User {
-            chance: chance.child(&format!("user {number}")),
-            is_patient: chance.chance(67),
+            randomness: randomness.child(&format!("user {number}")),
+            is_patient: randomness.chance(67),
             next_at: 0,
             pending: None,
             maintenance_ends: None,
@@ -89,7 +89,7 @@ impl Users {
             done: BTreeMap::new(),
             users: (0..count).map(user).collect(),
             requests: 0,
-            chance,
+            randomness,
             trace,
         }
     }
@@ -102,12 +102,12 @@ impl Users {
 
     /// Sends the requests and heartbeats that are due, each to a random conductor. Flows are
     /// started and interrupted only if `work` is true.
-    pub fn step(&mut self, fleet: &Fleet, processes: &BTreeMap<Host, Process>, work: bool) {
+    pub fn tick(&mut self, fleet: &Fleet, processes: &BTreeMap<Host, Process>, work: bool) {
         let now = self.trace.now();
         for (user, machine) in self.users.iter_mut().zip(&mut fleet.inner().machines) {
             let node = machine.node().id;
             if let Some(heartbeat) = machine.heartbeat.take()
-                && let Some((_, process, conductor)) = any(processes, &mut self.chance)
+                && let Some((_, process, conductor)) = any(processes, &mut self.randomness)
             {
                 let (id, request) = (RequestId("".into()), NodeRequest::Heartbeat(heartbeat));
                 // The agent retries with its next heartbeat.
@@ -118,7 +118,7 @@ impl Users {
             if now < user.next_at {
                 continue;
             }
-            user.next_at = now + user.chance.between(PAUSE_MS.0, PAUSE_MS.1);
+            user.next_at = now + user.randomness.between(PAUSE_MS.0, PAUSE_MS.1);
             if let Some(name) = user.take_response(now, &self.trace)
                 && Kind::ALL.iter().all(|kind| kind.name() != name)
             {
@@ -137,10 +137,10 @@ impl Users {
                 });
             }
             if let Some(pending) = user.pending.as_mut().filter(|one| one.response.is_none())
-                && let Some((host, process, conductor)) = any(processes, &mut self.chance)
+                && let Some((host, process, conductor)) = any(processes, &mut self.randomness)
             {
                 let (id, action) = (pending.id.clone(), pending.action.clone());
-                self.trace.note(format_args!(
+                self.trace.log(format_args!(
                     "request {} to conductor {host}: {} {}",
                     id.0,
                     pending.name,
@@ -200,7 +200,7 @@ impl User {
             Err(Failure::Refused(text)) => (text.as_str(), false),
         };
         let (id, name) = (&pending.id.0, pending.name);
-        trace.note(format_args!("request {id} ({name}) is answered: {text}"));
+        trace.log(format_args!("request {id} ({name}) is answered: {text}"));
         self.pending.take_if(|_| !is_retried);
         result.is_ok().then_some(name)
     }
@@ -236,7 +236,7 @@ impl User {
             return None;
         }
         if node.is_locked() || state.is_working() || state.is_waiting() {
-            let interrupts = self.chance.chance(INTERRUPTS_PERCENT);
+            let interrupts = self.randomness.chance(INTERRUPTS_PERCENT);
             return interrupts.then(|| self.interruption(&node));
         }
         let is_settled = machine.settle() && machine.held_until + PAUSE_MS.1 < now;
@@ -253,7 +253,7 @@ impl User {
         } else {
             4
         };
-        match self.chance.below(choices) {
+        match self.randomness.below(choices) {
             0 | 1 => ("broken lock", Action::BreakLock),
             2 => maintenance("maintenance", node, true),
             3 | 4 => self.power(),
@@ -263,7 +263,11 @@ impl User {
 
     fn power(&mut self) -> Decision {
         let all = [PowerRequest::On, PowerRequest::Off, PowerRequest::Reboot];
-        let request = self.chance.pick(&all).copied().unwrap_or(PowerRequest::On);
+        let request = self
+            .randomness
+            .pick(&all)
+            .copied()
+            .unwrap_or(PowerRequest::On);
         ("power", Action::Request(power(request, Caller::Operator)))
     }
 
@@ -275,19 +279,20 @@ impl User {
             let reboot = power(PowerRequest::Reboot, Caller::Operator);
             return Some(("power", Action::Request(reboot)));
         }
-        if self.chance.chance(10) {
+        if self.randomness.chance(10) {
             return Some(self.power());
         }
-        if state == State::ServiceFailed && self.chance.chance(30) {
+        if state == State::ServiceFailed && self.randomness.chance(30) {
             return Some(("abort", Action::Request(verb(Verb::Abort))));
         }
         let is_taken = state == State::Available && node.instance_uuid.is_some();
-        if state.after(Verb::Manage).is_some() && !is_taken && self.chance.chance(50) {
+        if state.after(Verb::Manage).is_some() && !is_taken && self.randomness.chance(50) {
             return Some(("manage", Action::Request(verb(Verb::Manage))));
         }
         let instance = NodeEdit::InstanceInfo(instance_info(&node));
         if state == State::Available && !is_taken {
-            let tenant = NodeEdit::InstanceUuid(Some(Uuid::from_u64_pair(0, self.chance.bits())));
+            let tenant =
+                NodeEdit::InstanceUuid(Some(Uuid::from_u64_pair(0, self.randomness.bits())));
             return Some(edit("instance", &node, vec![tenant, instance]));
         }
         if node.instance_info == Json::EMPTY && !node.interfaces.has_volumes() {
@@ -295,7 +300,7 @@ impl User {
             return Some(edit("instance", &node, vec![instance]));
         }
         let possible = Kind::ALL.into_iter().filter(|kind| kind.is_possible(&node));
-        let kind = *self.chance.pick(&possible.collect::<Vec<_>>())?;
+        let kind = *self.randomness.pick(&possible.collect::<Vec<_>>())?;
         machine.requested.insert(id.clone(), kind);
         Some((kind.name(), Action::Request(kind.request(state))))
     }

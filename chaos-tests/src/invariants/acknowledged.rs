@@ -2,7 +2,7 @@
 //! or a newer write, and so does every read that began after its response.
 
 use super::{moment, short};
-use crate::workload::{Ask, Call, Told};
+use crate::workload::{Call, ClientRequest, ClientResult};
 use crate::world::World;
 use baton_model::ids::NodeId;
 use std::collections::BTreeMap;
@@ -12,15 +12,15 @@ pub(super) fn check(world: &World) -> Vec<String> {
     let written = written(world);
     let mut wrong = Vec::new();
     for (number, call) in &calls {
-        match (&call.ask, &call.told) {
-            (Ask::Write(text), Some((_, Told::Done(Some(index))))) => {
+        match (&call.request, &call.result) {
+            (ClientRequest::Write(text), Some((_, ClientResult::Done(Some(index))))) => {
                 let committed = written.get(&(call.node, text.clone()));
                 if committed != Some(index) {
                     wrong.push(format!(
                         "request {number}, write {text} to node {}, was answered at {} as done by entry {index}, but \
                          the history has it {}",
                         short(call.node),
-                        moment(answered(call)),
+                        moment(responded_at(call)),
                         committed.map_or_else(
                             || "nowhere".to_owned(),
                             |other| format!("in entry {other}")
@@ -28,7 +28,7 @@ pub(super) fn check(world: &World) -> Vec<String> {
                     ));
                 }
             }
-            (Ask::Read, Some((_, Told::Value(value)))) => {
+            (ClientRequest::Read, Some((_, ClientResult::Value(value)))) => {
                 let newest = newest_before(&calls, call.node, call.from);
                 let seen = value
                     .as_ref()
@@ -69,8 +69,8 @@ pub(super) fn check(world: &World) -> Vec<String> {
     wrong
 }
 
-const fn answered(call: &Call) -> u64 {
-    match &call.told {
+const fn responded_at(call: &Call) -> u64 {
+    match &call.result {
         Some((at, _)) => *at,
         None => u64::MAX,
     }
@@ -97,9 +97,9 @@ fn written(world: &World) -> BTreeMap<(NodeId, String), u64> {
 fn newest_before(calls: &BTreeMap<u64, Call>, node: NodeId, before: u64) -> Option<u64> {
     calls
         .values()
-        .filter(|call| call.node == node && matches!(call.ask, Ask::Write(_)))
-        .filter_map(|call| match &call.told {
-            Some((at, Told::Done(index))) if *at < before => *index,
+        .filter(|call| call.node == node && matches!(call.request, ClientRequest::Write(_)))
+        .filter_map(|call| match &call.result {
+            Some((at, ClientResult::Done(index))) if *at < before => *index,
             _ => None,
         })
         .max()

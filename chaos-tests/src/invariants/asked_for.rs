@@ -4,7 +4,7 @@
 use super::{moment, short};
 use crate::farm::Received;
 use crate::oracle::Version;
-use crate::workload::{Ask, Call, request_id};
+use crate::workload::{Call, ClientRequest, request_id};
 use crate::world::World;
 use baton_model::corrections::CorrectionsCommand;
 use baton_model::ids::{NodeId, RequestId};
@@ -71,7 +71,7 @@ fn unfounded_intents(
         let founded = match (&intent.request, &intent.kind) {
             (Some(id), kind) => calls
                 .get(id)
-                .is_some_and(|call| call.node == node && asks_for(&call.ask, kind)),
+                .is_some_and(|call| call.node == node && requests_intent(&call.request, kind)),
             (
                 None,
                 IntentKind::Power {
@@ -105,31 +105,34 @@ fn is_due(
     has_caller: bool,
     calls: &BTreeMap<RequestId, Call>,
 ) -> bool {
-    let was_asked = |ask: Ask| {
+    let was_requested = |ask: ClientRequest| {
         calls
             .values()
-            .any(|call| call.node == record.id && call.ask == ask)
+            .any(|call| call.node == record.id && call.request == ask)
     };
     let is_queued = record
         .queued
         .as_ref()
         .is_some_and(|one| one.request == request);
     match &record.held {
-        _ if has_caller => is_queued && was_asked(Ask::PacedPower(request)),
+        _ if has_caller => is_queued && was_requested(ClientRequest::PacedPower(request)),
         Some(held) => {
             let resume = CorrectionsCommand::Resume(vec![record.id]);
-            is_queued && held.expected == request.target() && was_asked(Ask::Corrections(resume))
+            is_queued
+                && held.expected == request.target()
+                && was_requested(ClientRequest::Corrections(resume))
         }
         None => record.power_state == Some(request.target()),
     }
 }
 
-fn asks_for(ask: &Ask, kind: &IntentKind) -> bool {
+fn requests_intent(ask: &ClientRequest, kind: &IntentKind) -> bool {
     match (ask, kind) {
-        (Ask::Power(asked) | Ask::PacedPower(asked), IntentKind::Power { request, .. }) => {
-            asked == request
-        }
-        (Ask::Manage | Ask::Provide, IntentKind::Provision { .. }) => true,
+        (
+            ClientRequest::Power(asked) | ClientRequest::PacedPower(asked),
+            IntentKind::Power { request, .. },
+        ) => asked == request,
+        (ClientRequest::Manage | ClientRequest::Provide, IntentKind::Provision { .. }) => true,
         _ => false,
     }
 }

@@ -22,7 +22,7 @@ pub(super) fn check(world: &World) -> Vec<String> {
         };
         let read = world
             .farm()
-            .look(address, |machine| machine.read_by(*owner));
+            .with_machine(address, |machine| machine.read_by(*owner));
         let age = read.flatten();
         let age = age.map(|at| Duration::from_millis(world.now().saturating_sub(at)));
         if age.is_none_or(|age| age > READ_WITHIN) {

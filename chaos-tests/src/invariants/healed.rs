@@ -71,7 +71,7 @@ pub fn unhealed(world: &World) -> Vec<String> {
                     if let Some(fault) = record.fault {
                         wrong.push(format!("node {name} is in fault: {}", fault.as_str()));
                     }
-                    let power = world.farm().look(address, |machine| {
+                    let power = world.farm().with_machine(address, |machine| {
                         PowerState::from_reading(machine.reading())
                     });
                     if record.power_state != power.flatten() {

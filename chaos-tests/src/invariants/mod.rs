@@ -29,12 +29,12 @@ pub struct Violation {
     /// The name of the invariant.
     pub invariant: &'static str,
     /// A description of the violation.
-    pub what: String,
+    pub message: String,
 }
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.invariant, self.what)
+        write!(f, "{}: {}", self.invariant, self.message)
     }
 }
 
@@ -61,9 +61,10 @@ const ALL: &[(&str, Check)] = &[
 pub fn check(world: &World) -> Vec<Violation> {
     ALL.iter()
         .flat_map(|(invariant, check)| {
-            check(world)
-                .into_iter()
-                .map(|what| Violation { invariant, what })
+            check(world).into_iter().map(|what| Violation {
+                invariant,
+                message: what,
+            })
         })
         .collect()
 }

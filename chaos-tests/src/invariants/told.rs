@@ -2,15 +2,15 @@
 //! repeats an acknowledged event, and the last event has the recorded state.
 
 use super::{moment, short};
-use crate::compute::Said;
+use crate::compute::ReceivedEvent;
 use crate::world::World;
 use crate::world::process::instance_of;
 
 pub(super) fn check(world: &World) -> Vec<String> {
-    let heard = world.nova().heard();
+    let received = world.nova().received();
     let mut wrong = Vec::new();
     for (node, _) in world.workload.nodes() {
-        let all = heard
+        let all = received
             .get(&instance_of(*node))
             .map_or(&[][..], Vec::as_slice);
         for pair in all.windows(2) {
@@ -30,7 +30,7 @@ pub(super) fn check(world: &World) -> Vec<String> {
         let recorded = world.oracle().newest(*node);
         let recorded = recorded.filter(|record| record.instance_uuid == Some(instance_of(*node)));
         let recorded = recorded.and_then(|record| record.power_state);
-        let last = all.last().map(|said| said.state);
+        let last = all.last().map(|event| event.state);
         if recorded.is_some() && last != recorded {
             wrong.push(format!(
                 "compute heard last that node {} is {last:?}, and it is {recorded:?}",
@@ -41,12 +41,12 @@ pub(super) fn check(world: &World) -> Vec<String> {
     wrong
 }
 
-fn follows(first: &Said, second: &Said) -> Result<(), String> {
+fn follows(first: &ReceivedEvent, second: &ReceivedEvent) -> Result<(), String> {
     if second.seq < first.seq {
         return Err(format!("after event {}, which is newer", first.seq));
     }
     let same = second.seq == first.seq && second.from == first.from;
-    if same && first.answered {
+    if same && first.is_acknowledged {
         return Err("which this process had been told was taken".to_owned());
     }
     Ok(())

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A client's request about a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Ask {
+pub enum ClientRequest {
     /// Enroll the node.
     Create,
     /// Make it manageable.
@@ -36,7 +36,7 @@ pub enum Ask {
     Read,
 }
 
-impl fmt::Display for Ask {
+impl fmt::Display for ClientRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Create => f.write_str("create"),
@@ -56,7 +56,7 @@ impl fmt::Display for Ask {
 
 /// The result of a request, as the client sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Told {
+pub enum ClientResult {
     /// Executed or accepted; holds the log index if the response has one.
     Done(Option<u64>),
     /// The value that a read returned.
@@ -67,15 +67,15 @@ pub enum Told {
     Unknown(String),
 }
 
-impl fmt::Display for Told {
+impl fmt::Display for ClientResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Done(Some(index)) => write!(f, "done by entry {index}"),
             Self::Done(None) => f.write_str("accepted"),
             Self::Value(Some(text)) => write!(f, "read {text}"),
             Self::Value(None) => f.write_str("read nothing"),
-            Self::Refused(why) => write!(f, "refused: {why}"),
-            Self::Unknown(why) => write!(f, "unknown: {why}"),
+            Self::Refused(reason) => write!(f, "refused: {reason}"),
+            Self::Unknown(reason) => write!(f, "unknown: {reason}"),
         }
     }
 }
@@ -88,12 +88,12 @@ pub struct Call {
     /// The node that the request concerns.
     pub node: NodeId,
     /// The content of the request.
-    pub ask: Ask,
+    pub request: ClientRequest,
     /// When it was sent.
     pub from: u64,
     /// The time and the result of the response; `None` if no response came, so the outcome is
     /// unknown.
-    pub told: Option<(u64, Told)>,
+    pub result: Option<(u64, ClientResult)>,
 }
 
 /// All requests, by number. Clones share their state.
@@ -114,9 +114,9 @@ impl History {
     }
 
     /// Records the result of a request.
-    pub fn end(&self, number: u64, at: u64, told: Told) {
+    pub fn end(&self, number: u64, at: u64, result: ClientResult) {
         if let Some(call) = self.calls().get_mut(&number) {
-            call.told = Some((at, told));
+            call.result = Some((at, result));
         }
     }
 
@@ -126,8 +126,10 @@ impl History {
         let calls = self.calls();
         let written = calls
             .values()
-            .filter_map(|call| match (&call.ask, &call.told) {
-                (Ask::Write(_), Some((at, Told::Done(_)))) => Some((*at, call.node)),
+            .filter_map(|call| match (&call.request, &call.result) {
+                (ClientRequest::Write(_), Some((at, ClientResult::Done(_)))) => {
+                    Some((*at, call.node))
+                }
                 _ => None,
             });
         written.max_by_key(|(at, _)| *at).map(|(_, node)| node)

@@ -3,7 +3,7 @@
 mod history;
 mod perform;
 
-pub use history::{Ask, Call, History, Told};
+pub use history::{Call, ClientRequest, ClientResult, History};
 pub use perform::request_id;
 
 use crate::rng::Rng;
@@ -20,7 +20,7 @@ const PAUSE_MS: (u64, u64) = (40, 400);
 
 /// The simulated clients, with their nodes and their history.
 pub struct Workload {
-    chance: Rng,
+    randomness: Rng,
     trace: Trace,
     history: History,
     /// Every node and the address of its BMC.
@@ -31,17 +31,17 @@ pub struct Workload {
 impl Workload {
     /// Clients of `machines` nodes, none of which is enrolled yet.
     #[must_use]
-    pub fn new(mut chance: Rng, trace: Trace, machines: u64) -> Self {
+    pub fn new(mut randomness: Rng, trace: Trace, machines: u64) -> Self {
         let nodes = (1..=machines)
             .map(|number| {
-                let bits = u128::from(chance.bits()) << 64 | u128::from(chance.bits());
+                let bits = u128::from(randomness.bits()) << 64 | u128::from(randomness.bits());
                 let id = uuid::Builder::from_random_bytes(bits.to_be_bytes()).into_uuid();
                 let address = format!("192.0.2.{number}");
                 (NodeId(Uuid::from_u128(id.as_u128())), address.into())
             })
             .collect();
         Self {
-            chance,
+            randomness,
             trace,
             history: History::default(),
             nodes,
@@ -62,15 +62,15 @@ impl Workload {
     }
 
     /// Sends a request if one is due. Requests go only to conductors that have started.
-    pub fn step(&mut self, now: u64, processes: &BTreeMap<Host, Process>) {
+    pub fn tick(&mut self, now: u64, processes: &BTreeMap<Host, Process>) {
         if now < self.next_at {
             return;
         }
-        self.next_at = now + self.chance.between(PAUSE_MS.0, PAUSE_MS.1);
-        let Some((mut node, _)) = self.chance.pick(&self.nodes).cloned() else {
+        self.next_at = now + self.randomness.between(PAUSE_MS.0, PAUSE_MS.1);
+        let Some((mut node, _)) = self.randomness.pick(&self.nodes).cloned() else {
             return;
         };
-        let ask = match self.chance.below(100) {
+        let request = match self.randomness.below(100) {
             kind @ 0..35 => {
                 let requests = [
                     PowerRequest::On,
@@ -78,14 +78,14 @@ impl Workload {
                     PowerRequest::Reboot,
                     PowerRequest::Reboot,
                 ];
-                let request = *self.chance.pick(&requests).unwrap_or(&PowerRequest::On);
+                let request = *self.randomness.pick(&requests).unwrap_or(&PowerRequest::On);
                 if kind < 7 {
-                    Ask::PacedPower(request)
+                    ClientRequest::PacedPower(request)
                 } else {
-                    Ask::Power(request)
+                    ClientRequest::Power(request)
                 }
             }
-            35..75 => Ask::Write(format!("w{}", self.chance.bits() % 1_000_000_007)),
+            35..75 => ClientRequest::Write(format!("w{}", self.randomness.bits() % 1_000_000_007)),
             // Half of the reads target the node of the last acknowledged write.
             kind => {
                 let written = self.history.last_written().filter(|_| kind < 88);
@@ -93,16 +93,22 @@ impl Workload {
                 if written.is_some() {
                     self.next_at = now + PAUSE_MS.0 / 4;
                 }
-                Ask::Read
+                ClientRequest::Read
             }
         };
-        self.send(now, node, ask, processes);
+        self.send(now, node, request, processes);
     }
 
     /// Sends this request to a random conductor.
-    pub fn send(&mut self, now: u64, node: NodeId, ask: Ask, processes: &BTreeMap<Host, Process>) {
+    pub fn send(
+        &mut self,
+        now: u64,
+        node: NodeId,
+        request: ClientRequest,
+        processes: &BTreeMap<Host, Process>,
+    ) {
         let hosts: Vec<Host> = processes.keys().copied().collect();
-        let Some(host) = self.chance.pick(&hosts).copied() else {
+        let Some(host) = self.randomness.pick(&hosts).copied() else {
             return;
         };
         let process = processes.get(&host);
@@ -118,20 +124,20 @@ impl Workload {
         let call = Call {
             host,
             node,
-            ask: ask.clone(),
+            request: request.clone(),
             from: now,
-            told: None,
+            result: None,
         };
         let number = self.history.begin(call);
         let short: String = node.to_string().chars().take(8).collect();
-        self.trace.note(format_args!(
-            "request {number} to conductor {host}: {ask} {short}"
+        self.trace.log(format_args!(
+            "request {number} to conductor {host}: {request} {short}"
         ));
         let (history, trace) = (self.history.clone(), self.trace.clone());
         process.spawn(async move {
-            let told = perform::perform(&conductor, node, &address, number, ask).await;
-            trace.note(format_args!("request {number} is answered: {told}"));
-            history.end(number, trace.now(), told);
+            let result = perform::perform(&conductor, node, &address, number, request).await;
+            trace.log(format_args!("request {number} is answered: {result}"));
+            history.end(number, trace.now(), result);
         });
     }
 }

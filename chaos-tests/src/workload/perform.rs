@@ -1,6 +1,6 @@
 //! Executes one client request inside the process that received it.
 
-use super::{Ask, Told};
+use super::{ClientRequest, ClientResult};
 use crate::farm::FIRST_PASSWORD;
 use crate::plant::Plant;
 use crate::world::process::{Conductor, instance_of};
@@ -29,23 +29,25 @@ pub(super) async fn perform(
     node: NodeId,
     address: &str,
     number: u64,
-    ask: Ask,
-) -> Told {
+    ask: ClientRequest,
+) -> ClientResult {
     match ask {
-        Ask::Create => propose(conductor, create(node, address)).await,
-        Ask::Write(text) => {
+        ClientRequest::Create => propose(conductor, create(node, address)).await,
+        ClientRequest::Write(text) => {
             let edits = vec![NodeEdit::Keep(Kept::field("description", &text.into()))];
             propose(conductor, edit(node, edits)).await
         }
-        Ask::Release => {
+        ClientRequest::Release => {
             let edits = vec![
                 NodeEdit::InstanceUuid(None),
                 NodeEdit::AutomatedClean(Some(false)),
             ];
             propose(conductor, edit(node, edits)).await
         }
-        Ask::Corrections(command) => propose(conductor, Command::Corrections(command)).await,
-        Ask::Allocate => {
+        ClientRequest::Corrections(command) => {
+            propose(conductor, Command::Corrections(command)).await
+        }
+        ClientRequest::Allocate => {
             let allocate = Allocate {
                 object: Object::new(Kind::Allocation, Uuid::from_u128(number.into()), WallMs(0)),
                 choices: vec![node],
@@ -55,22 +57,22 @@ pub(super) async fn perform(
             let command = ObjectCommand::Allocate(allocate.into());
             propose(conductor, Command::Object(command)).await
         }
-        Ask::PacedPower(request) => {
+        ClientRequest::PacedPower(request) => {
             let request = NodeRequest::PacedPower((request, None));
             request_work(conductor, node, number, request).await
         }
-        Ask::Edit(change) => propose(conductor, edit(node, vec![change])).await,
-        Ask::Read => match barrier(conductor).await {
+        ClientRequest::Edit(change) => propose(conductor, edit(node, vec![change])).await,
+        ClientRequest::Read => match barrier(conductor).await {
             Ok(()) => {
                 let state = conductor.state.read();
                 let record = state.node(node);
-                Told::Value(record.and_then(|record| record.kept.text("description")))
+                ClientResult::Value(record.and_then(|record| record.kept.text("description")))
             }
-            Err(error) => Told::Refused(error.to_string()),
+            Err(error) => ClientResult::Refused(error.to_string()),
         },
-        Ask::Manage | Ask::Provide => {
+        ClientRequest::Manage | ClientRequest::Provide => {
             let request = NodeRequest::Provision {
-                verb: if ask == Ask::Manage {
+                verb: if ask == ClientRequest::Manage {
                     Verb::Manage
                 } else {
                     Verb::Provide
@@ -79,7 +81,7 @@ pub(super) async fn perform(
             };
             request_work(conductor, node, number, request).await
         }
-        Ask::Power(request) => {
+        ClientRequest::Power(request) => {
             let request = NodeRequest::Power {
                 request,
                 timeout_s: None,
@@ -124,13 +126,13 @@ async fn barrier(conductor: &Conductor) -> Result<(), ProposeError> {
     conductor.cluster.linearizable().await
 }
 
-async fn propose(conductor: &Conductor, command: Command) -> Told {
+async fn propose(conductor: &Conductor, command: Command) -> ClientResult {
     match conductor.cluster.propose(command).await {
-        Ok(Reply::Done { index, .. }) => Told::Done(Some(index.0)),
-        Ok(Reply::Refused(Refusal::Rule(refused))) => Told::Refused(refused.text.into()),
-        Ok(Reply::Refused(refusal)) => Told::Refused(format!("{refusal:?}")),
-        Err(ProposeError::Unavailable { reason }) => Told::Refused(reason.into()),
-        Err(ProposeError::Unknown { reason }) => Told::Unknown(reason.into()),
+        Ok(Reply::Done { index, .. }) => ClientResult::Done(Some(index.0)),
+        Ok(Reply::Refused(Refusal::Rule(refused))) => ClientResult::Refused(refused.text.into()),
+        Ok(Reply::Refused(refusal)) => ClientResult::Refused(format!("{refusal:?}")),
+        Err(ProposeError::Unavailable { reason }) => ClientResult::Refused(reason.into()),
+        Err(ProposeError::Unknown { reason }) => ClientResult::Unknown(reason.into()),
     }
 }
 
@@ -139,12 +141,12 @@ async fn request_work(
     node: NodeId,
     number: u64,
     request: NodeRequest,
-) -> Told {
+) -> ClientResult {
     let nodes = conductor.actors.nodes();
     match nodes.request(node, request_id(number), request).await {
-        Ok(_) => Told::Done(None),
-        Err(NodeError::Refused(refused)) => Told::Refused(refused.text.into()),
+        Ok(_) => ClientResult::Done(None),
+        Err(NodeError::Refused(refused)) => ClientResult::Refused(refused.text.into()),
         // The owner may have proposed the work before it lost the node or the log.
-        Err(error) => Told::Unknown(error.to_string()),
+        Err(error) => ClientResult::Unknown(error.to_string()),
     }
 }

@@ -16,7 +16,7 @@ impl World {
     /// # Errors
     /// No conductor runs, or the backup has failed or timed out.
     pub fn backup(&mut self) -> Result<Vec<u8>, String> {
-        let (process, cluster) = self.somebody().ok_or("nobody runs")?;
+        let (process, cluster) = self.random_conductor().ok_or("nobody runs")?;
         let (sender, receiver) = mpsc::channel();
         process.spawn(async move {
             let parts = Members::backup(&cluster, false).await;
@@ -44,7 +44,7 @@ impl World {
             .enable_time()
             .build();
         let restore = async {
-            let env = clock::env(self.now, 0, self.chance.child("restore"));
+            let env = clock::env(self.now, 0, self.randomness.child("restore"));
             Cluster::restore(options, env, Cursor::new(backup)).await
         };
         let restored = runtime

@@ -38,12 +38,12 @@ impl Entropy for SimEntropy {
 /// The environment of a process that starts now, `now_ms` after the world began. Its wall clock is
 /// `skew_ms` ahead. Must be called within the process's runtime, whose clock it reads.
 #[must_use]
-pub fn env(now_ms: u64, skew_ms: u64, chance: Rng) -> Env {
+pub fn env(now_ms: u64, skew_ms: u64, randomness: Rng) -> Env {
     Env {
         clock: Arc::new(SimClock {
             start: Instant::now(),
             wall_at_start: EPOCH_MS + now_ms + skew_ms,
         }),
-        entropy: Arc::new(SimEntropy(Mutex::new(chance))),
+        entropy: Arc::new(SimEntropy(Mutex::new(randomness))),
     }
 }

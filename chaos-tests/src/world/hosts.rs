@@ -19,21 +19,21 @@ impl World {
         }
         state.boots += 1;
         state.paused_since = None;
-        self.around.net.set_power(host, true);
+        self.shared.net.set_power(host, true);
         let chance = self
-            .chance
+            .randomness
             .child(&format!("host {host} boot {}", state.boots));
-        self.around
+        self.shared
             .trace
-            .note(format_args!("conductor {host} starts"));
-        let process = Process::start(&self.around, host, state.boots, state.disk.clone(), chance);
+            .log(format_args!("conductor {host} starts"));
+        let process = Process::start(&self.shared, host, state.boots, state.disk.clone(), chance);
         self.processes.insert(host, process);
     }
 
     /// `kill -9`: ends the process. The operating system keeps running, so unsynced writes survive.
     pub fn kill(&mut self, host: Host) {
         if self.processes.contains_key(&host) {
-            self.around.net.kill(host, true);
+            self.shared.net.kill(host, true);
             drop(self.processes.remove(&host));
         }
     }
@@ -42,10 +42,10 @@ impl World {
     /// survive.
     pub fn cut_power(&mut self, host: Host, kept: usize) {
         if self.processes.contains_key(&host) {
-            self.around.net.kill(host, false);
+            self.shared.net.kill(host, false);
             drop(self.processes.remove(&host));
         }
-        self.around.net.set_power(host, false);
+        self.shared.net.set_power(host, false);
         if let Some(state) = self.hosts.get(&host) {
             state.disk.cut_power(kept);
         }
@@ -56,7 +56,7 @@ impl World {
     pub fn lose_disk(&mut self, host: Host) {
         if let Some(state) = self.hosts.get_mut(&host) {
             state.disk = MemDisk::default();
-            if self.around.plant == Plant::AckBeforeSync {
+            if self.shared.plant == Plant::AckBeforeSync {
                 state.disk.sync_only_every(HONEST_SYNC_ONE_IN);
             }
         }
@@ -80,7 +80,7 @@ impl World {
                 };
                 report.members.len() == self.hosts.len()
                     && report.members.iter().filter(votes).count() == self.hosts.len()
-                    && report.applied.0 >= self.around.oracle.last_index()
+                    && report.applied.0 >= self.shared.oracle.last_index()
             })
     }
 

@@ -29,7 +29,7 @@ pub struct Leases {
 
 impl Leases {
     /// Checks the lease of every running process.
-    pub(super) fn look<'a>(
+    pub(super) fn check<'a>(
         &mut self,
         at: u64,
         running: impl Iterator<Item = (&'a Host, &'a Process)>,
@@ -44,7 +44,7 @@ impl Leases {
             {
                 continue;
             }
-            trace.note(format_args!(
+            trace.log(format_args!(
                 "conductor {host} may still act for {} ms, though its session is over",
                 left.as_millis()
             ));

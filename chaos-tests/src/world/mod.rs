@@ -25,20 +25,20 @@ use crate::plan::Plan;
 use crate::plant::Plant;
 use crate::rng::Rng;
 use crate::trace::Trace;
-use crate::workload::{Ask, Workload};
+use crate::workload::{ClientRequest, Workload};
 use baton_cluster::kv::mem::MemDisk;
 use baton_model::ids::{ConductorId, NodeId};
 use leases::Leases;
 use nemesis::Nemesis;
 use net::{Host, Net};
-use process::{Conductor, Process, Surroundings};
+use process::{Conductor, Process, SharedParts};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// With `Plant::AckBeforeSync`, only one in this many syncs of a disk is real.
 const HONEST_SYNC_ONE_IN: u64 = 40;
 
 /// The interval at which operators check that the wanted hosts are drained.
-const OPERATORS_LOOK_MS: u64 = 250;
+const OPERATORS_POLL_MS: u64 = 250;
 
 /// How long the service manager waits before it restarts a conductor that has exited.
 const RESTART_MS: u64 = 500;
@@ -54,10 +54,10 @@ struct HostState {
 /// The complete state of one simulation run.
 pub struct World {
     now: u64,
-    chance: Rng,
+    randomness: Rng,
     hosts: BTreeMap<Host, HostState>,
     processes: BTreeMap<Host, Process>,
-    around: Surroundings,
+    shared: SharedParts,
     /// The clients.
     pub workload: Workload,
     /// The users of the machines that run flows.
@@ -82,12 +82,12 @@ impl World {
             (plan.seed, plan.conductors, plan.machines, plan.plant);
         let chance = Rng::seeded(seed);
         let trace = Trace::default();
-        trace.note(format_args!(
+        trace.log(format_args!(
             "a world of {hosts} conductors and {machines} machines from seed {seed}, planted bug: {plant}"
         ));
         let fast_track = plan.has_fast_track();
         if fast_track {
-            trace.note("conductors have fast_track");
+            trace.log("conductors have fast_track");
         }
         let farm = Farm::new(chance.child("farm"), trace.clone());
         let workload = Workload::new(chance.child("workload"), trace.clone(), machines);
@@ -109,7 +109,7 @@ impl World {
                 (host, state)
             })
             .collect();
-        let around = Surroundings {
+        let around = SharedParts {
             net: Net::new(chance.child("network")),
             farm,
             fleet: Fleet::new(chance.child("fleet"), &trace, plan.flow_machines),
@@ -128,10 +128,10 @@ impl World {
             operators: chance.child("operators"),
             restarts: BTreeMap::new(),
             leases: Leases::default(),
-            chance,
+            randomness: chance,
             hosts,
             processes: BTreeMap::new(),
-            around,
+            shared: around,
             workload,
             clients_work: false,
         }
@@ -146,37 +146,37 @@ impl World {
     /// Returns the trace of the run.
     #[must_use]
     pub const fn trace(&self) -> &Trace {
-        &self.around.trace
+        &self.shared.trace
     }
 
     /// The network.
     #[must_use]
     pub const fn net(&self) -> &Net {
-        &self.around.net
+        &self.shared.net
     }
 
     /// The machines.
     #[must_use]
     pub const fn farm(&self) -> &Farm {
-        &self.around.farm
+        &self.shared.farm
     }
 
     /// The machines that run flows.
     #[must_use]
     pub const fn fleet(&self) -> &Fleet {
-        &self.around.fleet
+        &self.shared.fleet
     }
 
     /// The compute service.
     #[must_use]
     pub const fn nova(&self) -> &Nova {
-        &self.around.nova
+        &self.shared.nova
     }
 
     /// Returns the oracle, which has the history of all commits.
     #[must_use]
     pub const fn oracle(&self) -> &Oracle {
-        &self.around.oracle
+        &self.shared.oracle
     }
 
     /// All hosts.
@@ -216,28 +216,28 @@ impl World {
     /// Advances the whole world by one millisecond.
     pub fn tick(&mut self) {
         self.now += 1;
-        self.around.trace.set_now(self.now);
-        self.around.net.deliver(self.now);
-        self.around.farm.deliver(self.now);
+        self.shared.trace.set_now(self.now);
+        self.shared.net.deliver(self.now);
+        self.shared.farm.deliver(self.now);
         self.fleet().deliver(self.now, self.oracle(), self.farm());
-        self.around.nova.deliver(self.now);
-        Nemesis::step(self);
+        self.shared.nova.deliver(self.now);
+        Nemesis::tick(self);
         self.manage_services();
-        if self.now.is_multiple_of(OPERATORS_LOOK_MS) {
+        if self.now.is_multiple_of(OPERATORS_POLL_MS) {
             self.operate();
         }
         if self.clients_work {
-            self.workload.step(self.now, &self.processes);
+            self.workload.tick(self.now, &self.processes);
         }
         self.users
-            .step(&self.around.fleet, &self.processes, self.clients_work);
+            .tick(&self.shared.fleet, &self.processes, self.clients_work);
         for (host, process) in &mut self.processes {
             let paused = self
                 .hosts
                 .get(host)
                 .is_some_and(|state| state.paused_since.is_some());
             if !paused {
-                process.live(1);
+                process.run_for(1);
             }
         }
         let running = self.processes.iter().filter(|(host, _)| {
@@ -245,7 +245,7 @@ impl World {
             state.is_some_and(|state| state.paused_since.is_none())
         });
         self.leases
-            .look(self.now, running, &self.around.oracle, &self.around.trace);
+            .check(self.now, running, &self.shared.oracle, &self.shared.trace);
     }
 
     /// Leases that outlived their session.
@@ -262,9 +262,9 @@ impl World {
             .map(|(host, _)| *host)
             .collect();
         for host in failed {
-            self.around
+            self.shared
                 .trace
-                .note(format_args!("conductor {host} ends by itself"));
+                .log(format_args!("conductor {host} ends by itself"));
             if self.processes.get(&host).is_some_and(Process::was_expelled) {
                 self.kill(host);
                 // Follow the error message's advice to the operator: rejoin with an empty
@@ -317,7 +317,7 @@ impl World {
     }
 
     /// Sends this request to a random conductor.
-    pub fn ask(&mut self, now: u64, node: NodeId, ask: Ask) {
+    pub fn send_request(&mut self, now: u64, node: NodeId, ask: ClientRequest) {
         self.workload.send(now, node, ask, &self.processes);
     }
 

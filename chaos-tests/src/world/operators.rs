@@ -47,7 +47,7 @@ impl World {
             .ok_or("it does not run")?
             .cluster
             .conductor();
-        let (process, cluster) = self.somebody().ok_or("nobody runs")?;
+        let (process, cluster) = self.random_conductor().ok_or("nobody runs")?;
         process.spawn(async move {
             // The transfer may fail for many harmless reasons.
             drop(cluster.transfer_leader(to).await);
@@ -79,7 +79,7 @@ impl World {
     }
 
     /// Picks a random conductor that has started.
-    pub(super) fn somebody(&mut self) -> Option<(&Process, Cluster)> {
+    pub(super) fn random_conductor(&mut self) -> Option<(&Process, Cluster)> {
         let all: Vec<(&Process, Conductor)> = self
             .processes
             .values()

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The timeout of a proposal or a read barrier, as in production.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a new member retries joining.
-const ENTRY_PATIENCE: Duration = Duration::from_secs(8);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Has no effect here: a lost voter is replaced only by a waiting learner, and the simulation has
 /// none.
@@ -38,7 +38,7 @@ pub(super) fn options(net: &Net, hosts: &[Host], host: Host, name: &str, disk: M
                 addresses: addresses.collect(),
             }),
             via: Vec::new(),
-            patience: ENTRY_PATIENCE,
+            join_timeout: JOIN_TIMEOUT,
         },
         timing: Timing::default(),
         compaction: Compaction {
@@ -46,7 +46,7 @@ pub(super) fn options(net: &Net, hosts: &[Host], host: Host, name: &str, disk: M
             keep: settings::LOGS_KEPT,
         },
         sessions: settings::SESSIONS,
-        patience: PATIENCE,
+        request_timeout: PROPOSAL_TIMEOUT,
         keys: Keys::default(),
         voter_lost_after: Some(VOTER_LOST_AFTER),
     }

@@ -9,9 +9,9 @@ use super::clock;
 use super::net::{Host, Net};
 use super::options::options;
 use crate::compute::{Nova, NovaPort};
-use crate::farm::{Asker, Farm, FarmPort};
+use crate::farm::{Farm, FarmPort, ProcessId};
 use crate::flows::{Fleet, FleetPort};
-use crate::oracle::{Deaf, Observer, Oracle};
+use crate::oracle::{LossyFeed, Observer, Oracle};
 use crate::plant::Plant;
 use crate::rng::Rng;
 use crate::settings;
@@ -39,7 +39,7 @@ use uuid::Uuid;
 
 /// The parts of a world that all its processes share.
 #[derive(Clone)]
-pub struct Surroundings {
+pub struct SharedParts {
     /// The network.
     pub net: Net,
     /// The machines.
@@ -95,7 +95,13 @@ pub struct Process {
 impl Process {
     /// Starts conductor `host` for the `boot`-th time from its disk.
     #[must_use]
-    pub fn start(around: &Surroundings, host: Host, boot: u64, disk: MemDisk, chance: Rng) -> Self {
+    pub fn start(
+        shared: &SharedParts,
+        host: Host,
+        boot: u64,
+        disk: MemDisk,
+        randomness: Rng,
+    ) -> Self {
         let runtime = Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
@@ -104,16 +110,16 @@ impl Process {
         let local = LocalSet::new();
         let started = Started::default();
         let failed = Arc::new(AtomicBool::new(false));
-        let (around, outcome, over) = (around.clone(), started.clone(), failed.clone());
+        let (around, outcome, over) = (shared.clone(), started.clone(), failed.clone());
         local.spawn_local(async move {
             let trace = around.trace.clone();
-            match assemble(around, host, boot, disk, chance).await {
+            match assemble(around, host, boot, disk, randomness).await {
                 Ok(conductor) => {
-                    trace.note(format_args!("conductor {host} has started"));
+                    trace.log(format_args!("conductor {host} has started"));
                     *outcome.lock().unwrap_or_else(PoisonError::into_inner) = Some(conductor);
                 }
                 Err(error) => {
-                    trace.note(format_args!("conductor {host} could not start: {error}"));
+                    trace.log(format_args!("conductor {host} could not start: {error}"));
                     over.store(true, Ordering::Relaxed);
                 }
             }
@@ -174,7 +180,7 @@ impl Process {
     }
 
     /// Runs the process for `span_ms` of its own time.
-    pub fn live(&mut self, span_ms: u64) {
+    pub fn run_for(&mut self, span_ms: u64) {
         self.lived_ms += span_ms;
         let until = self.begin + Duration::from_millis(self.lived_ms);
         if let Some(local) = &self.local {
@@ -208,59 +214,59 @@ impl Drop for Process {
 }
 
 /// Wraps the last lease check, and passes the epoch of each command on to the farm's ledger.
-struct Watched {
+struct RecordingLeaseCheck {
     lease: Arc<Lease>,
     port: Arc<FarmPort>,
     plant: Plant,
 }
 
-impl LeaseCheck for Watched {
-    fn may_leave(&self, node: NodeId, epoch: Epoch, call: &Call) -> bool {
+impl LeaseCheck for RecordingLeaseCheck {
+    fn may_send(&self, node: NodeId, epoch: Epoch, call: &Call) -> bool {
         if call.needs_lease() {
             self.port.about_to_write(node, epoch);
         }
-        self.plant == Plant::SkipLeaseCheck || self.lease.may_leave(node, epoch, call)
+        self.plant == Plant::SkipLeaseCheck || self.lease.may_send(node, epoch, call)
     }
 }
 
 async fn assemble(
-    around: Surroundings,
+    shared: SharedParts,
     host: Host,
     boot: u64,
     disk: MemDisk,
-    mut chance: Rng,
+    mut randomness: Rng,
 ) -> Result<Conductor, ClusterError> {
-    let skew_ms = chance.below(5000);
-    let env = clock::env(around.trace.now(), skew_ms, chance.child("entropy"));
+    let skew_ms = randomness.below(5000);
+    let env = clock::env(shared.trace.now(), skew_ms, randomness.child("entropy"));
     let feeds = Feeds::default();
-    let observer = Arc::new(Observer::new(host, around.oracle.clone(), around.plant));
+    let observer = Arc::new(Observer::new(host, shared.oracle.clone(), shared.plant));
     let mut sinks: Vec<Arc<dyn ChangeSink>> = vec![observer.clone()];
     for feed in feeds.sinks() {
-        sinks.push(match around.plant {
-            Plant::DeafFeed => Arc::new(Deaf(feed)),
+        sinks.push(match shared.plant {
+            Plant::DeafFeed => Arc::new(LossyFeed(feed)),
             _ => feed,
         });
     }
     let name = format!("conductor-{host}");
-    let options = options(&around.net, &around.hosts, host, &name, disk);
+    let options = options(&shared.net, &shared.hosts, host, &name, disk);
     let cluster = Box::pin(Cluster::start(options, env.clone(), sinks)).await?;
-    around.oracle.note_member(cluster.conductor(), host);
+    shared.oracle.record_member(cluster.conductor(), host);
     let (me, state) = (cluster.conductor(), cluster.state());
     observer.attach(state.clone());
 
-    let port = Arc::new(FarmPort::new(around.farm.clone(), host, boot, around.plant));
+    let port = Arc::new(FarmPort::new(shared.farm.clone(), host, boot, shared.plant));
     let machines = Arc::new(FleetPort {
-        fleet: around.fleet.clone(),
+        fleet: shared.fleet.clone(),
         farm: port.clone(),
-        me: Asker { host, boot },
-        plant: around.plant,
+        me: ProcessId { host, boot },
+        plant: shared.plant,
     });
     let lease = Arc::new(Lease::new(env.clone(), state.clone(), me));
     let nova = NovaPort::new(
-        around.nova.clone(),
-        Asker { host, boot },
+        shared.nova.clone(),
+        ProcessId { host, boot },
         state.clone(),
-        around.plant,
+        shared.plant,
     );
     let parts = Parts {
         consoles: None,
@@ -272,10 +278,10 @@ async fn assemble(
         peers: Arc::new(cluster.clone()),
         vitals: cluster.vitals(),
         lease: lease.clone(),
-        last_check: Arc::new(Watched {
+        last_check: Arc::new(RecordingLeaseCheck {
             lease: lease.clone(),
             port,
-            plant: around.plant,
+            plant: shared.plant,
         }),
         bmc: machines.clone(),
         compute: Some(Arc::new(nova)),
@@ -286,10 +292,10 @@ async fn assemble(
         runtime: Handle::current(),
         bmc_runtime: Handle::current(),
     };
-    let settings = settings::conductor(&name, host, around.plant, around.fast_track);
+    let settings = settings::conductor(&name, host, shared.plant, shared.fast_track);
     let actors = baton_actors::Conductor::start(parts, settings);
     actors.set_agents(machines);
-    if around.plant == Plant::SkipLeaseCheck {
+    if shared.plant == Plant::SkipLeaseCheck {
         tokio::task::spawn_local(async move {
             loop {
                 lease.extend(baton_model::env::Mono(u64::MAX));
@@ -301,6 +307,6 @@ async fn assemble(
         cluster,
         state,
         actors,
-        plant: around.plant,
+        plant: shared.plant,
     })
 }

@@ -35,11 +35,11 @@ impl Transport for SimTransport {
 
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
-            let door = self.net.listen(self.host, address);
+            let listener_id = self.net.listen(self.host, address);
             Ok(Box::new(SimListener {
                 net: self.net.clone(),
                 address: address.to_owned(),
-                door,
+                listener_id,
             }) as Box<dyn Listener>)
         })
     }
@@ -62,15 +62,16 @@ impl Future for Dialling {
 struct SimListener {
     net: Net,
     address: String,
-    door: u64,
+    listener_id: u64,
 }
 
 impl Listener for SimListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(BoxStream, String)>> {
         Box::pin(async move {
-            let (from, read, write) =
-                std::future::poll_fn(|cx| self.net.poll_accept(&self.address, self.door, cx))
-                    .await?;
+            let (from, read, write) = std::future::poll_fn(|cx| {
+                self.net.poll_accept(&self.address, self.listener_id, cx)
+            })
+            .await?;
             let net = self.net.clone();
             let stream = Box::new(SimStream { net, read, write }) as BoxStream;
             Ok((stream, format!("conductor {from}")))
@@ -80,7 +81,7 @@ impl Listener for SimListener {
 
 impl Drop for SimListener {
     fn drop(&mut self) {
-        self.net.close_door(&self.address, self.door);
+        self.net.close_listener(&self.address, self.listener_id);
     }
 }
 

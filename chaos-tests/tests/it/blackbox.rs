@@ -32,14 +32,14 @@ fn play(name: &str, seed: u64, options: &[&[&str]]) -> Option<Value> {
         .arg(baton)
         .output()
         .expect("the harness runs");
-    let said = String::from_utf8_lossy(&output.stdout);
-    eprintln!("{said}{}", String::from_utf8_lossy(&output.stderr));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    eprintln!("{stdout}{}", String::from_utf8_lossy(&output.stderr));
     // A user without the rights for namespaces may skip this test; CI must not.
     let is_skipped = output.status.code() == Some(SKIPPED.into());
     let may_skip = std::env::vars_os().all(|(name, _)| name != "CI");
     assert!(
         output.status.success() || is_skipped && may_skip,
-        "seed {seed}: {said}"
+        "seed {seed}: {stdout}"
     );
     (!is_skipped).then(|| {
         let summary = std::fs::read(format!("{out}/summary.json")).expect("a summary");

@@ -18,7 +18,7 @@ fn assert_repeats(plan: Plan) {
 #[test]
 fn an_election_and_some_proposals_are_the_same_twice() {
     assert_repeats(Plan {
-        trouble_ms: 0,
+        faults_ms: 0,
         ..Plan::of(1)
     });
 }
@@ -31,7 +31,7 @@ fn a_run_full_of_trouble_is_the_same_twice() {
 #[test]
 fn a_run_with_flows_is_the_same_twice() {
     assert_repeats(Plan {
-        trouble_ms: 20_000,
+        faults_ms: 20_000,
         ..Plan::with_flows(2)
     });
 }

@@ -3,7 +3,7 @@
 
 use baton_chaos_tests::plant::Plant;
 use baton_chaos_tests::scenario::{Plan, run};
-use baton_chaos_tests::world::nemesis::Temper;
+use baton_chaos_tests::world::nemesis::FaultMix;
 
 /// The number of seeds to try. If that many miss a bug, a normal run with a few seeds would miss it
 /// too.
@@ -22,7 +22,7 @@ fn first_catch(plan: impl Fn(u64) -> Plan, by: &[&str]) -> Option<Plan> {
 #[test]
 fn conductors_that_act_without_a_lease_are_caught() {
     let plan = |seed| Plan {
-        temper: Temper::Isolating,
+        fault_mix: FaultMix::Isolating,
         plant: Plant::SkipLeaseCheck,
         ..Plan::of(seed)
     };
@@ -105,14 +105,14 @@ fn assert_caught_in_flows(plant: Plant, invariant: &str) {
     let plan = |seed, plant| Plan {
         machines: 1,
         flow_machines: 24,
-        trouble_ms: 20_000,
+        faults_ms: 20_000,
         plant,
         ..Plan::of(seed)
     };
     let is_caught = |seed: &u64| {
         let violations = run(plan(*seed, plant)).violations;
         let mut violations = violations.iter();
-        violations.any(|one| one.invariant == "flows" && one.what.starts_with(invariant))
+        violations.any(|one| one.invariant == "flows" && one.message.starts_with(invariant))
     };
     let seed = (1..=SEEDS_MAX).find(is_caught);
     let seed = seed.unwrap_or_else(|| panic!("no seed caught {plant}"));

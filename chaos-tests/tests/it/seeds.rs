@@ -22,7 +22,7 @@ fn a_handful_of_seeds_breaks_nothing() {
     let mut commands = 0;
     for seed in 1..=6 {
         let report = assert_clean(Plan::of(seed));
-        done += report.answers.get("done").copied().unwrap_or(0);
+        done += report.results.get("done").copied().unwrap_or(0);
         commands += report.commands;
     }
     assert!(

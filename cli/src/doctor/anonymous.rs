@@ -74,13 +74,13 @@ impl Kind {
 
 /// The sensitive values and their substitutes.
 #[derive(Debug, Default)]
-pub(super) struct Disguise {
+pub(super) struct Redactor {
     substitutes: BTreeMap<String, String>,
     /// The keys of `substitutes`, longest first, because one value may contain another.
     longest_first: Vec<String>,
 }
 
-impl Disguise {
+impl Redactor {
     /// Collects the sensitive values of these resources.
     pub(super) fn of<'a>(resources: impl Iterator<Item = &'a Value>) -> Self {
         let mut all = Self::default();
@@ -99,19 +99,19 @@ impl Disguise {
                 .iter()
                 .for_each(|(name, value)| self.learn(name, value)),
             Value::Array(items) => items.iter().for_each(|item| self.learn(name, item)),
-            Value::String(text) => self.note(name, text),
+            Value::String(text) => self.add_substitute(name, text),
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
     }
 
-    fn note(&mut self, name: &str, text: &str) {
+    fn add_substitute(&mut self, name: &str, text: &str) {
         if text.trim().len() < LENGTH_MIN || self.substitutes.contains_key(text) {
             return;
         }
         let Some(kind) = Kind::of(name) else {
             return;
         };
-        if STATES.contains(&text) || (kind == Kind::Word && !is_found_elsewhere(text)) {
+        if STATES.contains(&text) || (kind == Kind::Word && !is_replaced_everywhere(text)) {
             return;
         }
         let number = self.substitutes.len() + 1;
@@ -157,24 +157,24 @@ impl Disguise {
     }
 
     /// Replaces all sensitive values in `resource`.
-    pub(super) fn put_on(&self, resource: &mut Value) {
-        self.put_on_property("", resource);
+    pub(super) fn redact(&self, resource: &mut Value) {
+        self.redact_property("", resource);
     }
 
-    fn put_on_property(&self, name: &str, value: &mut Value) {
+    fn redact_property(&self, name: &str, value: &mut Value) {
         match value {
             Value::Object(fields) => {
                 for (name, value) in fields {
-                    self.put_on_property(name, value);
+                    self.redact_property(name, value);
                 }
             }
             Value::Array(items) => items
                 .iter_mut()
-                .for_each(|item| self.put_on_property(name, item)),
+                .for_each(|item| self.redact_property(name, item)),
             Value::String(text)
                 if Kind::of(name) == Some(Kind::Word)
                     && !text.is_empty()
-                    && !is_found_elsewhere(text) =>
+                    && !is_replaced_everywhere(text) =>
             {
                 if !STATES.contains(&text.as_str()) {
                     "removed".clone_into(text);
@@ -188,7 +188,7 @@ impl Disguise {
 
 /// Whether a value is also replaced inside other properties. A value without a digit is not,
 /// because it may be a common word.
-fn is_found_elsewhere(text: &str) -> bool {
+fn is_replaced_everywhere(text: &str) -> bool {
     text.len() >= LENGTH_MIN && text.contains(|c: char| c.is_ascii_digit())
 }
 
@@ -209,8 +209,8 @@ mod tests {
             "Oem": {"Dell": {"ServiceTag": "ABC1234"}},
             "Attributes": {"AdminPassword": "hunter", "PasswordStatus": "Enabled"}, "Status": {"State": "Enabled"},
         });
-        let disguise = Disguise::of(std::iter::once(&system));
-        disguise.put_on(&mut system);
+        let redactor = Redactor::of(std::iter::once(&system));
+        redactor.redact(&mut system);
         let text = system.to_string();
         for gone in [
             "CZ1234567",

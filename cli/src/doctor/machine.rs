@@ -1,9 +1,9 @@
 //! Checks whether one machine can be managed and deployed: its BMC, its interfaces and its boot
 //! files.
 
-use super::Found;
-use crate::status::word;
-use crate::{ClientError, Operator, list};
+use super::CheckResult;
+use crate::status::display_text;
+use crate::{AdminClient, ClientError, list};
 use baton_api::client::Client;
 use baton_config::Config;
 use baton_model::causes::with_causes;
@@ -19,10 +19,10 @@ const ALWAYS: [&str; 2] = ["power", "management"];
 /// Runs all checks of a node in sequence. They contact its BMC and the servers of its boot files.
 /// `config` is the configuration of a conductor, if available.
 pub(super) async fn examine(
-    operator: &Operator,
+    operator: &AdminClient,
     config: Option<&Config>,
     name: &str,
-) -> Result<Vec<Found>, ClientError> {
+) -> Result<Vec<CheckResult>, ClientError> {
     let path = format!("/v1/nodes/{name}");
     let node = operator.get(&path).await?;
     let mut found = vec![bmc(operator, &path, &node).await];
@@ -37,7 +37,7 @@ pub(super) async fn examine(
     slots.extend(image.filter(|_| is_deployed).map(|_| "deploy"));
     let validated = operator.get(&format!("{path}/validate")).await?;
     for slot in slots {
-        let interface = word(&node[format!("{slot}_interface")]);
+        let interface = display_text(&node[format!("{slot}_interface")]);
         found.push(match validated[slot]["reason"].as_str() {
             Some(reason) => Err(format!("{slot} interface {interface}: {reason}")),
             None => Ok(format!("{slot} interface {interface} is valid")),
@@ -78,7 +78,7 @@ pub(super) async fn examine(
 }
 
 /// Reads the boot device from the BMC, which tests the network path, the login and a request.
-async fn bmc(operator: &Operator, path: &str, node: &Value) -> Found {
+async fn bmc(operator: &AdminClient, path: &str, node: &Value) -> CheckResult {
     let info = &node["driver_info"];
     let address = ["ipmi_address", "redfish_address"].map(|key| info[key].as_str());
     let address = address
@@ -86,9 +86,9 @@ async fn bmc(operator: &Operator, path: &str, node: &Value) -> Found {
         .flatten()
         .next()
         .unwrap_or("without an address");
-    let asked = format!("{path}/management/boot_device");
-    let response = operator.get(&asked).await;
-    let uuid = word(&node["uuid"]);
+    let request_path = format!("{path}/management/boot_device");
+    let response = operator.get(&request_path).await;
+    let uuid = display_text(&node["uuid"]);
     let details = operator.get(&format!("/admin/v1/nodes/{uuid}")).await;
     let uses_previous = details.is_ok_and(|node| node["previous_password"]["in_use"] == true);
     match response {
@@ -106,7 +106,7 @@ async fn bmc(operator: &Operator, path: &str, node: &Value) -> Found {
 }
 
 /// Checks that the file at `url` can be reached from this host.
-pub(crate) async fn fetch(what: &str, url: &str) -> Found {
+pub(crate) async fn fetch(what: &str, url: &str) -> CheckResult {
     if let Some(id) = glance_id(url) {
         return Ok(format!("{what} {id}: in Glance; not checked"));
     }
@@ -149,7 +149,7 @@ mod tests {
         let id = "2d0ab8d9-0000-4000-8000-000000000001";
         for named in [id.to_owned(), format!("glance://{id}")] {
             let found = fetch("deploy_kernel", &named).await;
-            assert!(found.is_ok_and(|told| told.contains(id)));
+            assert!(found.is_ok_and(|message| message.contains(id)));
         }
         assert!(fetch("deploy_kernel", "debian").await.is_err());
     }

@@ -10,7 +10,7 @@ mod record;
 pub(super) use machine::fetch;
 pub(super) use record::record;
 
-use super::{ClientError, Operator};
+use super::{AdminClient, ClientError};
 use baton_api::Policy;
 use baton_config::Config;
 use baton_config::sections::AuthStrategy;
@@ -33,7 +33,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 /// The message of a check: `Ok` describes what passed, `Err` the problem and its remedy.
-type Found = Result<String, String>;
+type CheckResult = Result<String, String>;
 
 /// Prefix of the line of a failed check.
 const WRONG: &str = "WRONG";
@@ -58,8 +58,8 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 ///
 /// # Errors
 /// A check failed.
-pub(super) async fn run(config: &Config, tell: &dyn Fn(&str)) -> Result<(), ClientError> {
-    report(&lines(config).await, tell)
+pub(super) async fn run(config: &Config, print: &dyn Fn(&str)) -> Result<(), ClientError> {
+    report(&lines(config).await, print)
 }
 
 /// Checks these nodes and prints the results. `config` is the configuration of a conductor, if
@@ -68,10 +68,10 @@ pub(super) async fn run(config: &Config, tell: &dyn Fn(&str)) -> Result<(), Clie
 /// # Errors
 /// A check failed, or the conductor does not respond.
 pub(super) async fn examine_nodes(
-    operator: &Operator,
+    operator: &AdminClient,
     config: Option<&Config>,
     nodes: &[String],
-    tell: &dyn Fn(&str),
+    print: &dyn Fn(&str),
 ) -> Result<(), ClientError> {
     let mut all = Vec::new();
     for node in nodes {
@@ -81,19 +81,19 @@ pub(super) async fn examine_nodes(
             Err(what) => line(Err(format!("{node}: {what}"))),
         }));
     }
-    report(&all, tell)
+    report(&all, print)
 }
 
-fn line(found: Found) -> String {
+fn line(found: CheckResult) -> String {
     match found {
         Ok(what) => format!("ok     {what}"),
         Err(what) => format!("{WRONG}  {what}"),
     }
 }
 
-fn report(lines: &[String], tell: &dyn Fn(&str)) -> Result<(), ClientError> {
+fn report(lines: &[String], print: &dyn Fn(&str)) -> Result<(), ClientError> {
     for line in lines {
-        tell(line);
+        print(line);
     }
     match lines.iter().filter(|line| line.starts_with(WRONG)).count() {
         0 => Ok(()),
@@ -114,12 +114,12 @@ pub(super) async fn lines(config: &Config) -> Vec<String> {
 }
 
 /// Runs all checks of this host in sequence.
-async fn examine(config: &Config) -> Vec<Found> {
+async fn examine(config: &Config) -> Vec<CheckResult> {
     let mut found = certificates_of(config);
     found.extend(files(config));
-    found.extend(secrets_of_others(config));
+    found.extend(unreadable_secrets(config));
     found.push(disk(&config.cluster.data_dir));
-    let is_running = match Operator::new(config, None) {
+    let is_running = match AdminClient::new(config, None) {
         Ok(operator) => operator.get("/admin/v1/cluster").await.is_ok(),
         Err(_) => false,
     };
@@ -136,7 +136,7 @@ async fn examine(config: &Config) -> Vec<Found> {
 // ---
 // Certificates ---------------------------------------------------------------------------------
 
-fn certificates_of(config: &Config) -> Vec<Found> {
+fn certificates_of(config: &Config) -> Vec<CheckResult> {
     let (cluster, api, admin) = (&config.cluster, &config.api, &config.admin);
     let pairs = [
         (
@@ -165,9 +165,9 @@ fn certificates_of(config: &Config) -> Vec<Found> {
 /// Checks that the key matches, that the certificate is valid for two more weeks and, if `ca` is
 /// given, that this CA issued it for `host`.
 fn certificate(cert: &Path, key: &Path, ca: Option<&Path>, host: &str) -> Result<(), String> {
-    let in_words = |error: CertificateError| with_causes(&error);
-    let chain = certificates(cert).map_err(in_words)?;
-    let private = private_key(key).map_err(in_words)?;
+    let describe = |error: CertificateError| with_causes(&error);
+    let chain = certificates(cert).map_err(describe)?;
+    let private = private_key(key).map_err(describe)?;
     ServerConfig::builder()
         .with_no_client_auth()
         .with_single_cert(chain.clone(), private)
@@ -180,12 +180,12 @@ fn certificate(cert: &Path, key: &Path, ca: Option<&Path>, host: &str) -> Result
     let verifier = verifier(&chain, ca)?;
     let name = ServerName::try_from(host)
         .map_err(|_| format!("`[DEFAULT] host` = {host} cannot be the name in a certificate"))?;
-    let (own, between) = chain.split_first().ok_or("the file is empty")?;
+    let (own, intermediates) = chain.split_first().ok_or("the file is empty")?;
     // Returns the fault that a client would find at time `at`. The validity period is checked
     // before the issuer.
     let verified = |at: Duration| {
         let at = UnixTime::since_unix_epoch(at);
-        match verifier.verify_server_cert(own, between, &name, &[], at) {
+        match verifier.verify_server_cert(own, intermediates, &name, &[], at) {
             Ok(_) => Ok(None),
             Err(Error::InvalidCertificate(fault)) => Ok(Some(fault)),
             Err(error) => Err(error.to_string()),
@@ -231,10 +231,9 @@ fn verifier(
     verifier.map_err(|error| error.to_string())
 }
 
-// --- Files and
-// disk -------------------------------------------------------------------------------
+// --- Files and disk ------------------------------------------------------------------------------
 
-fn files(config: &Config) -> Vec<Found> {
+fn files(config: &Config) -> Vec<CheckResult> {
     let mut found = Vec::new();
     let default = &config.default;
     let users = (default.auth_strategy == AuthStrategy::HttpBasic)
@@ -266,7 +265,7 @@ fn files(config: &Config) -> Vec<Found> {
 
 /// When run as root, reports the files that baton's user (the owner of the data directory) cannot
 /// read.
-fn secrets_of_others(config: &Config) -> Vec<Found> {
+fn unreadable_secrets(config: &Config) -> Vec<CheckResult> {
     let (cluster, api, admin) = (&config.cluster, &config.api, &config.admin);
     let users = Some(&config.default.http_basic_auth_user_file);
     let files = [
@@ -291,13 +290,13 @@ fn secrets_of_others(config: &Config) -> Vec<Found> {
     let hidden = files.into_iter().filter(|file| {
         std::fs::metadata(file).is_ok_and(|file| !may_read(&file, owner.uid(), owner.gid()))
     });
-    let told = hidden.map(|file| {
+    let failures = hidden.map(|file| {
         let (file, id) = (file.display(), owner.uid());
         Err(format!(
             "{file}: the user of baton (id {id}) cannot read it; run `chown {id} {file}`"
         ))
     });
-    told.collect()
+    failures.collect()
 }
 
 fn may_read(file: &Metadata, user: u32, group: u32) -> bool {
@@ -313,20 +312,20 @@ fn may_read(file: &Metadata, user: u32, group: u32) -> bool {
 
 /// Checks that the data directory is writable, has enough free space, and completes synchronous
 /// writes fast enough.
-fn disk(data: &Path) -> Found {
+fn disk(data: &Path) -> CheckResult {
     let name = data.display();
     // The directory is created at the first start, so use its nearest existing ancestor.
     let whole = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
     let there = whole.ancestors().find(|path| path.is_dir()).unwrap_or(data);
-    let trouble = |error: io::Error| {
+    let write_error = |error: io::Error| {
         format!(
             "data directory {name}: could not write to {}: {error}; run this as baton's user",
             there.display()
         )
     };
-    let disk = rustix::fs::statvfs(there).map_err(|error| trouble(error.into()))?;
+    let disk = rustix::fs::statvfs(there).map_err(|error| write_error(error.into()))?;
     let free = disk.f_bavail * disk.f_frsize;
-    let write = write_time(there).map_err(trouble)?;
+    let write = write_time(there).map_err(write_error)?;
     let (free_mib, write_ms) = (free >> 20, write.as_millis());
     if free < FREE_BYTES_MIN {
         return Err(format!(
@@ -364,7 +363,7 @@ fn write_time(directory: &Path) -> io::Result<Duration> {
 // Network --------------------------------------------------------------------------------------
 
 /// Checks that each configured listen address is free, or is used by the running conductor.
-fn listeners(config: &Config, is_running: bool) -> Vec<Found> {
+fn listeners(config: &Config, is_running: bool) -> Vec<CheckResult> {
     let api = SocketAddr::new(config.api.host_ip, config.api.port);
     let all = [
         ("api", Some(api)),
@@ -438,7 +437,7 @@ fn address_in(url: &str) -> Option<String> {
 
 /// Checks that `address` accepts a TCP connection. Unless `must_run` is set, a refused connection
 /// passes too, because the conductors of a cluster are started one after another.
-async fn reach(who: &str, address: &str, must_run: bool) -> Found {
+async fn reach(who: &str, address: &str, must_run: bool) -> CheckResult {
     let why = match timeout(CONNECT_LIMIT, TcpStream::connect(address)).await {
         Ok(Ok(_)) => return Ok(format!("{who} at {address}")),
         Ok(Err(error)) if !must_run && error.kind() == io::ErrorKind::ConnectionRefused => {

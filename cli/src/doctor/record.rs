@@ -2,8 +2,8 @@
 //! incompatibilities with baton. The folder has the layout of DMTF's mockups, which other tools can
 //! serve too.
 
-use super::anonymous::Disguise;
-use crate::{ClientError, Operator};
+use super::anonymous::Redactor;
+use crate::{AdminClient, ClientError};
 use baton_model::causes::with_causes;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
@@ -39,7 +39,7 @@ const LEFT_OUT: [&str; 9] = [
 /// # Errors
 /// The folder already exists or cannot be written, or the BMC does not respond.
 pub(crate) async fn record(
-    operator: &Operator,
+    operator: &AdminClient,
     node: &str,
     folder: &Path,
     warn: &dyn Fn(&str),
@@ -51,8 +51,8 @@ pub(crate) async fn record(
     let mut next = VecDeque::from([ROOT.to_owned()]);
     while let Some(path) = next.pop_front() {
         let encoded = utf8_percent_encode(&path, NON_ALPHANUMERIC);
-        let asked = format!("/admin/v1/nodes/{node}/redfish?path={encoded}");
-        let resource = match operator.get(&asked).await {
+        let request_path = format!("/admin/v1/nodes/{node}/redfish?path={encoded}");
+        let resource = match operator.get(&request_path).await {
             Ok(resource) => resource,
             Err(error) if path == ROOT => return Err(error),
             Err(error) => {
@@ -78,11 +78,15 @@ pub(crate) async fn record(
             "the BMC has more than {RESOURCES_MAX} resources; the recording is incomplete"
         ));
     }
-    let disguise = Disguise::of(found.iter().map(|(_, resource)| resource));
+    let redactor = Redactor::of(found.iter().map(|(_, resource)| resource));
     let count = found.len();
     for (path, mut resource) in found {
-        disguise.put_on(&mut resource);
-        write(&folder.join(place(&disguise.text(&path))), &resource).map_err(cannot())?;
+        redactor.redact(&mut resource);
+        write(
+            &folder.join(resource_folder(&redactor.text(&path))),
+            &resource,
+        )
+        .map_err(cannot())?;
     }
     Ok(format!(
         "recorded {count} resources in {}, with the serial numbers, addresses, names and passwords that baton recognizes redacted; review \
@@ -134,7 +138,7 @@ fn is_wanted(path: &str) -> bool {
 }
 
 /// Returns the folder of a resource, relative to the folder of the recording.
-fn place(path: &str) -> PathBuf {
+fn resource_folder(path: &str) -> PathBuf {
     path.split('/').filter(|name| !name.is_empty()).collect()
 }
 
@@ -159,7 +163,7 @@ mod tests {
             "/redfish/v1/Chassis/System.Embedded.1/Power%20Supply"
         ));
         assert_eq!(
-            place("/redfish/v1/Systems"),
+            resource_folder("/redfish/v1/Systems"),
             Path::new("redfish/v1/Systems")
         );
     }

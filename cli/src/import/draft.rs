@@ -37,7 +37,7 @@ const NODE: &[&str] = &[
 
 /// Prefixes of the vendor-specific keys in `driver_info`. The BMCs of all these vendors also
 /// support Redfish.
-const OF_MAKERS: [&str; 3] = ["drac", "ilo", "irmc"];
+const VENDOR_PREFIXES: [&str; 3] = ["drac", "ilo", "irmc"];
 
 /// The converted node, with notes for the operator about what was changed.
 #[derive(Debug)]
@@ -82,20 +82,20 @@ impl Draft {
 
     /// Copies the interfaces of `node` that baton has enabled, and adds a note for each other one.
     /// `driver` is baton's description of the hardware type.
-    pub(super) fn compose(&mut self, node: &Value, known: &Value) {
+    pub(super) fn compose(&mut self, node: &Value, driver: &Value) {
         for slot in Slot::ALL {
             let key = format!("{}_interface", slot.as_str());
             let Some(name) = node[&key].as_str() else {
                 continue;
             };
             let general = general_interface(slot, name).unwrap_or(name);
-            let enabled = list(&known[format!("enabled_{key}s")]);
+            let enabled = list(&driver[format!("enabled_{key}s")]);
             let mut choices = [name, general].into_iter().map(Value::from);
             if let Some(found) = choices.find(|one| enabled.contains(one)) {
                 self.node.insert(key, found);
                 continue;
             }
-            let own = known[format!("default_{key}")].as_str().unwrap_or("none");
+            let own = driver[format!("default_{key}")].as_str().unwrap_or("none");
             self.notes.push(format!("{key}: {own} instead of {name}"));
             if slot == Slot::Network && SWITCHED.contains(&name) {
                 let text = "the VLANs of this machine will no longer be managed";
@@ -106,13 +106,13 @@ impl Draft {
 }
 
 /// Checks that the machine would still boot with the volume targets in Ironic's `response`.
-pub(super) fn check_volumes(node: &Value, told: &Value) -> Result<(), &'static str> {
+pub(super) fn check_volumes(node: &Value, response: &Value) -> Result<(), &'static str> {
     let is_hidden = |target: &Value| {
         let properties = &target["properties"];
         properties["auth_password"] == MASK || properties["redacted_contents"].is_string()
     };
     if node["instance_info"]["image_source"].is_null()
-        && list(&told["targets"]).iter().any(is_hidden)
+        && list(&response["targets"]).iter().any(is_hidden)
     {
         return Err("it boots from a volume whose password Ironic masks; undeploy it first");
     }
@@ -127,7 +127,7 @@ fn general_driver(named: &str, info: &mut Map<String, Value>) -> Result<&'static
     if general == named || general != "redfish" || info.contains_key("redfish_address") {
         return Ok(general);
     }
-    let maker = OF_MAKERS
+    let maker = VENDOR_PREFIXES
         .into_iter()
         .find(|maker| info.contains_key(&format!("{maker}_address")));
     if let Some(maker) = maker {
@@ -233,9 +233,9 @@ mod tests {
 
     #[test]
     fn a_machine_stays_that_could_not_log_in_to_its_boot_volume() {
-        let told = json!({"targets": [{"properties": {"auth_password": MASK}}]});
-        assert!(check_volumes(&json!({}), &told).is_err());
-        assert!(check_volumes(&json!({"instance_info": {"image_source": "a"}}), &told).is_ok());
+        let response = json!({"targets": [{"properties": {"auth_password": MASK}}]});
+        assert!(check_volumes(&json!({}), &response).is_err());
+        assert!(check_volumes(&json!({"instance_info": {"image_source": "a"}}), &response).is_ok());
     }
 
     #[test]

@@ -10,7 +10,7 @@ mod records;
 
 use super::doctor::fetch;
 use super::screen::confirm;
-use super::{ClientError, Operator, error_text, list};
+use super::{AdminClient, ClientError, error_text, list};
 use baton_api::client::Client;
 use baton_config::tls::authorities;
 use baton_model::secret::Secret;
@@ -109,7 +109,7 @@ fn maintenance(node: &Value) -> Option<Value> {
 
 /// Detects an interrupted move. Returns `None` if there is none, or else the maintenance that the
 /// node was in before the move, if any.
-fn begun(node: &Value) -> Option<Option<Value>> {
+fn interrupted_move(node: &Value) -> Option<Option<Value>> {
     let rest = node["maintenance_reason"].as_str()?.strip_prefix(BEGUN)?;
     let reason = rest.strip_prefix(BEFORE);
     Some(reason.map(|reason| json!({"reason": reason})))
@@ -117,19 +117,19 @@ fn begun(node: &Value) -> Option<Option<Value>> {
 
 /// The clients and options of an import.
 pub(super) struct Move<'a> {
-    pub(super) ironic: Operator,
-    pub(super) baton: Operator,
+    pub(super) ironic: AdminClient,
+    pub(super) baton: AdminClient,
     /// `driver_info` with its passwords, by UUID.
     pub(super) secrets: BTreeMap<String, Value>,
     /// Number of nodes that are moved concurrently.
     pub(super) at_once: usize,
     /// Skip the confirmation prompt.
-    pub(super) is_sure: bool,
-    pub(super) tell: &'a dyn Fn(&str),
+    pub(super) skips_confirmation: bool,
+    pub(super) print: &'a dyn Fn(&str),
     pub(super) warn: &'a dyn Fn(&str),
 }
 
-impl Operator {
+impl AdminClient {
     /// Creates a client of Ironic's API.
     pub(super) fn of_ironic(ironic: &IronicArgs) -> Result<Self, ClientError> {
         let base = ironic.address.trim_end_matches('/');
@@ -153,8 +153,8 @@ impl Operator {
             client.authenticate_as(user, password.expose());
         }
         Ok(Self {
-            silent: format!("Ironic does not respond at {base}"),
-            needs_login: " Set OS_TOKEN, or OS_USERNAME and OS_PASSWORD, to credentials that this Ironic accepts.",
+            unreachable_message: format!("Ironic does not respond at {base}"),
+            login_advice: " Set OS_TOKEN, or OS_USERNAME and OS_PASSWORD, to credentials that this Ironic accepts.",
             lock_wait: LOCK_WAIT,
             client,
         })
@@ -167,19 +167,20 @@ impl Operator {
         self
     }
 
-    async fn until_it_rests(&self, node: &str) -> Result<Value, ClientError> {
-        let rests = |node: &Value| {
+    async fn wait_until_idle(&self, node: &str) -> Result<Value, ClientError> {
+        let is_idle = |node: &Value| {
             node["reservation"].is_null() && node["target_provision_state"].is_null()
         };
-        self.until(&format!("/v1/nodes/{node}"), LIMIT, rests).await
+        self.poll_until(&format!("/v1/nodes/{node}"), LIMIT, is_idle)
+            .await
     }
 
     /// Requests the provision action `verb`, and waits until the node is in `state`.
-    async fn bring(&self, node: &str, verb: &str, state: &str) -> Result<(), ClientError> {
+    async fn provision(&self, node: &str, verb: &str, state: &str) -> Result<(), ClientError> {
         let path = format!("/v1/nodes/{node}/states/provision");
-        self.ask(Method::PUT, &path, Some(json!({"target": verb})))
+        self.request(Method::PUT, &path, Some(json!({"target": verb})))
             .await?;
-        let shown = self.until_it_rests(node).await?;
+        let shown = self.wait_until_idle(node).await?;
         if shown["provision_state"] == state {
             return Ok(());
         }
@@ -191,9 +192,10 @@ impl Operator {
     /// other failure is an error.
     async fn has(&self, collection: &str, ident: &str) -> Result<bool, ClientError> {
         let path = format!("/v1/{collection}/{ident}");
-        let answered = self.client.send(Method::GET, &path, None).await;
-        let (status, answer) = answered.map_err(ClientError::because(self.silent.clone()))?;
-        match (status, error_text(&answer)) {
+        let result = self.client.send(Method::GET, &path, None).await;
+        let (status, body) =
+            result.map_err(ClientError::because(self.unreachable_message.clone()))?;
+        match (status, error_text(&body)) {
             (200, _) => Ok(true),
             (404, Some(_)) => Ok(false),
             (_, why) => Err(ClientError::new(why.unwrap_or_else(|| {
@@ -210,7 +212,7 @@ impl Operator {
         } else {
             Method::DELETE
         };
-        self.ask(method, &path, body).await.map(drop)
+        self.request(method, &path, body).await.map(drop)
     }
 }
 
@@ -299,21 +301,21 @@ impl Move<'_> {
             "{lost} of {} machines have switch ports that baton would not manage: move them?",
             nodes.len()
         );
-        let is_asked = lost > 0 && !is_trial && !self.is_sure;
+        let is_asked = lost > 0 && !is_trial && !self.skips_confirmation;
         if is_asked && !confirm(&question) {
             return Err(ClientError::new("nothing was changed"));
         }
-        self.share(is_trial).await?;
+        self.copy_shared_records(is_trial).await?;
         let each = async |node: &Value| {
-            let told = if node["maintenance_reason"] == REASON {
+            let result = if node["maintenance_reason"] == REASON {
                 let here = self.unchanged(node).await;
                 here.map(|_| vec!["already moved".to_owned()])
             } else if is_trial {
                 self.preview(node).await.map(|draft| draft.notes)
             } else {
-                self.take_anew(node).await
+                self.restart_move(node).await
             };
-            let notes = told.map_err(|error| format!("cannot be moved: {error}"))?;
+            let notes = result.map_err(|error| format!("cannot be moved: {error}"))?;
             let state = node["provision_state"].as_str().unwrap_or_default();
             let notes: String = notes.iter().map(|note| format!("; {note}")).collect();
             Ok(format!("{state}{notes}"))
@@ -347,7 +349,7 @@ impl Move<'_> {
     ) -> Result<(), ClientError> {
         let (all, mut succeeded, mut failed) = (nodes.len(), 0, 0);
         let begun = Instant::now();
-        let mut told_at = begun;
+        let mut reported_at = begun;
         let each = &each;
         let results = stream::iter(nodes)
             .map(|node| async move { (name(node), each(node).await) })
@@ -355,18 +357,18 @@ impl Move<'_> {
         let mut results = std::pin::pin!(results);
         while let Some((name, result)) = results.next().await {
             match result {
-                Ok(told) => {
+                Ok(message) => {
                     succeeded += 1;
-                    (self.tell)(&format!("{name}: {told}"));
+                    (self.print)(&format!("{name}: {message}"));
                 }
                 Err(error) => {
                     failed += 1;
-                    (self.tell)(&format!("{name}: {error}"));
+                    (self.print)(&format!("{name}: {error}"));
                 }
             }
             let ended = succeeded + failed;
-            if told_at.elapsed() >= PROGRESS_EVERY && ended < all {
-                told_at = Instant::now();
+            if reported_at.elapsed() >= PROGRESS_EVERY && ended < all {
+                reported_at = Instant::now();
                 let left = begun.elapsed().as_secs() * (all - ended) as u64 / ended as u64;
                 (self.warn)(&format!(
                     "{ended} of {all} nodes; about {} min left",
@@ -374,7 +376,7 @@ impl Move<'_> {
                 ));
             }
         }
-        (self.tell)(&format!("{succeeded} of {all} nodes {}", done[0]));
+        (self.print)(&format!("{succeeded} of {all} nodes {}", done[0]));
         if failed > 0 {
             let text = format!("{failed} of {all} nodes {}", done[1]);
             return Err(ClientError::new(text));
@@ -402,18 +404,18 @@ impl Move<'_> {
     }
 
     /// Moves one node, from the beginning if an earlier move was interrupted.
-    async fn take_anew(&self, node: &Value) -> Result<Vec<String>, ClientError> {
-        let Some(was) = begun(node) else {
-            return self.take(node).await;
+    async fn restart_move(&self, node: &Value) -> Result<Vec<String>, ClientError> {
+        let Some(was) = interrupted_move(node) else {
+            return self.move_node(node).await;
         };
         let uuid = node["uuid"].as_str().unwrap_or_default();
-        self.back(uuid, was).await?;
+        self.return_to_ironic(uuid, was).await?;
         let node = self.ironic.get(&format!("/v1/nodes/{uuid}")).await?;
-        self.take(&node).await
+        self.move_node(&node).await
     }
 
     /// Moves one node. On failure, returns the node to Ironic.
-    async fn take(&self, node: &Value) -> Result<Vec<String>, ClientError> {
+    async fn move_node(&self, node: &Value) -> Result<Vec<String>, ClientError> {
         let uuid = node["uuid"].as_str().unwrap_or_default();
         let was = maintenance(node);
         if node["fault"].is_string() {
@@ -427,10 +429,10 @@ impl Move<'_> {
         let taken = async {
             // Read the node again once it is idle: it may have been deployed since the list was
             // read.
-            let node = self.ironic.until_it_rests(uuid).await?;
+            let node = self.ironic.wait_until_idle(uuid).await?;
             let draft = self.draft(&node).await?;
             self.create(&node, draft.node).await?;
-            self.bring(&node).await?;
+            self.restore_state(&node).await?;
             self.allocate(&node).await?;
             if was.is_some() {
                 self.baton.maintain(uuid, was.clone()).await?;
@@ -443,7 +445,7 @@ impl Move<'_> {
             Ok(notes) => return Ok(notes),
             Err(error) => error,
         };
-        match self.back(uuid, was).await {
+        match self.return_to_ironic(uuid, was).await {
             Ok(()) => {
                 let error = error.to_string();
                 let error = error.trim_end_matches('.');
@@ -457,12 +459,12 @@ impl Move<'_> {
 
     /// Deletes the node in baton. In Ironic, ends the maintenance or restores the previous one,
     /// `was`.
-    async fn back(&self, uuid: &str, was: Option<Value>) -> Result<(), ClientError> {
+    async fn return_to_ironic(&self, uuid: &str, was: Option<Value>) -> Result<(), ClientError> {
         if self.baton.has("nodes", uuid).await? {
             let reason = json!({"reason": "moved to Ironic"});
             self.baton.maintain(uuid, Some(reason)).await?;
             let path = format!("/v1/nodes/{uuid}");
-            self.baton.ask(Method::DELETE, &path, None).await?;
+            self.baton.request(Method::DELETE, &path, None).await?;
         }
         self.ironic.maintain(uuid, was).await
     }
@@ -470,7 +472,9 @@ impl Move<'_> {
     /// Returns the moved nodes that are named in `wanted` to Ironic, or all if it is empty.
     pub(super) async fn undo(&self, wanted: &[String]) -> Result<(), ClientError> {
         let mut nodes = self.nodes(wanted).await?;
-        nodes.retain(|node| node["maintenance_reason"] == REASON || begun(node).is_some());
+        nodes.retain(|node| {
+            node["maintenance_reason"] == REASON || interrupted_move(node).is_some()
+        });
         let each = async |node: &Value| {
             let given = self.give_back(node).await;
             given.map_err(|error| format!("stays with baton: {error}"))?;
@@ -482,24 +486,29 @@ impl Move<'_> {
 
     async fn give_back(&self, node: &Value) -> Result<(), ClientError> {
         let uuid = node["uuid"].as_str().unwrap_or_default();
-        if let Some(was) = begun(node) {
-            return self.back(uuid, was).await;
+        if let Some(was) = interrupted_move(node) {
+            return self.return_to_ironic(uuid, was).await;
         }
         let mut was = None;
         // Ironic must not consider a machine free on which baton has deployed an instance.
         if self.baton.has("nodes", uuid).await? {
             let here = self.unchanged(node).await?;
-            self.tell_power(uuid, &here, node).await?;
+            self.update_ironic_power_state(uuid, &here, node).await?;
             // Keep the maintenance: a technician may be working on the machine.
             was = maintenance(&here);
         }
-        self.back(uuid, was).await
+        self.return_to_ironic(uuid, was).await
     }
 
     /// Updates Ironic's recorded power state, which its power sync would otherwise restore. When
     /// Ironic gets a request for the state that the machine already has, it records the state and
     /// sends no command.
-    async fn tell_power(&self, uuid: &str, here: &Value, there: &Value) -> Result<(), ClientError> {
+    async fn update_ironic_power_state(
+        &self,
+        uuid: &str,
+        here: &Value,
+        there: &Value,
+    ) -> Result<(), ClientError> {
         let (state, recorded) = (&here["power_state"], &there["power_state"]);
         if state == recorded || state.is_null() || recorded.is_null() {
             return Ok(());
@@ -511,8 +520,8 @@ impl Move<'_> {
                 format!("/v1/nodes/{uuid}/states/power"),
                 json!({"target": state}),
             );
-            self.ironic.ask(Method::PUT, &path, Some(body)).await?;
-            if self.ironic.until_it_rests(uuid).await?["power_state"] == *state {
+            self.ironic.request(Method::PUT, &path, Some(body)).await?;
+            if self.ironic.wait_until_idle(uuid).await?["power_state"] == *state {
                 return Ok(());
             }
         }
@@ -539,7 +548,7 @@ impl Move<'_> {
 
     /// Brings the new node to the provision state that it had in Ironic. The machine is only read,
     /// never changed.
-    async fn bring(&self, node: &Value) -> Result<(), ClientError> {
+    async fn restore_state(&self, node: &Value) -> Result<(), ClientError> {
         let uuid = node["uuid"].as_str().unwrap_or_default();
         let state = node["provision_state"].as_str().unwrap_or_default();
         if state == "enroll" {
@@ -548,15 +557,15 @@ impl Move<'_> {
         let path = format!("/v1/nodes/{uuid}");
         let set = |key: &str, value: &Value| {
             let patch = json!([{"op": "add", "path": format!("/{key}"), "value": value}]);
-            self.baton.ask(Method::PATCH, &path, Some(patch))
+            self.baton.request(Method::PATCH, &path, Some(patch))
         };
-        self.baton.bring(uuid, "manage", "manageable").await?;
+        self.baton.provision(uuid, "manage", "manageable").await?;
         match state {
-            "active" => self.baton.bring(uuid, "adopt", "active").await?,
+            "active" => self.baton.provision(uuid, "adopt", "active").await?,
             "available" => {
                 // Ironic already cleaned the machine when the node became available.
                 set("automated_clean", &Value::Bool(false)).await?;
-                self.baton.bring(uuid, "provide", "available").await?;
+                self.baton.provision(uuid, "provide", "available").await?;
                 set("automated_clean", &node["automated_clean"]).await?;
             }
             _ => {}
@@ -586,7 +595,7 @@ mod tests {
                 "HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
             peer.write_all(answer.as_bytes()).unwrap();
         });
-        let ironic = Operator::of_ironic(&IronicArgs {
+        let ironic = AdminClient::of_ironic(&IronicArgs {
             address,
             os_cacert: None,
             os_token: None,
@@ -595,8 +604,8 @@ mod tests {
         });
         let refused = ironic.unwrap().get("/v1/nodes").await.unwrap_err();
         answer.join().unwrap();
-        let told = refused.to_string();
-        assert!(told.contains("OS_TOKEN"), "{told}");
-        assert!(!told.contains("[admin]"), "{told}");
+        let message = refused.to_string();
+        assert!(message.contains("OS_TOKEN"), "{message}");
+        assert!(!message.contains("[admin]"), "{message}");
     }
 }

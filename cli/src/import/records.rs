@@ -94,7 +94,7 @@ const SHARED: [(&str, &str, &[&str]); 3] = [
 impl Move<'_> {
     /// Copies the shared records that baton lacks. A refused record causes a warning and does not
     /// stop the import of nodes.
-    pub(super) async fn share(&self, is_trial: bool) -> Result<(), ClientError> {
+    pub(super) async fn copy_shared_records(&self, is_trial: bool) -> Result<(), ClientError> {
         for (collection, word, keys) in SHARED {
             let path = format!("/v1/{collection}?detail=true");
             // An older Ironic lacks some of these collections.
@@ -127,7 +127,7 @@ impl Move<'_> {
                 } else {
                     "were copied"
                 };
-                (self.tell)(&format!("{word}s that {done}: {copied}"));
+                (self.print)(&format!("{word}s that {done}: {copied}"));
             }
         }
         Ok(())
@@ -159,7 +159,7 @@ impl Move<'_> {
         }
         let traits = json!({"traits": node["traits"]});
         let path = format!("/v1/nodes/{uuid}/traits");
-        self.baton.ask(Method::PUT, &path, Some(traits)).await?;
+        self.baton.request(Method::PUT, &path, Some(traits)).await?;
         Ok(())
     }
 

@@ -1,9 +1,9 @@
 //! `baton power` with a conductor of a version without bulk actions, as during an upgrade: one
 //! request for each machine.
 
-use super::super::batch::Pace;
+use super::super::batch::BatchLimits;
 use super::super::nodes::Node;
-use super::{ClientError, Operator, Plan, PowerAction, preview_of};
+use super::{AdminClient, ClientError, Plan, PowerAction, preview_of};
 use hyper::Method;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -11,16 +11,16 @@ use std::time::Duration;
 /// Timeout for one machine. Large servers need minutes for a restart.
 const LIMIT: Duration = Duration::from_secs(900);
 
-impl Operator {
+impl AdminClient {
     /// Switches one machine, and waits until it has the target power state.
     async fn switch(&self, name: &str, action: PowerAction) -> Result<(), ClientError> {
         let path = format!("/v1/nodes/{name}/states");
         let request = action.request();
         let body = json!({"target": request.as_str()});
-        self.ask(Method::PUT, &format!("{path}/power"), Some(body))
+        self.request(Method::PUT, &format!("{path}/power"), Some(body))
             .await?;
-        let rests = |states: &Value| states["target_power_state"].is_null();
-        let states = self.until(&path, LIMIT, rests).await?;
+        let is_done = |states: &Value| states["target_power_state"].is_null();
+        let states = self.poll_until(&path, LIMIT, is_done).await?;
         if states["power_state"] == request.target().as_str() {
             return Ok(());
         }
@@ -32,14 +32,14 @@ impl Operator {
     pub(super) async fn power_by_node(
         &self,
         plan: &Plan,
-        tell: &dyn Fn(&str),
+        print: &dyn Fn(&str),
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
         let mut nodes = self.selected(&plan.select, warn).await?;
-        let (all, mut pace) = (nodes.len(), plan.pace);
+        let (all, mut pace) = (nodes.len(), plan.limits);
         if plan.is_emergency {
             warn("this conductor runs an older version: locked machines will not be switched");
-            pace = Pace {
+            pace = BatchLimits {
                 failures_max: usize::MAX,
                 ..pace
             };
@@ -49,10 +49,10 @@ impl Operator {
         }
         let mut preview = preview_of(&nodes);
         preview["skipped"] = (all - nodes.len()).into();
-        if !plan.review(&preview, tell, warn)? {
+        if !plan.review(&preview, print, warn)? {
             return Ok(());
         }
         let switch = async |node: &Node| self.switch(&node.name, plan.action).await;
-        pace.run(&nodes, switch, tell).await
+        pace.run(&nodes, switch, print).await
     }
 }

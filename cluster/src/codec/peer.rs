@@ -43,7 +43,7 @@ pub struct Process {
     pub starts: StartCount,
     /// A random number chosen at process start. Distinguishes two processes with the same start
     /// count.
-    pub life: u64,
+    pub nonce: u64,
     /// The index of the last log entry on disk when the process started.
     pub log_end: u64,
     /// The feature level of its version.
@@ -56,7 +56,7 @@ impl Process {
     pub const fn non_member() -> Self {
         Self {
             starts: StartCount(0),
-            life: 0,
+            nonce: 0,
             log_end: 0,
             level: LEVEL,
         }
@@ -85,7 +85,7 @@ pub struct Hello {
 
 /// The response to a [`Hello`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Welcome {
+pub enum HelloResponse {
     /// The connection is accepted, and requests may follow.
     Accepted {
         /// The id of the responding conductor.
@@ -161,7 +161,7 @@ impl TryFrom<Append> for AppendEntriesRequest<TypeConfig> {
 
 /// The response to an [`Append`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Appended {
+pub enum AppendResult {
     /// All entries are on disk.
     All,
     /// The entries up to this log id are on disk.
@@ -172,7 +172,7 @@ pub enum Appended {
     HigherVote(VoteRec),
 }
 
-impl From<AppendEntriesResponse<TypeConfig>> for Appended {
+impl From<AppendEntriesResponse<TypeConfig>> for AppendResult {
     fn from(response: AppendEntriesResponse<TypeConfig>) -> Self {
         match response {
             AppendEntriesResponse::Success => Self::All,
@@ -183,26 +183,26 @@ impl From<AppendEntriesResponse<TypeConfig>> for Appended {
     }
 }
 
-impl From<Appended> for AppendEntriesResponse<TypeConfig> {
-    fn from(appended: Appended) -> Self {
+impl From<AppendResult> for AppendEntriesResponse<TypeConfig> {
+    fn from(appended: AppendResult) -> Self {
         match appended {
-            Appended::All => Self::Success,
-            Appended::UpTo(id) => Self::PartialSuccess(id.map(Into::into)),
-            Appended::Conflict => Self::Conflict,
-            Appended::HigherVote(vote) => Self::HigherVote(vote.into()),
+            AppendResult::All => Self::Success,
+            AppendResult::UpTo(id) => Self::PartialSuccess(id.map(Into::into)),
+            AppendResult::Conflict => Self::Conflict,
+            AppendResult::HigherVote(vote) => Self::HigherVote(vote.into()),
         }
     }
 }
 
 /// Raft's `RequestVote` request; also used for pre-votes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct AskVote {
+pub struct RequestVote {
     vote: VoteRec,
     last: Option<LogIdRec>,
     leadership_transfer: bool,
 }
 
-impl AskVote {
+impl RequestVote {
     /// Whether the election is a leadership transfer, in which case voters do not wait for the
     /// leader lease to expire.
     pub(crate) const fn waives_lease(&self) -> bool {
@@ -210,7 +210,7 @@ impl AskVote {
     }
 }
 
-impl From<VoteRequest<TypeConfig>> for AskVote {
+impl From<VoteRequest<TypeConfig>> for RequestVote {
     fn from(request: VoteRequest<TypeConfig>) -> Self {
         Self {
             vote: request.vote.into(),
@@ -220,19 +220,19 @@ impl From<VoteRequest<TypeConfig>> for AskVote {
     }
 }
 
-impl From<AskVote> for VoteRequest<TypeConfig> {
-    fn from(ask: AskVote) -> Self {
+impl From<RequestVote> for VoteRequest<TypeConfig> {
+    fn from(request: RequestVote) -> Self {
         Self {
-            vote: ask.vote.into(),
-            last_log_id: ask.last.map(Into::into),
-            leadership_transfer: ask.leadership_transfer,
+            vote: request.vote.into(),
+            last_log_id: request.last.map(Into::into),
+            leadership_transfer: request.leadership_transfer,
         }
     }
 }
 
-/// The response to a vote request ([`AskVote`]).
+/// The response to a vote request ([`RequestVote`]).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Voted {
+pub struct VoteResult {
     vote: VoteRec,
     granted: bool,
     last: Option<LogIdRec>,
@@ -240,7 +240,7 @@ pub struct Voted {
     pub(crate) lease_kept: bool,
 }
 
-impl Voted {
+impl VoteResult {
     /// Converts openraft's response. `lease_kept` is whether the voter honoured the lease of the
     /// previous leader.
     pub(crate) fn new(response: VoteResponse<TypeConfig>, lease_kept: bool) -> Self {
@@ -253,8 +253,8 @@ impl Voted {
     }
 }
 
-impl From<Voted> for VoteResponse<TypeConfig> {
-    fn from(voted: Voted) -> Self {
+impl From<VoteResult> for VoteResponse<TypeConfig> {
+    fn from(voted: VoteResult) -> Self {
         Self {
             vote: voted.vote.into(),
             vote_granted: voted.granted,
@@ -294,7 +294,7 @@ impl From<Transfer> for TransferLeaderRequest<TypeConfig> {
 
 /// The response to a [`Transfer`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Transferred {
+pub enum TransferResult {
     /// The receiver accepted; if it is the target, it starts an election now.
     Accepted,
     /// The receiver's vote differs from the vote in the request.
@@ -313,7 +313,7 @@ pub enum Transferred {
     },
 }
 
-impl From<TransferLeaderResponse<TypeConfig>> for Transferred {
+impl From<TransferLeaderResponse<TypeConfig>> for TransferResult {
     fn from(response: TransferLeaderResponse<TypeConfig>) -> Self {
         match response {
             Ok(()) => Self::Accepted,
@@ -329,20 +329,22 @@ impl From<TransferLeaderResponse<TypeConfig>> for Transferred {
     }
 }
 
-impl From<Transferred> for TransferLeaderResponse<TypeConfig> {
-    fn from(transferred: Transferred) -> Self {
+impl From<TransferResult> for TransferLeaderResponse<TypeConfig> {
+    fn from(transferred: TransferResult) -> Self {
         match transferred {
-            Transferred::Accepted => Ok(()),
-            Transferred::VoteChanged { expected, actual } => {
+            TransferResult::Accepted => Ok(()),
+            TransferResult::VoteChanged { expected, actual } => {
                 Err(TransferLeaderError::VoteChanged {
                     expected: expected.into(),
                     actual: actual.into(),
                 })
             }
-            Transferred::Behind { expected, actual } => Err(TransferLeaderError::LogNotFlushed {
-                expected: expected.map(Into::into),
-                actual: actual.map(Into::into),
-            }),
+            TransferResult::Behind { expected, actual } => {
+                Err(TransferLeaderError::LogNotFlushed {
+                    expected: expected.map(Into::into),
+                    actual: actual.map(Into::into),
+                })
+            }
         }
     }
 }
@@ -388,7 +390,7 @@ pub struct Founder {
 
 /// The data that a founder sends to the other founders before the cluster exists.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Card {
+pub struct FounderInfo {
     /// The sender's id in `cluster.peers`.
     pub conductor: RaftId,
     /// The sender's host name, address and random number.
@@ -400,7 +402,7 @@ pub struct Card {
 
 /// A member's view of its cluster, sent in response to `Request::Look`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Standing {
+pub struct ClusterInfo {
     /// The id of the cluster.
     pub cluster: Uuid,
     /// The id of the responding member.
@@ -420,10 +422,10 @@ pub struct Standing {
 pub enum Request {
     /// See [`Append`].
     Append(Append),
-    /// See [`AskVote`].
-    Vote(AskVote),
+    /// See [`RequestVote`].
+    Vote(RequestVote),
     /// A pre-vote: asks whether the receiver would grant this vote.
-    PreVote(AskVote),
+    PreVote(RequestVote),
     /// See [`Transfer`].
     Transfer(Transfer),
     /// See [`SnapshotHead`].
@@ -467,7 +469,7 @@ pub enum Request {
     /// A conductor renews its session at the leader.
     Renew(Session),
     /// Discovery: asks the receiver to identify itself. A founder includes its `FounderInfo`.
-    Look(Option<Card>),
+    Look(Option<FounderInfo>),
     /// Reserves an id under which a non-member can join. The cluster does not store for which
     /// conductor.
     Reserve(Member),
@@ -475,7 +477,7 @@ pub enum Request {
 
 /// The reason why a request that only the leader handles did not succeed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum NotDone {
+pub enum LeaderError {
     /// The receiver is not the leader. Contains the leader, if the receiver knows it.
     NotLeader(Option<RaftId>),
     /// The request may have been carried out, for example if the leader changed before the commit.
@@ -490,11 +492,11 @@ pub enum NotDone {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Response {
     /// To [`Request::Append`].
-    Append(Appended),
+    Append(AppendResult),
     /// To [`Request::Vote`] and [`Request::PreVote`].
-    Vote(Voted),
+    Vote(VoteResult),
     /// To [`Request::Transfer`].
-    Transfer(Transferred),
+    Transfer(TransferResult),
     /// To [`Request::SnapshotBegin`] and [`Request::SnapshotPart`].
     SnapshotGoOn,
     /// To [`Request::SnapshotEnd`]: the receiver's vote.
@@ -522,7 +524,7 @@ pub enum Response {
         id: RaftId,
     },
     /// A request that only the leader handles did not succeed.
-    NotDone(NotDone),
+    NotDone(LeaderError),
     /// The receiver cannot handle the request: its Raft instance has stopped, or the request is
     /// invalid.
     Failed(String),
@@ -531,15 +533,15 @@ pub enum Response {
     /// To `Request::Renew`: the session has ended, and the conductor must start a new session.
     SessionOver,
     /// To [`Request::Look`], from a founder before the cluster exists.
-    Card(Card),
+    Card(FounderInfo),
     /// To [`Request::Look`], from a member.
-    Standing(Standing),
+    Standing(ClusterInfo),
 }
 
 /// The body of a [`Request::Call`]: a request that is unrelated to Raft. Add new variants at the
 /// end, because members of two versions communicate during an upgrade.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum PeerQuestion {
+pub(crate) enum PeerCall {
     /// A request for a node that the receiver owns.
     Node(Forwarded),
     /// Requests a report on how fresh the power states of the receiver's nodes are.

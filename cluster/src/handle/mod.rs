@@ -13,11 +13,10 @@ pub(crate) use self::barrier::WAITING_MAX as READERS_MAX;
 pub(crate) use self::proposals::WAITING_MAX as PROPOSALS_MAX;
 
 use self::barrier::Reader;
-use self::proposals::{Asker, Waiting};
+use self::proposals::{ProposalCaller, QueuedProposal};
 use self::window::Window;
-use crate::answers::Answers;
 use crate::codec::level_of;
-use crate::codec::peer::{MembershipChange, NotDone, Purpose, Request, Response};
+use crate::codec::peer::{LeaderError, MembershipChange, Purpose, Request, Response};
 use crate::codec::state::encode_proposal;
 use crate::error::ClusterError;
 use crate::kv::Store;
@@ -25,11 +24,12 @@ use crate::kv::writer::{Fatal, FatalSender};
 use crate::peer::Local;
 use crate::peer::link::LinkError;
 use crate::peer::transport::Transport;
+use crate::peer_service::PeerService;
 use crate::raft::core::{Raft, address_of};
 use crate::raft::network::Peers;
 use crate::raft::types::{Member, RaftId};
 use crate::sessions::SessionBook;
-use crate::storage::Vault;
+use crate::storage::LockedStorage;
 use crate::watch;
 use baton_model::command::{Command, Proposal, ProposalId, Reply};
 use baton_model::env::Env;
@@ -62,11 +62,11 @@ const ATTEMPT_LIMIT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// How long a stopping leader waits for the leadership transfer, which takes about 16 ms.
-const HAND_OVER_LIMIT: Duration = Duration::from_secs(1);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Delay between two leadership transfer requests. A lagging successor needs a few round trips to
 /// catch up.
-const HAND_OVER_PAUSE: Duration = Duration::from_millis(200);
+const TRANSFER_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Timeout of a membership change. A new member must catch up first, possibly from a snapshot.
 pub(crate) const MEMBERSHIP_LIMIT: Duration = Duration::from_secs(180);
@@ -82,18 +82,18 @@ pub(crate) struct Inner {
     pub(crate) member: Member,
     pub(crate) view: StateView,
     pub(crate) applied: watch::Receiver<u64>,
-    pub(crate) answers: Arc<Answers>,
+    pub(crate) service: Arc<PeerService>,
     pub(crate) peers: Peers,
     pub(crate) store: Store,
     pub(crate) fatal: FatalSender,
     pub(crate) tasks: TaskTracker,
     pub(crate) stop: CancellationToken,
     pub(crate) env: Env,
-    pub(crate) patience: Duration,
+    pub(crate) request_timeout: Duration,
     pub(crate) window: Window,
     pub(crate) readers: mpsc::Sender<Reader>,
-    pub(crate) proposals: mpsc::Sender<Waiting>,
-    pub(crate) vault: Arc<Vault>,
+    pub(crate) proposals: mpsc::Sender<QueuedProposal>,
+    pub(crate) vault: Arc<LockedStorage>,
     pub(crate) vitals: Vitals,
     /// Whether an operator wants this conductor to leave.
     pub(crate) leaving: watch::Sender<bool>,
@@ -103,10 +103,10 @@ impl Inner {
     /// Spawns a task that must run as long as the member. The process exits if the task ends.
     pub(crate) fn start(
         &self,
-        what: &'static str,
-        life: impl Future<Output = ()> + Send + 'static,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
     ) {
-        self.tasks.spawn(self.vitals.keep(what, life));
+        self.tasks.spawn(self.vitals.keep(name, task));
     }
 }
 
@@ -128,15 +128,15 @@ enum Attempt {
     Refused(String),
 }
 
-fn retry_or_not(not_done: NotDone) -> Attempt {
-    match not_done {
-        NotDone::NotLeader(Some(leader)) => {
+fn attempt_from_error(error: LeaderError) -> Attempt {
+    match error {
+        LeaderError::NotLeader(Some(leader)) => {
             Attempt::Retry(Some(leader), format!("conductor {leader} leads now"))
         }
-        NotDone::NotLeader(None) => Attempt::Retry(None, "there is no leader".to_owned()),
-        NotDone::Unknown(reason) => Attempt::Maybe(reason),
-        NotDone::Refused(reason) => Attempt::Refused(reason),
-        NotDone::Wait(reason) => Attempt::Retry(None, reason),
+        LeaderError::NotLeader(None) => Attempt::Retry(None, "there is no leader".to_owned()),
+        LeaderError::Unknown(reason) => Attempt::Maybe(reason),
+        LeaderError::Refused(reason) => Attempt::Refused(reason),
+        LeaderError::Wait(reason) => Attempt::Retry(None, reason),
     }
 }
 
@@ -145,7 +145,7 @@ impl Cluster {
     pub(crate) fn new(
         inner: Inner,
         readers: mpsc::Receiver<Reader>,
-        proposals: mpsc::Receiver<Waiting>,
+        proposals: mpsc::Receiver<QueuedProposal>,
     ) -> Self {
         let inner = Arc::new(inner);
         let (me, stop) = (Arc::downgrade(&inner), &inner.stop);
@@ -167,7 +167,7 @@ impl Cluster {
     }
 
     pub(crate) fn session_book(&self) -> Arc<SessionBook> {
-        self.0.answers.sessions.clone()
+        self.0.service.sessions.clone()
     }
 
     pub(crate) const fn from_inner(inner: Arc<Inner>) -> Self {
@@ -269,32 +269,32 @@ impl Cluster {
 
     /// Sends `request` to the leader, which may be this member. Retries until the leader responds
     /// or refuses, or `timeout` has passed.
-    pub(crate) async fn ask_leader(
+    pub(crate) async fn call_leader(
         &self,
-        patience: Duration,
+        timeout: Duration,
         request: &Request,
     ) -> Result<Response, Failure> {
-        let deadline = Instant::now() + patience;
-        let mut maybe = false;
+        let deadline = Instant::now() + timeout;
+        let mut maybe_applied = false;
         let mut last = "there is no leader".to_owned();
         let mut hint = None;
         loop {
             if let Some(leader) = hint.take().or_else(|| self.leader_id()) {
-                let limit = ATTEMPT_LIMIT.max(patience / 2);
+                let limit = ATTEMPT_LIMIT.max(timeout / 2);
                 let until = deadline.min(Instant::now() + limit);
-                match self.ask_once(leader, until, request).await {
+                match self.call_leader_once(leader, until, request).await {
                     Attempt::Done(response) => return Ok(response),
                     Attempt::Retry(leader, reason) => {
                         hint = leader;
                         last = reason;
                     }
                     Attempt::Maybe(reason) => {
-                        maybe = true;
+                        maybe_applied = true;
                         last = reason;
                     }
                     Attempt::Refused(reason) => {
                         return Err(Failure {
-                            maybe,
+                            maybe_applied,
                             refused: true,
                             reason,
                         });
@@ -304,7 +304,7 @@ impl Cluster {
             let now = Instant::now();
             if now >= deadline || self.0.stop.is_cancelled() {
                 return Err(Failure {
-                    maybe,
+                    maybe_applied,
                     refused: false,
                     reason: last,
                 });
@@ -313,16 +313,21 @@ impl Cluster {
         }
     }
 
-    async fn ask_once(&self, leader: RaftId, until: Instant, request: &Request) -> Attempt {
+    async fn call_leader_once(
+        &self,
+        leader: RaftId,
+        deadline: Instant,
+        request: &Request,
+    ) -> Attempt {
         let inner = &*self.0;
         let response = if leader == inner.local.id {
-            let answer = inner.answers.answer_self(request.clone());
-            timeout_at(until, answer)
+            let handled = inner.service.handle_local(request.clone());
+            timeout_at(deadline, handled)
                 .await
                 .map_err(|_| Attempt::Maybe("the quorum did not confirm it in time".to_owned()))
         } else if let Some(address) = address_of(&inner.raft, leader) {
             let link = inner.peers.link(leader, &address, Purpose::Call);
-            link.ask(request, until - Instant::now())
+            link.request(request, deadline - Instant::now())
                 .await
                 .map_err(|error| {
                     let reason = error.to_string();
@@ -336,7 +341,7 @@ impl Cluster {
             Err(Attempt::Retry(None, reason))
         };
         match response {
-            Ok(Response::NotDone(not_done)) => retry_or_not(not_done),
+            Ok(Response::NotDone(not_done)) => attempt_from_error(not_done),
             Ok(Response::Failed(reason)) => Attempt::Maybe(reason),
             Ok(response) => Attempt::Done(response),
             Err(attempt) => attempt,
@@ -351,21 +356,21 @@ impl Cluster {
     /// [`ProposeError::Unknown`] otherwise.
     pub async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {
         let inner = &*self.0;
-        let deadline = Instant::now() + inner.patience;
+        let deadline = Instant::now() + inner.request_timeout;
         let unavailable = |reason: &str| ProposeError::Unavailable {
             reason: reason.into(),
         };
         let unknown = |reason: String| ProposeError::Unknown {
             reason: reason.into(),
         };
-        let seat = timeout_at(deadline, inner.window.enter())
+        let slot = timeout_at(deadline, inner.window.enter())
             .await
             .map_err(|_| unavailable("too many changes in progress"))?;
         let proposal = Proposal {
             id: ProposalId {
                 conductor: self.conductor(),
                 starts: inner.local.process.starts,
-                seq: seat.seq,
+                seq: slot.seq,
             },
             at: inner.env.clock.wall(),
             command,
@@ -384,18 +389,18 @@ impl Cluster {
             )));
         }
         let stopping = "this conductor is stopping";
-        let (outcome, answer) = oneshot::channel();
-        let waiting = Waiting {
+        let (outcome, receiver) = oneshot::channel();
+        let waiting = QueuedProposal {
             frame,
             deadline,
-            asker: Asker { outcome, seat },
+            caller: ProposalCaller { outcome, slot },
         };
         inner
             .proposals
             .send(waiting)
             .await
             .map_err(|_| unavailable(stopping))?;
-        let (index, reply) = answer.await.map_err(|_| unknown(stopping.to_owned()))??;
+        let (index, reply) = receiver.await.map_err(|_| unknown(stopping.to_owned()))??;
         let mut applied = inner.applied.clone();
         // The leader has applied the entry; wait until this member has applied it too.
         timeout_at(
@@ -435,12 +440,12 @@ impl Cluster {
     /// index is applied locally.
     pub(crate) async fn read_round(&self) -> Result<(), ProposeError> {
         let inner = &*self.0;
-        let deadline = Instant::now() + inner.patience;
+        let deadline = Instant::now() + inner.request_timeout;
         let unavailable = |reason: String| ProposeError::Unavailable {
             reason: reason.into(),
         };
         let response = self
-            .ask_leader(inner.patience, &Request::ReadIndex)
+            .call_leader(inner.request_timeout, &Request::ReadIndex)
             .await
             // A read has no side effects, so its failure is never `Unknown`.
             .map_err(|failure| unavailable(failure.reason))?;
@@ -471,7 +476,7 @@ impl Cluster {
         change: MembershipChange,
     ) -> BoxFuture<'_, Result<(), ClusterError>> {
         Box::pin(async move {
-            self.ask_leader(MEMBERSHIP_LIMIT, &Request::Membership(change))
+            self.call_leader(MEMBERSHIP_LIMIT, &Request::Membership(change))
                 .await?;
             Ok(())
         })
@@ -483,18 +488,18 @@ impl Cluster {
     /// [`ClusterError::Refused`] if `to` is not a voter, [`ClusterError::Unconfirmed`] if it did
     /// not become the leader.
     pub fn transfer_leader(&self, to: ConductorId) -> BoxFuture<'_, Result<(), ClusterError>> {
-        Box::pin(async move { self.hand_over(to.0, self.0.patience).await })
+        Box::pin(async move { self.transfer_and_wait(to.0, self.0.request_timeout).await })
     }
 
-    async fn hand_over(&self, to: RaftId, limit: Duration) -> Result<(), ClusterError> {
+    async fn transfer_and_wait(&self, to: RaftId, limit: Duration) -> Result<(), ClusterError> {
         let deadline = Instant::now() + limit;
         let mut metrics = self.0.raft.metrics();
         while self.leader_id() != Some(to) {
             // A transfer request is cheap and may have no effect, so it is repeated until
             // leadership has moved.
             let left = deadline.saturating_duration_since(Instant::now());
-            self.ask_leader(left, &Request::HandOver(to)).await?;
-            let pause = deadline.min(Instant::now() + HAND_OVER_PAUSE);
+            self.call_leader(left, &Request::HandOver(to)).await?;
+            let pause = deadline.min(Instant::now() + TRANSFER_RETRY_DELAY);
             let moved = async {
                 while metrics.borrow_watched().current_leader != Some(to) {
                     if metrics.changed().await.is_err() {
@@ -521,7 +526,7 @@ impl Cluster {
             inner.vitals.stopping();
             if self.leader_id() == Some(inner.local.id)
                 && let Some(successor) = self.successor()
-                && let Err(error) = self.hand_over(successor, HAND_OVER_LIMIT).await
+                && let Err(error) = self.transfer_and_wait(successor, TRANSFER_TIMEOUT).await
             {
                 tracing::info!(%error, "stopping as the leader without a successor; the other conductors will elect one");
             }
@@ -562,7 +567,7 @@ impl Cluster {
 /// The reason why `call_leader` failed.
 pub(crate) struct Failure {
     /// Whether the request may have been carried out nevertheless.
-    pub(crate) maybe: bool,
+    pub(crate) maybe_applied: bool,
     /// Trying again would not help.
     pub(crate) refused: bool,
     pub(crate) reason: String,
@@ -571,7 +576,7 @@ pub(crate) struct Failure {
 impl From<Failure> for ProposeError {
     fn from(failure: Failure) -> Self {
         let reason = failure.reason.into();
-        if failure.maybe {
+        if failure.maybe_applied {
             Self::Unknown { reason }
         } else {
             Self::Unavailable { reason }

@@ -5,7 +5,7 @@
 //! depends on its content, so batching is what makes throughput grow with the number of writers. A
 //! single proposal is sent immediately.
 
-use super::window::Seat;
+use super::window::WindowSlot;
 use super::{Cluster, Failure, Inner};
 use crate::codec::blob::Blob;
 use crate::codec::peer::{Request, Response};
@@ -32,26 +32,26 @@ const ENTRIES_IN_FLIGHT: usize = 2;
 const ENTRY_BYTES: usize = 64 << 10;
 
 /// An encoded proposal in the queue, with its caller.
-pub(crate) struct Waiting {
+pub(crate) struct QueuedProposal {
     pub(crate) frame: Vec<u8>,
     pub(crate) deadline: Instant,
-    pub(crate) asker: Asker,
+    pub(crate) caller: ProposalCaller,
 }
 
 /// The reply channel and the sequence number of a proposal. The caller may stop waiting while the
 /// proposal is still retried.
-pub(crate) struct Asker {
+pub(crate) struct ProposalCaller {
     pub(crate) outcome: oneshot::Sender<Outcome>,
-    pub(crate) seat: Seat,
+    pub(crate) slot: WindowSlot,
 }
 
-impl Asker {
+impl ProposalCaller {
     /// Sends the outcome to the caller and releases the sequence number. The proposal is not
     /// retried after this.
-    fn answer(self, outcome: Outcome) {
+    fn complete(self, outcome: Outcome) {
         // The caller may have stopped waiting.
         drop(self.outcome.send(outcome));
-        drop(self.seat);
+        drop(self.slot);
     }
 }
 
@@ -62,44 +62,44 @@ pub(crate) type Outcome = Result<(u64, Reply), ProposeError>;
 struct Batch {
     bytes: Vec<u8>,
     deadline: Instant,
-    askers: Vec<Asker>,
+    callers: Vec<ProposalCaller>,
 }
 
 impl Batch {
-    fn new(first: Waiting) -> Self {
+    fn new(first: QueuedProposal) -> Self {
         Self {
             bytes: first.frame,
             deadline: first.deadline,
-            askers: vec![first.asker],
+            callers: vec![first.caller],
         }
     }
 
     /// Adds `next` to the batch, or returns it if it does not fit.
-    fn add(&mut self, next: Waiting) -> Result<(), Waiting> {
-        if self.askers.len() >= Position::PLACES
+    fn add(&mut self, next: QueuedProposal) -> Result<(), QueuedProposal> {
+        if self.callers.len() >= Position::PLACES
             || self.bytes.len() + next.frame.len() > ENTRY_BYTES
         {
             return Err(next);
         }
         self.bytes.extend(next.frame);
         self.deadline = self.deadline.max(next.deadline);
-        self.askers.push(next.asker);
+        self.callers.push(next.caller);
         Ok(())
     }
 
     async fn send(self, cluster: &Cluster) {
-        let patience = self.deadline.saturating_duration_since(Instant::now());
+        let timeout = self.deadline.saturating_duration_since(Instant::now());
         let request = Request::Propose(Blob::from(self.bytes));
-        let response = cluster.ask_leader(patience, &request).await;
-        match replies(response, self.askers.len()) {
+        let response = cluster.call_leader(timeout, &request).await;
+        match replies(response, self.callers.len()) {
             Ok((index, replies)) => {
-                for (asker, reply) in self.askers.into_iter().zip(replies) {
-                    asker.answer(Ok((index, reply)));
+                for (caller, reply) in self.callers.into_iter().zip(replies) {
+                    caller.complete(Ok((index, reply)));
                 }
             }
             Err(error) => {
-                for asker in self.askers {
-                    asker.answer(Err(error.clone()));
+                for caller in self.callers {
+                    caller.complete(Err(error.clone()));
                 }
             }
         }
@@ -132,10 +132,10 @@ fn replies(
 /// Carries proposals to the leader until the member stops.
 pub(crate) async fn serve(
     cluster: Weak<Inner>,
-    mut waiting: mpsc::Receiver<Waiting>,
+    mut waiting: mpsc::Receiver<QueuedProposal>,
     stop: CancellationToken,
 ) {
-    let seats = Arc::new(Semaphore::new(ENTRIES_IN_FLIGHT));
+    let permits = Arc::new(Semaphore::new(ENTRIES_IN_FLIGHT));
     let mut left_over = None;
     loop {
         let next = tokio::select! {
@@ -147,12 +147,13 @@ pub(crate) async fn serve(
             return;
         };
         // Proposals that arrive while this waits for a permit join the batch.
-        let seat = tokio::select! {
+        let permit = tokio::select! {
             biased;
             () = stop.cancelled() => return,
-            seat = seats.clone().acquire_owned() => seat,
+            seat = permits.clone().acquire_owned() => seat,
         };
-        let (Ok(seat), Some(cluster)) = (seat, cluster.upgrade().map(Cluster::from_inner)) else {
+        let (Ok(permit), Some(cluster)) = (permit, cluster.upgrade().map(Cluster::from_inner))
+        else {
             return;
         };
         let Some(first) = in_time(first) else {
@@ -167,27 +168,27 @@ pub(crate) async fn serve(
         }
         tokio::spawn(async move {
             batch.send(&cluster).await;
-            drop(seat);
+            drop(permit);
         });
     }
 }
 
 /// Returns the proposal if its deadline has not passed. Otherwise fails it as `Unavailable`, since
 /// it was never sent.
-fn in_time(waiting: Waiting) -> Option<Waiting> {
+fn in_time(waiting: QueuedProposal) -> Option<QueuedProposal> {
     if Instant::now() < waiting.deadline {
         return Some(waiting);
     }
-    waiting.asker.answer(Err(ProposeError::Unavailable {
+    waiting.caller.complete(Err(ProposeError::Unavailable {
         reason: "no leader took the proposals before it in time".into(),
     }));
     None
 }
 
 async fn next_of(
-    left_over: &mut Option<Waiting>,
-    waiting: &mut mpsc::Receiver<Waiting>,
-) -> Option<Waiting> {
+    left_over: &mut Option<QueuedProposal>,
+    waiting: &mut mpsc::Receiver<QueuedProposal>,
+) -> Option<QueuedProposal> {
     match left_over.take() {
         Some(waiting) => Some(waiting),
         None => waiting.recv().await,

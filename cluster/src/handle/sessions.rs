@@ -30,17 +30,17 @@ pub(crate) async fn watch(inner: Weak<Inner>) {
             (metrics.current_leader, metrics.current_term)
         };
         let me = strong.local.id;
-        let book = strong.answers.sessions.clone();
+        let book = strong.service.sessions.clone();
         let pause = if leader == Some(me) {
-            if !book.is_in_office(term) {
-                let former = leader_before(&strong.raft, term).await;
-                book.take_office(term, former.filter(|former| *former != me));
+            if !book.is_leading_in(term) {
+                let previous_leader = leader_before(&strong.raft, term).await;
+                book.start_leading(term, previous_leader.filter(|former| *former != me));
             }
-            let (over, pause) = book.look();
-            let told = std::mem::take(&mut failed);
+            let (over, pause) = book.check_expiry();
+            let already_logged = std::mem::take(&mut failed);
             for session in over.into_iter().filter(|_| !planted("no-takeover")) {
-                let is_news = !told.contains(&session);
-                if is_news {
+                let should_log = !already_logged.contains(&session);
+                if should_log {
                     tracing::warn!(
                         conductor = %session.conductor, incarnation = %session.incarnation,
                         "a conductor did not renew its session; marking it as down"
@@ -48,14 +48,14 @@ pub(crate) async fn watch(inner: Weak<Inner>) {
                 }
                 if let Err(reason) = declare_down(&strong, term, session).await {
                     failed.push(session);
-                    if is_news {
+                    if should_log {
                         tracing::warn!(conductor = %session.conductor, reason, "could not mark the conductor as down; retrying");
                     }
                 }
             }
             pause
         } else {
-            book.leave_office();
+            book.stop_leading();
             book.periods().margin() / 4
         };
         drop(strong);
@@ -71,14 +71,14 @@ pub(crate) async fn watch(inner: Weak<Inner>) {
 /// forwarded: the next leader may have renewed the session meanwhile, and this leader may have seen
 /// it expire only because it was partitioned.
 async fn declare_down(inner: &Inner, term: u64, session: Session) -> Result<(), String> {
-    let limit = inner.answers.sessions.periods().ttl;
+    let limit = inner.service.sessions.periods().ttl;
     let written = async {
-        let seat = inner.window.enter().await;
+        let slot = inner.window.enter().await;
         let proposal = Proposal {
             id: ProposalId {
                 conductor: ConductorId(inner.local.id),
                 starts: inner.local.process.starts,
-                seq: seat.seq,
+                seq: slot.seq,
             },
             at: inner.env.clock.wall(),
             command: Command::ConductorDown(session),
@@ -88,8 +88,8 @@ async fn declare_down(inner: &Inner, term: u64, session: Session) -> Result<(), 
             return Err("the term is over".to_owned());
         }
         match inner
-            .answers
-            .answer_self(Request::Propose(Blob::from(frame)))
+            .service
+            .handle_local(Request::Propose(Blob::from(frame)))
             .await
         {
             Response::Proposed { .. } => Ok(()),
@@ -104,8 +104,8 @@ async fn declare_down(inner: &Inner, term: u64, session: Session) -> Result<(), 
 impl Sessions for Cluster {
     fn renew(&self, session: Session) -> BoxFuture<'_, Result<(), RenewError>> {
         Box::pin(async move {
-            let patience = self.session_book().periods().ttl / 2;
-            match self.ask_leader(patience, &Request::Renew(session)).await {
+            let timeout = self.session_book().periods().ttl / 2;
+            match self.call_leader(timeout, &Request::Renew(session)).await {
                 Ok(Response::Renewed) => Ok(()),
                 Ok(Response::SessionOver) => Err(RenewError::Over),
                 Ok(other) => Err(RenewError::Unavailable(

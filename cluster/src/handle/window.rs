@@ -27,7 +27,7 @@ struct Numbers {
 
 /// A sequence number in use; dropping the slot releases it. A proposal keeps its slot while it is
 /// retried, even if the caller has stopped waiting.
-pub(crate) struct Seat {
+pub(crate) struct WindowSlot {
     window: Window,
     /// The sequence number.
     pub(crate) seq: u64,
@@ -41,7 +41,7 @@ impl Window {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn try_enter(&self) -> Option<Seat> {
+    fn try_enter(&self) -> Option<WindowSlot> {
         let mut numbers = self.numbers();
         let seq = numbers.next;
         let oldest = numbers.in_flight.first().copied().unwrap_or(seq);
@@ -50,7 +50,7 @@ impl Window {
         }
         numbers.next += 1;
         numbers.in_flight.insert(seq);
-        Some(Seat {
+        Some(WindowSlot {
             window: self.clone(),
             seq,
         })
@@ -58,7 +58,7 @@ impl Window {
 
     /// Allocates the next sequence number, waiting while the oldest number in use is too far
     /// behind.
-    pub(crate) async fn enter(&self) -> Seat {
+    pub(crate) async fn enter(&self) -> WindowSlot {
         loop {
             let left = self.0.left.notified();
             if let Some(seat) = self.try_enter() {
@@ -69,7 +69,7 @@ impl Window {
     }
 }
 
-impl Drop for Seat {
+impl Drop for WindowSlot {
     fn drop(&mut self) {
         self.window.numbers().in_flight.remove(&self.seq);
         self.window.0.left.notify_waiters();

@@ -40,7 +40,7 @@ impl<E: Engine> Chunked<E> {
                 key,
                 mut value,
             } if value.len() <= CHUNK_MAX => {
-                self.forget(tree, &key, 1, into);
+                self.remove_surplus(tree, &key, 1, into);
                 value.extend_from_slice(&1_u16.to_be_bytes());
                 into.push(Op::Put {
                     tree,
@@ -56,7 +56,7 @@ impl<E: Engine> Chunked<E> {
                     });
                 }
                 let count = u16::try_from(count).unwrap_or(u16::MAX);
-                self.forget(tree, &key, count, into);
+                self.remove_surplus(tree, &key, count, into);
                 for (number, piece) in (0_u16..).zip(value.chunks(CHUNK_MAX)) {
                     let mut stored = piece.to_vec();
                     if number == 0 {
@@ -71,7 +71,7 @@ impl<E: Engine> Chunked<E> {
                 self.large.insert((tree, key), count);
             }
             Op::Remove { tree, key } => {
-                self.forget(tree, &key, 1, into);
+                self.remove_surplus(tree, &key, 1, into);
                 into.push(Op::Remove {
                     tree,
                     key: numbered(key, 0),
@@ -82,7 +82,7 @@ impl<E: Engine> Chunked<E> {
     }
 
     /// Removes the chunks numbered `keep` and higher of a previous, longer value.
-    fn forget(&mut self, tree: Tree, key: &[u8], keep: u16, into: &mut Vec<Op>) {
+    fn remove_surplus(&mut self, tree: Tree, key: &[u8], keep: u16, into: &mut Vec<Op>) {
         if self.large.is_empty() {
             return;
         }

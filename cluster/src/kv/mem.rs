@@ -108,8 +108,8 @@ impl MemDisk {
         self.content().identity = Some(identity);
     }
 
-    pub(crate) fn seat(&self, draw: impl FnOnce() -> u64) -> u64 {
-        *self.content().seat.get_or_insert_with(draw)
+    pub(crate) fn seat(&self, generate: impl FnOnce() -> u64) -> u64 {
+        *self.content().seat.get_or_insert_with(generate)
     }
 
     /// Erases the data and the identity, so that a new member can use the disk.

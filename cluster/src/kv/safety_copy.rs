@@ -23,8 +23,8 @@ pub(crate) struct SafetyCopy {
     store: PathBuf,
 }
 
-fn beside(store: &Path, word: &str) -> PathBuf {
-    store.with_extension(word)
+fn beside(store: &Path, extension: &str) -> PathBuf {
+    store.with_extension(extension)
 }
 
 fn remove(dir: &Path) -> io::Result<()> {

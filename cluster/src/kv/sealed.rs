@@ -36,7 +36,7 @@ impl<E: Engine> Sealed<E> {
 
     /// Re-encrypts all values that do not use the first key, so that older keys can be removed.
     /// Both trees must have been loaded.
-    pub(crate) fn renew(&mut self) -> Result<(), KvError> {
+    pub(crate) fn reencrypt(&mut self) -> Result<(), KvError> {
         if !std::mem::take(&mut self.is_outdated) {
             return Ok(());
         }

@@ -53,8 +53,8 @@ impl FatalSender {
     }
 
     /// Publishes why the cluster refuses this process, unless something was published before.
-    pub fn expel(&self, why: String) {
-        self.publish(why, true);
+    pub fn expel(&self, reason: String) {
+        self.publish(reason, true);
     }
 
     fn publish(&self, what: String, expelled: bool) {
@@ -135,8 +135,8 @@ impl Opening {
     ///
     /// # Errors
     /// As [`Engine::write`].
-    pub fn renew(&mut self) -> Result<(), KvError> {
-        self.0.renew()
+    pub fn reencrypt(&mut self) -> Result<(), KvError> {
+        self.0.reencrypt()
     }
 
     /// Visits a tree. Both must have been visited before [`Opening::start`].

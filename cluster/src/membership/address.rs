@@ -2,9 +2,9 @@
 //! gets no messages until the membership has that address, so it finds the leader itself and
 //! requests the change.
 
-use crate::codec::peer::{MembershipChange, NotDone, Purpose, Request, Response, Standing};
+use crate::codec::peer::{ClusterInfo, LeaderError, MembershipChange, Purpose, Request, Response};
 use crate::handle::Cluster;
-use crate::join::{JoinClient, Seen};
+use crate::join::{Discovered, JoinClient};
 use crate::raft::core::address_of;
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -27,7 +27,7 @@ pub(crate) fn moved(cluster: &Cluster) -> Option<MembershipChange> {
 }
 
 /// Asks all other members, and returns the response of the member that reports being the leader.
-pub(crate) async fn find_leader(cluster: &Cluster) -> Option<Standing> {
+pub(crate) async fn find_leader(cluster: &Cluster) -> Option<ClusterInfo> {
     let others: Vec<String> = {
         let metrics = cluster.raft().metrics();
         let metrics = metrics.borrow_watched();
@@ -38,20 +38,24 @@ pub(crate) async fn find_leader(cluster: &Cluster) -> Option<Standing> {
             .collect()
     };
     let join_client = JoinClient::new(cluster.transport(), cluster.host_name());
-    let looks = others.iter().map(|address| join_client.look(address, None));
+    let looks = others
+        .iter()
+        .map(|address| join_client.discover(address, None));
     let mut seen = join_all(looks).await.into_iter().flatten();
     let leader = seen.find_map(|seen| match seen {
-        Seen::Member(standing) if standing.leads && standing.cluster == cluster.cluster_id() => {
+        Discovered::Member(standing)
+            if standing.leads && standing.cluster == cluster.cluster_id() =>
+        {
             Some(standing)
         }
-        Seen::Member(_) | Seen::Founder(_) => None,
+        Discovered::Member(_) | Discovered::Founder(_) => None,
     });
     join_client.close().await;
     leader
 }
 
 /// Sends this member's new address to the leader.
-pub(crate) async fn tell_of_move(cluster: &Cluster, leader: &Standing) {
+pub(crate) async fn report_new_address(cluster: &Cluster, leader: &ClusterInfo) {
     let (me, address) = (cluster.conductor().0, cluster.address());
     let Some(at) = leader.members.get(&leader.conductor) else {
         return;
@@ -64,14 +68,14 @@ pub(crate) async fn tell_of_move(cluster: &Cluster, leader: &Standing) {
         .inner()
         .peers
         .link(leader.conductor, &at.address, Purpose::Call);
-    match link.ask(&Request::Membership(change), MOVE_LIMIT).await {
+    match link.request(&Request::Membership(change), MOVE_LIMIT).await {
         Ok(Response::Changed(_)) => {
             tracing::info!(
                 address,
                 "the cluster has stored the new address of this conductor"
             );
         }
-        Ok(Response::NotDone(NotDone::Refused(reason))) => tracing::error!(
+        Ok(Response::NotDone(LeaderError::Refused(reason))) => tracing::error!(
             address,
             reason,
             "the cluster refused the new address of this conductor"
@@ -88,13 +92,13 @@ pub(crate) async fn tell_of_move(cluster: &Cluster, leader: &Standing) {
 }
 
 /// On the leader: commits this member's own address if it has changed.
-pub(crate) async fn note_move(cluster: &Cluster) {
+pub(crate) async fn commit_own_address(cluster: &Cluster) {
     let Some(change) = moved(cluster) else {
         return;
     };
     let address = cluster.address();
     match cluster
-        .ask_leader(MOVE_LIMIT, &Request::Membership(change))
+        .call_leader(MOVE_LIMIT, &Request::Membership(change))
         .await
     {
         Ok(_) => tracing::info!(address, "stored the new address of a conductor"),

@@ -2,7 +2,7 @@
 //! is the client side.
 
 use super::{index, remove};
-use crate::codec::peer::NotDone;
+use crate::codec::peer::LeaderError;
 use crate::options::FOUNDING_ID_MAX;
 use crate::peer::incarnations::SILENCE;
 use crate::raft::core::Raft;
@@ -19,9 +19,9 @@ pub(crate) async fn reserve(
     raft: &Raft,
     state: &StateView,
     member: &Member,
-) -> Result<RaftId, NotDone> {
-    let me = leading(raft)?;
-    for (other, _) in rivals(raft, 0, member)? {
+) -> Result<RaftId, LeaderError> {
+    let me = require_leader(raft)?;
+    for (other, _) in same_host_members(raft, 0, member)? {
         refuse_if_alive(raft, state, other, member)?;
     }
     // Commit a membership entry that changes nothing, and derive the id from its index. Log indexes
@@ -47,8 +47,8 @@ pub(crate) async fn admit(
     state: &StateView,
     id: RaftId,
     member: &Member,
-) -> Result<RaftId, NotDone> {
-    leading(raft)?;
+) -> Result<RaftId, LeaderError> {
+    require_leader(raft)?;
     let (known, last) = {
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -59,12 +59,12 @@ pub(crate) async fn admit(
         return Ok(id);
     }
     if known.is_some_and(|known| known.host != member.host) || id > last + FOUNDING_ID_MAX {
-        return Err(NotDone::Refused(format!(
+        return Err(LeaderError::Refused(format!(
             "conductor id {id} was not reserved for {}",
             member.host
         )));
     }
-    for (other, known) in rivals(raft, id, member)? {
+    for (other, known) in same_host_members(raft, id, member)? {
         refuse_if_alive(raft, state, other, member)?;
         tracing::warn!(
             conductor = other,
@@ -83,19 +83,23 @@ pub(crate) async fn admit(
     Ok(id)
 }
 
-fn leading(raft: &Raft) -> Result<RaftId, NotDone> {
+fn require_leader(raft: &Raft) -> Result<RaftId, LeaderError> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     if metrics.state == ServerState::Leader {
         Ok(metrics.id)
     } else {
-        Err(NotDone::NotLeader(metrics.current_leader))
+        Err(LeaderError::NotLeader(metrics.current_leader))
     }
 }
 
 /// Returns the other members with the same host name. Fails if a member with another host name has
 /// the same address.
-fn rivals(raft: &Raft, id: RaftId, member: &Member) -> Result<Vec<(RaftId, Member)>, NotDone> {
+fn same_host_members(
+    raft: &Raft,
+    id: RaftId,
+    member: &Member,
+) -> Result<Vec<(RaftId, Member)>, LeaderError> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let others: Vec<(RaftId, Member)> = metrics
@@ -109,7 +113,7 @@ fn rivals(raft: &Raft, id: RaftId, member: &Member) -> Result<Vec<(RaftId, Membe
         .iter()
         .find(|(_, known)| known.address == member.address && known.host != member.host);
     if let Some((other, known)) = in_the_way {
-        return Err(NotDone::Refused(format!(
+        return Err(LeaderError::Refused(format!(
             "address {} belongs to conductor {other} ({}); remove that one first if it is gone for good: \
              `baton cluster remove {}`",
             member.address, known.host, known.host
@@ -126,7 +130,7 @@ fn rivals(raft: &Raft, id: RaftId, member: &Member) -> Result<Vec<(RaftId, Membe
 fn is_alive(raft: &Raft, state: &StateView, id: RaftId) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
-    let heard = metrics
+    let last_ack = metrics
         .heartbeat
         .as_ref()
         .and_then(|heard| heard.get(&id).copied().flatten());
@@ -134,7 +138,7 @@ fn is_alive(raft: &Raft, state: &StateView, id: RaftId) -> bool {
         .read()
         .conductor(ConductorId(id))
         .is_some_and(|record| record.status != ConductorStatus::Down);
-    id == metrics.id || session || heard.is_some_and(|heard| heard.elapsed() < SILENCE)
+    id == metrics.id || session || last_ack.is_some_and(|heard| heard.elapsed() < SILENCE)
 }
 
 fn refuse_if_alive(
@@ -142,9 +146,9 @@ fn refuse_if_alive(
     state: &StateView,
     other: RaftId,
     member: &Member,
-) -> Result<(), NotDone> {
+) -> Result<(), LeaderError> {
     if is_alive(raft, state, other) {
-        return Err(NotDone::Wait(format!(
+        return Err(LeaderError::Wait(format!(
             "host name {} belongs to conductor {other}, which is alive; stop that process, or give this conductor a name \
              of its own in `[DEFAULT] host`",
             member.host
@@ -153,9 +157,9 @@ fn refuse_if_alive(
     Ok(())
 }
 
-pub(super) fn check_newcomer(raft: &Raft, id: RaftId, member: &Member) -> Result<(), NotDone> {
-    match rivals(raft, id, member)?.first() {
-        Some((other, known)) => Err(NotDone::Refused(format!(
+pub(super) fn check_newcomer(raft: &Raft, id: RaftId, member: &Member) -> Result<(), LeaderError> {
+    match same_host_members(raft, id, member)?.first() {
+        Some((other, known)) => Err(LeaderError::Refused(format!(
             "host name {} belongs to conductor {other}; remove that one first if it is gone for good",
             known.host
         ))),

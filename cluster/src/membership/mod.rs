@@ -9,7 +9,7 @@ mod upkeep;
 
 pub(crate) use admit::{admit, reserve};
 
-use crate::codec::peer::{MembershipChange, NotDone};
+use crate::codec::peer::{LeaderError, MembershipChange};
 use crate::raft::core::Raft;
 use crate::raft::types::{RaftId, TypeConfig};
 use openraft::ChangeMembers;
@@ -22,33 +22,35 @@ type Written =
     Result<ClientWriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
 
 /// Converts a write error of openraft into the error for the caller.
-pub(crate) fn not_done(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> NotDone {
+pub(crate) fn leader_error(
+    error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>,
+) -> LeaderError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
-            NotDone::NotLeader(forward.leader_id)
+            LeaderError::NotLeader(forward.leader_id)
         }
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
-            NotDone::Unknown("the leader changed before the entry was committed".to_owned())
+            LeaderError::Unknown("the leader changed before the entry was committed".to_owned())
         }
         RaftError::APIError(ClientWriteError::ChangeMembershipError(
             error @ ChangeMembershipError::InProgress(_),
-        )) => NotDone::Wait(error.to_string()),
+        )) => LeaderError::Wait(error.to_string()),
         RaftError::APIError(
             error @ (ClientWriteError::ChangeMembershipError(_)
             | ClientWriteError::PreconditionFailed(_)),
-        ) => NotDone::Refused(error.to_string()),
-        RaftError::Fatal(fatal) => NotDone::Unknown(fatal.to_string()),
+        ) => LeaderError::Refused(error.to_string()),
+        RaftError::Fatal(fatal) => LeaderError::Unknown(fatal.to_string()),
     }
 }
 
-fn index(written: Written) -> Result<u64, NotDone> {
+fn index(written: Written) -> Result<u64, LeaderError> {
     written
         .map(|response| response.log_id.index)
-        .map_err(not_done)
+        .map_err(leader_error)
 }
 
 /// Carries out one membership change on the leader.
-pub(crate) async fn change(raft: &Raft, change: MembershipChange) -> Result<u64, NotDone> {
+pub(crate) async fn change(raft: &Raft, change: MembershipChange) -> Result<u64, LeaderError> {
     match change {
         MembershipChange::Remove(id) => remove(raft, id).await,
         MembershipChange::SetVoters(voters) => index(
@@ -70,7 +72,7 @@ pub(crate) async fn change(raft: &Raft, change: MembershipChange) -> Result<u64,
 /// its two phases or the caller stopped waiting. Until then, each write also needs a majority of
 /// the old voters; with two old voters, neither may fail. The joint configuration does not record
 /// whether a departing voter was to be removed entirely, so it stays as a learner.
-pub(crate) async fn finish(raft: &Raft) -> Result<(), NotDone> {
+pub(crate) async fn finish(raft: &Raft) -> Result<(), LeaderError> {
     let voters = {
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -87,7 +89,7 @@ pub(crate) async fn finish(raft: &Raft) -> Result<(), NotDone> {
     Ok(())
 }
 
-async fn remove(raft: &Raft, id: RaftId) -> Result<u64, NotDone> {
+async fn remove(raft: &Raft, id: RaftId) -> Result<u64, LeaderError> {
     let (known, votes, voters) = {
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -100,10 +102,10 @@ async fn remove(raft: &Raft, id: RaftId) -> Result<u64, NotDone> {
         )
     };
     if !known {
-        return Err(NotDone::Refused(format!("conductor {id} is no member")));
+        return Err(LeaderError::Refused(format!("conductor {id} is no member")));
     }
     if votes && voters == 1 {
-        return Err(NotDone::Refused(format!(
+        return Err(LeaderError::Refused(format!(
             "conductor {id} is the only voter; promote another one first"
         )));
     }

@@ -10,7 +10,7 @@
 use crate::codec::peer::MembershipChange;
 use crate::handle::{Cluster, Inner, MEMBERSHIP_LIMIT};
 use crate::identity::KnownPeers;
-use crate::membership::address::{find_leader, moved, note_move, tell_of_move};
+use crate::membership::address::{commit_own_address, find_leader, moved, report_new_address};
 use crate::raft::types::RaftId;
 use baton_model::command::Command;
 use baton_model::ids::ConductorId;
@@ -34,7 +34,7 @@ const TICK: Duration = Duration::from_millis(500);
 
 /// A member counts as reachable if it acknowledged a heartbeat within this time, which is about ten
 /// heartbeats.
-const HEARD: Duration = Duration::from_secs(1);
+const REACHABLE_WITHIN: Duration = Duration::from_secs(1);
 
 /// A learner is promoted only if it lags by at most this many entries, because a lagging voter
 /// would delay commits.
@@ -44,15 +44,15 @@ const LAG_MAX: u64 = 200;
 const NEWCOMER_LIMIT: Duration = Duration::from_secs(600);
 
 /// Interval at which a follower or learner asks the leader whether it is still a member.
-const ASK_AFTER: Duration = Duration::from_secs(3);
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The shorter interval for a member whose address has changed, which is unreachable until it has
 /// informed the leader.
-const MOVED_ASK_AFTER: Duration = Duration::from_millis(500);
+const MOVED_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The leader's view of one member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Sight {
+struct MemberHealth {
     voter: bool,
     /// How long the member has been unreachable; zero if it is reachable.
     silent: Duration,
@@ -63,7 +63,10 @@ struct Sight {
 }
 
 /// The next change of the membership, if one is due.
-fn plan(members: &BTreeMap<RaftId, Sight>, lost_after: Duration) -> Option<MembershipChange> {
+fn plan(
+    members: &BTreeMap<RaftId, MemberHealth>,
+    lost_after: Duration,
+) -> Option<MembershipChange> {
     let voters: BTreeSet<RaftId> = members
         .iter()
         .filter(|(_, sight)| sight.voter)
@@ -98,24 +101,24 @@ fn plan(members: &BTreeMap<RaftId, Sight>, lost_after: Duration) -> Option<Membe
 }
 
 /// The state kept between maintenance rounds.
-struct Keeper {
+struct MembershipUpkeep {
     /// See [`crate::Options::voter_lost_after`].
     lost_after: Duration,
     /// The time since which each unreachable member has been unreachable for this leader.
     silent: BTreeMap<RaftId, Instant>,
-    noted: Option<KnownPeers>,
-    asked: Instant,
+    stored_peers: Option<KnownPeers>,
+    last_check: Instant,
 }
 
 impl Cluster {
     /// Starts the task that maintains the membership until this member stops.
-    pub(crate) fn keep_members(&self, lost_after: Duration) {
+    pub(crate) fn start_upkeep(&self, lost_after: Duration) {
         let inner = self.inner();
-        let keeper = Keeper {
+        let keeper = MembershipUpkeep {
             lost_after,
             silent: BTreeMap::new(),
-            noted: None,
-            asked: Instant::now(),
+            stored_peers: None,
+            last_check: Instant::now(),
         };
         inner.start(
             "the upkeep of the membership",
@@ -124,7 +127,7 @@ impl Cluster {
     }
 }
 
-async fn keep(inner: Weak<Inner>, mut keeper: Keeper) {
+async fn keep(inner: Weak<Inner>, mut keeper: MembershipUpkeep) {
     loop {
         let Some(strong) = inner.upgrade() else {
             return;
@@ -134,7 +137,7 @@ async fn keep(inner: Weak<Inner>, mut keeper: Keeper) {
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
-            () = keeper.look(&cluster) => {}
+            () = keeper.run_round(&cluster) => {}
         }
         drop(cluster);
         tokio::select! {
@@ -145,33 +148,33 @@ async fn keep(inner: Weak<Inner>, mut keeper: Keeper) {
     }
 }
 
-impl Keeper {
-    async fn look(&mut self, cluster: &Cluster) {
+impl MembershipUpkeep {
+    async fn run_round(&mut self, cluster: &Cluster) {
         cluster
             .inner()
-            .answers
+            .service
             .snapshots
             .drop_stalled(Instant::now());
-        self.note_peers(cluster).await;
+        self.store_peers(cluster).await;
         let leads = cluster.raft().metrics().borrow_watched().state == ServerState::Leader;
         if leads {
-            self.asked = Instant::now();
+            self.last_check = Instant::now();
             self.lead(cluster).await;
         } else {
             self.silent.clear();
-            self.ask_the_leader(cluster).await;
+            self.check_own_membership(cluster).await;
         }
     }
 
     // --- On the leader ---------------------------------------------------------------------------
 
     async fn lead(&mut self, cluster: &Cluster) {
-        note_move(cluster).await;
-        let finished = cluster.inner().answers.finish_change(cluster.raft());
+        commit_own_address(cluster).await;
+        let finished = cluster.inner().service.finish_change(cluster.raft());
         let finished = tokio::time::timeout(MEMBERSHIP_LIMIT, finished).await;
         // During joint consensus, `plan` could not distinguish the old voters from the new voters.
         if let Ok(Ok(())) = finished
-            && let Some(change) = plan(&self.sights(cluster), self.lost_after)
+            && let Some(change) = plan(&self.member_health(cluster), self.lost_after)
         {
             tracing::warn!(?change, "changing the members of the cluster");
             if let Err(error) = cluster.change_membership(change).await {
@@ -191,7 +194,7 @@ impl Keeper {
         }
     }
 
-    fn sights(&mut self, cluster: &Cluster) -> BTreeMap<RaftId, Sight> {
+    fn member_health(&mut self, cluster: &Cluster) -> BTreeMap<RaftId, MemberHealth> {
         let metrics = cluster.raft().metrics();
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
@@ -201,11 +204,12 @@ impl Keeper {
         let now = Instant::now();
         let mut sights = BTreeMap::new();
         for (id, _) in membership.nodes() {
-            let heard = metrics
+            let last_ack = metrics
                 .heartbeat
                 .as_ref()
                 .and_then(|heard| heard.get(id).copied().flatten());
-            let here = *id == metrics.id || heard.is_some_and(|heard| heard.elapsed() < HEARD);
+            let here = *id == metrics.id
+                || last_ack.is_some_and(|heard| heard.elapsed() < REACHABLE_WITHIN);
             let silent = if here {
                 self.silent.remove(id);
                 Duration::ZERO
@@ -219,7 +223,7 @@ impl Keeper {
                 .as_ref()
                 .and_then(|all| all.get(id).copied().flatten());
             let last = metrics.last_log_index.unwrap_or(0);
-            let sight = Sight {
+            let sight = MemberHealth {
                 voter: voters.contains(id),
                 silent,
                 caught_up: matched.is_some_and(|matched| matched.index + LAG_MAX >= last),
@@ -235,7 +239,7 @@ impl Keeper {
 
     // --- On every member -------------------------------------------------------------------------
 
-    async fn note_peers(&mut self, cluster: &Cluster) {
+    async fn store_peers(&mut self, cluster: &Cluster) {
         let peers = {
             let metrics = cluster.raft().metrics();
             let metrics = metrics.borrow_watched();
@@ -250,19 +254,20 @@ impl Keeper {
         };
         // Before its admission a member knows no peers; keep the addresses that were stored when it
         // joined.
-        if self.noted.as_ref() == Some(&peers) || peers.addresses.is_empty() && self.noted.is_none()
+        if self.stored_peers.as_ref() == Some(&peers)
+            || peers.addresses.is_empty() && self.stored_peers.is_none()
         {
             return;
         }
         let inner = cluster.inner().clone();
         if inner.vault.is_in_memory() {
-            self.noted = Some(peers);
+            self.stored_peers = Some(peers);
             return;
         }
         let noting = peers.clone();
         let noted = tokio::task::spawn_blocking(move || inner.vault.set_peers(&noting)).await;
         match noted {
-            Ok(Ok(())) => self.noted = Some(peers),
+            Ok(Ok(())) => self.stored_peers = Some(peers),
             Ok(Err(error)) => {
                 tracing::warn!(%error, "could not store the addresses of the other members")
             }
@@ -274,12 +279,12 @@ impl Keeper {
 
     /// Asks the leader for the membership, because a member that was removed or has a new address
     /// receives no more messages. The last known leader may be gone, so all members are queried.
-    async fn ask_the_leader(&mut self, cluster: &Cluster) {
+    async fn check_own_membership(&mut self, cluster: &Cluster) {
         let pause = match moved(cluster) {
-            Some(_) => MOVED_ASK_AFTER,
-            None => ASK_AFTER,
+            Some(_) => MOVED_CHECK_INTERVAL,
+            None => CHECK_INTERVAL,
         };
-        if self.asked.elapsed() < pause {
+        if self.last_check.elapsed() < pause {
             return;
         }
         let me = cluster.conductor().0;
@@ -290,12 +295,12 @@ impl Keeper {
                      and run `baton cluster join`"
                 )),
                 Some(known) if known.address != cluster.address() => {
-                    tell_of_move(cluster, &standing).await;
+                    report_new_address(cluster, &standing).await;
                 }
                 Some(_) => {}
             }
         }
-        self.asked = Instant::now();
+        self.last_check = Instant::now();
     }
 }
 
@@ -305,7 +310,7 @@ async fn raise_level(cluster: &Cluster) {
         let metrics = cluster.raft().metrics();
         let metrics = metrics.borrow_watched();
         let nodes = metrics.membership_config.membership().nodes();
-        let lives = &cluster.inner().answers.lives;
+        let lives = &cluster.inner().service.processes;
         let level = |id: RaftId| {
             if id == metrics.id {
                 return LEVEL;
@@ -358,8 +363,8 @@ mod tests {
 
     const LOST: Duration = Duration::from_secs(30);
 
-    const fn voter(silent_s: u64) -> Sight {
-        Sight {
+    const fn voter(silent_s: u64) -> MemberHealth {
+        MemberHealth {
             voter: true,
             silent: Duration::from_secs(silent_s),
             caught_up: silent_s == 0,
@@ -367,14 +372,14 @@ mod tests {
         }
     }
 
-    const fn learner(silent_s: u64) -> Sight {
-        Sight {
+    const fn learner(silent_s: u64) -> MemberHealth {
+        MemberHealth {
             voter: false,
             ..voter(silent_s)
         }
     }
 
-    fn planned(sights: &[Sight]) -> Option<MembershipChange> {
+    fn planned(sights: &[MemberHealth]) -> Option<MembershipChange> {
         plan(&(1..).zip(sights.iter().copied()).collect(), LOST)
     }
 
@@ -404,7 +409,7 @@ mod tests {
         assert_eq!(planned(&[voter(0), voter(0), voter(29), learner(0)]), None);
         assert_eq!(planned(&[voter(0), voter(0), voter(99)]), None);
         assert_eq!(planned(&[voter(0), voter(0), voter(99), learner(1)]), None);
-        let lagging = Sight {
+        let lagging = MemberHealth {
             caught_up: false,
             ..learner(0)
         };
@@ -413,14 +418,14 @@ mod tests {
 
     #[test]
     fn a_newcomer_that_never_came_is_forgotten_and_a_learner_that_was_there_is_not() {
-        let never = Sight {
+        let never = MemberHealth {
             new: true,
             ..learner(600)
         };
         let forgotten = Some(MembershipChange::Remove(2));
         assert_eq!(planned(&[voter(0), never]), forgotten);
         assert_eq!(planned(&[voter(0), learner(600)]), None);
-        let soon = Sight {
+        let soon = MemberHealth {
             new: true,
             ..learner(599)
         };

@@ -21,7 +21,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 
 /// The certificates to create.
 #[derive(Clone, Debug)]
-pub struct Wanted {
+pub struct CertsRequest {
     /// Host names of the conductors, as in their `[DEFAULT] host`.
     pub hosts: Vec<String>,
     /// Names and addresses under which clients reach all of them, such as that of a load balancer.
@@ -84,8 +84,8 @@ fn file(attempt: &'static str, path: &Path) -> impl FnOnce(io::Error) -> CertsEr
 ///
 /// # Errors
 /// [`CertsError`]; no file is ever replaced.
-pub fn make(wanted: &Wanted, now: WallMs) -> Result<String, CertsError> {
-    let Wanted {
+pub fn make(wanted: &CertsRequest, now: WallMs) -> Result<String, CertsError> {
+    let CertsRequest {
         hosts,
         shared,
         dir,
@@ -242,7 +242,7 @@ mod tests {
     fn an_authority_is_made_once_and_its_certificates_are_usable() {
         let dir = tempfile::tempdir().unwrap();
         let make = |hosts: &[&str]| {
-            let wanted = Wanted {
+            let wanted = CertsRequest {
                 hosts: hosts.iter().map(ToString::to_string).collect(),
                 shared: vec!["api.example".to_owned(), "10.0.0.9".to_owned()],
                 dir: dir.path().to_owned(),

@@ -8,8 +8,8 @@
 //! responds. A replaced process is never accepted again.
 //!
 //! A process started on an old copy of the data is detected by its start count or its last log
-//! index, which are compared with this member's information ([`Known`]). It must not participate,
-//! because it has lost votes and entries that the conductor had acknowledged.
+//! index, which are compared with this member's information ([`PeerRequirements`]). It must not
+//! participate, because it has lost votes and entries that the conductor had acknowledged.
 //!
 //! Neither a closed connection nor silence proves that a process is gone: a process starved of CPU
 //! time is silent, and closes connections whose responses it sees too late.
@@ -28,14 +28,14 @@ use tokio::time::Instant;
 /// a second or two.
 pub const SILENCE: Duration = Duration::from_secs(3);
 
-struct Seen {
+struct PeerProcess {
     process: Process,
-    heard: Instant,
+    last_contact: Instant,
 }
 
 /// The minimum that a conductor's data and version must have reached, according to this member.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub struct Known {
+pub struct PeerRequirements {
     /// The conductor's start count as recorded in the replicated state.
     pub starts: StartCount,
     /// The last log index that the conductor has acknowledged to this leader; zero if this member
@@ -45,20 +45,20 @@ pub struct Known {
     pub level: u32,
 }
 
-type Memory = Box<dyn Fn(RaftId) -> Known + Send + Sync>;
+type RequirementsFn = Box<dyn Fn(RaftId) -> PeerRequirements + Send + Sync>;
 
 /// The current process of each peer.
 #[derive(Default)]
-pub struct Lives {
-    seen: Mutex<BTreeMap<RaftId, Seen>>,
-    memory: OnceLock<Memory>,
+pub struct PeerProcesses {
+    seen: Mutex<BTreeMap<RaftId, PeerProcess>>,
+    requirements: OnceLock<RequirementsFn>,
 }
 
 /// The decision about a process that claims to be a conductor.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Handshake {
     /// The process is accepted as the conductor's current process.
-    Heard,
+    Accepted,
     /// Another process of the conductor is current. The conductor's address must be probed to see
     /// whether that process is gone.
     Unsure {
@@ -72,39 +72,39 @@ pub enum Handshake {
 
 /// The result of probing a conductor's registered address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Found {
+pub enum AddressProbe {
     /// A process of that conductor responded, with this nonce.
     Process(u64),
     /// The machine is reachable, but no process of that conductor listens there.
-    Nobody,
+    NotRunning,
     /// The connection is accepted but there is no response, as with a suspended process.
-    Mute,
+    Unresponsive,
     /// The address is unreachable or unknown.
-    Nothing,
+    Unreachable,
 }
 
-impl Found {
+impl AddressProbe {
     /// Decides whether the process with `nonce` may replace the current process, whose last message
     /// was `silent` ago.
     ///
     /// # Errors
     /// The reason for refusing the new process.
-    pub fn judge(self, id: RaftId, life: u64, silent: Duration) -> Result<(), Denied> {
+    pub fn judge(self, id: RaftId, nonce: u64, silent: Duration) -> Result<(), Denied> {
         match self {
-            Self::Process(found) if found == life => Ok(()),
-            Self::Nobody => Ok(()),
-            Self::Nothing if silent >= SILENCE => Ok(()),
+            Self::Process(found) if found == nonce => Ok(()),
+            Self::NotRunning => Ok(()),
+            Self::Unreachable if silent >= SILENCE => Ok(()),
             Self::Process(_) => Err(Denied {
                 reason: runs_already(id),
                 refusal: Refusal::Twin,
             }),
-            Self::Mute => Err(Denied {
+            Self::Unresponsive => Err(Denied {
                 reason: format!(
                     "another process of conductor {id} is running at its address but does not respond; stop it first"
                 ),
                 refusal: Refusal::Now,
             }),
-            Self::Nothing => Err(Denied {
+            Self::Unreachable => Err(Denied {
                 reason: format!(
                     "another process of conductor {id} was heard {} ms ago, and its machine cannot be reached now",
                     silent.as_millis()
@@ -130,14 +130,17 @@ fn runs_already(id: RaftId) -> String {
     )
 }
 
-impl Lives {
+impl PeerProcesses {
     /// Sets the function that returns the requirements for each conductor. Later calls have no
     /// effect.
-    pub fn remember(&self, memory: impl Fn(RaftId) -> Known + Send + Sync + 'static) {
-        self.memory.set(Box::new(memory)).ok();
+    pub fn set_requirements(
+        &self,
+        lookup: impl Fn(RaftId) -> PeerRequirements + Send + Sync + 'static,
+    ) {
+        self.requirements.set(Box::new(lookup)).ok();
     }
 
-    fn seen(&self) -> MutexGuard<'_, BTreeMap<RaftId, Seen>> {
+    fn seen(&self) -> MutexGuard<'_, BTreeMap<RaftId, PeerProcess>> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -146,19 +149,19 @@ impl Lives {
     pub fn greet(&self, id: RaftId, process: Process) -> Handshake {
         let mut all = self.seen();
         let seen = all.get(&id);
-        if seen.is_some_and(|seen| seen.process.life == process.life) {
-            return Handshake::Heard;
+        if seen.is_some_and(|seen| seen.process.nonce == process.nonce) {
+            return Handshake::Accepted;
         }
         if let Err(denied) = self.judge(id, seen, process) {
             return Handshake::Refused(denied);
         }
         match seen {
             Some(seen) => Handshake::Unsure {
-                silent: seen.heard.elapsed(),
+                silent: seen.last_contact.elapsed(),
             },
             None => {
-                all.insert(id, Seen::now(process));
-                Handshake::Heard
+                all.insert(id, PeerProcess::now(process));
+                Handshake::Accepted
             }
         }
     }
@@ -169,20 +172,20 @@ impl Lives {
     ///
     /// # Errors
     /// The reason for refusing the process.
-    pub fn answered(&self, id: RaftId, process: Process) -> Result<(), Denied> {
+    pub fn confirm(&self, id: RaftId, process: Process) -> Result<(), Denied> {
         let mut all = self.seen();
         let seen = all.get(&id);
-        if seen.is_some_and(|seen| seen.process.life == process.life) {
+        if seen.is_some_and(|seen| seen.process.nonce == process.nonce) {
             return Ok(());
         }
         self.judge(id, seen, process)?;
-        all.insert(id, Seen::now(process));
+        all.insert(id, PeerProcess::now(process));
         Ok(())
     }
 
-    fn known(&self, id: RaftId) -> Known {
-        let memory = self.memory.get();
-        memory.map_or(Known::default(), |known| known(id))
+    fn known(&self, id: RaftId) -> PeerRequirements {
+        let memory = self.requirements.get();
+        memory.map_or(PeerRequirements::default(), |known| known(id))
     }
 
     /// Checks that the process supports the feature level of the cluster.
@@ -206,7 +209,12 @@ impl Lives {
     /// Checks whether a new process may become the conductor's current process. Must be called with
     /// the lock held, so that entries which the process acknowledges after it is accepted are not
     /// compared with its initial log end.
-    fn judge(&self, id: RaftId, seen: Option<&Seen>, process: Process) -> Result<(), Denied> {
+    fn judge(
+        &self,
+        id: RaftId,
+        seen: Option<&PeerProcess>,
+        process: Process,
+    ) -> Result<(), Denied> {
         self.check_version(process)?;
         if planted("believe-copies") {
             return Ok(());
@@ -242,26 +250,26 @@ impl Lives {
     /// Returns the time since the last message from the conductor, or `None` if it has never
     /// connected.
     pub fn silence(&self, id: RaftId) -> Option<Duration> {
-        self.seen().get(&id).map(|seen| seen.heard.elapsed())
+        self.seen().get(&id).map(|seen| seen.last_contact.elapsed())
     }
 
     /// Waits until a process other than the process with `nonce` is the conductor's current
     /// process.
-    pub async fn replaced(&self, id: RaftId, life: u64) {
+    pub async fn replaced(&self, id: RaftId, nonce: u64) {
         /// The maximum extra time that a request to the replaced process stays pending.
-        const LOOK_EVERY: Duration = Duration::from_secs(1);
-        let is_other = |seen: &Seen| seen.process.life != life;
+        const POLL_INTERVAL: Duration = Duration::from_secs(1);
+        let is_other = |seen: &PeerProcess| seen.process.nonce != nonce;
         while !self.seen().get(&id).is_some_and(is_other) {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Records a message from the process with `nonce`. Returns `false` if another process is the
     /// conductor's current process.
-    pub fn heard(&self, id: RaftId, life: u64) -> bool {
+    pub fn record_contact(&self, id: RaftId, nonce: u64) -> bool {
         match self.seen().get_mut(&id) {
-            Some(seen) if seen.process.life == life => {
-                seen.heard = Instant::now();
+            Some(seen) if seen.process.nonce == nonce => {
+                seen.last_contact = Instant::now();
                 true
             }
             Some(_) => false,
@@ -270,11 +278,11 @@ impl Lives {
     }
 }
 
-impl Seen {
+impl PeerProcess {
     fn now(process: Process) -> Self {
         Self {
             process,
-            heard: Instant::now(),
+            last_contact: Instant::now(),
         }
     }
 }
@@ -287,7 +295,7 @@ mod tests {
     const fn process(starts: u64, life: u64) -> Process {
         Process {
             starts: StartCount(starts),
-            life,
+            nonce: life,
             log_end: 100,
             level: 1,
         }
@@ -295,78 +303,94 @@ mod tests {
 
     #[test]
     fn a_later_process_takes_the_place_only_once_it_was_seen_there() {
-        let lives = Lives::default();
+        let lives = PeerProcesses::default();
         let (first, second) = (process(1, 11), process(2, 22));
-        assert_eq!(lives.greet(7, first), Handshake::Heard);
+        assert_eq!(lives.greet(7, first), Handshake::Accepted);
         assert!(matches!(lives.greet(7, second), Handshake::Unsure { .. }));
-        assert!(lives.heard(7, 11), "the first one was harmed");
-        assert!(!lives.heard(7, 22), "the second one was heard unseen");
-        lives.answered(7, second).unwrap();
-        assert_eq!(lives.greet(7, second), Handshake::Heard);
-        assert!(!lives.heard(7, 11), "the older life is still heard");
+        assert!(lives.record_contact(7, 11), "the first one was harmed");
+        assert!(
+            !lives.record_contact(7, 22),
+            "the second one was heard unseen"
+        );
+        lives.confirm(7, second).unwrap();
+        assert_eq!(lives.greet(7, second), Handshake::Accepted);
+        assert!(
+            !lives.record_contact(7, 11),
+            "the older life is still heard"
+        );
         assert!(matches!(lives.greet(7, first), Handshake::Refused(_)));
     }
 
     #[tokio::test(start_paused = true)]
     async fn whoever_waits_for_a_process_hears_that_another_one_has_taken_its_place() {
-        let lives = Lives::default();
-        lives.answered(7, process(1, 11)).unwrap();
+        let lives = PeerProcesses::default();
+        lives.confirm(7, process(1, 11)).unwrap();
         let wait = |limit| tokio::time::timeout(limit, lives.replaced(7, 11));
         assert!(wait(Duration::from_secs(60)).await.is_err());
-        lives.answered(7, process(2, 22)).unwrap();
+        lives.confirm(7, process(2, 22)).unwrap();
         assert!(wait(Duration::from_secs(2)).await.is_ok());
     }
 
     #[test]
     fn a_copy_that_counts_the_same_life_is_refused_for_good() {
-        let lives = Lives::default();
-        assert_eq!(lives.greet(7, process(1, 11)), Handshake::Heard);
+        let lives = PeerProcesses::default();
+        assert_eq!(lives.greet(7, process(1, 11)), Handshake::Accepted);
         let Handshake::Refused(denied) = lives.greet(7, process(1, 22)) else {
             panic!("it was not refused");
         };
         assert_eq!(denied.refusal, Refusal::Outdated);
         assert!(denied.reason.contains("copy of the data directory"));
-        assert!(lives.answered(7, process(1, 22)).is_err());
-        lives.answered(7, process(2, 33)).unwrap();
-        assert!(lives.answered(7, process(1, 11)).is_err());
+        assert!(lives.confirm(7, process(1, 22)).is_err());
+        lives.confirm(7, process(2, 33)).unwrap();
+        assert!(lives.confirm(7, process(1, 11)).is_err());
     }
 
     #[test]
     fn data_that_has_forgotten_what_its_conductor_confirmed_is_refused_and_what_it_confirms_now_is_not_held_against_it()
      {
-        let lives = Arc::new(Lives::default());
-        let known = Arc::new(Mutex::new(Known {
+        let lives = Arc::new(PeerProcesses::default());
+        let known = Arc::new(Mutex::new(PeerRequirements {
             starts: StartCount(3),
             log_end: 100,
             level: 1,
         }));
         let memory = known.clone();
-        lives.remember(move |_| *memory.lock().unwrap());
-        assert!(lives.answered(7, process(2, 11)).is_err(), "too few starts");
+        lives.set_requirements(move |_| *memory.lock().unwrap());
+        assert!(lives.confirm(7, process(2, 11)).is_err(), "too few starts");
         let short = Process {
             log_end: 99,
             ..process(4, 22)
         };
-        let denied = lives.answered(7, short).unwrap_err();
+        let denied = lives.confirm(7, short).unwrap_err();
         assert_eq!(denied.refusal, Refusal::Outdated);
         assert!(denied.reason.contains("entry 99"), "{}", denied.reason);
         assert!(matches!(lives.greet(7, short), Handshake::Refused(_)));
-        lives.answered(7, process(4, 33)).unwrap();
+        lives.confirm(7, process(4, 33)).unwrap();
         known.lock().unwrap().log_end = 5000;
-        lives.answered(7, process(4, 33)).unwrap();
+        lives.confirm(7, process(4, 33)).unwrap();
     }
 
     #[test]
     fn who_has_the_place_keeps_it_while_it_may_live() {
-        let judged = |found: Found, silent| found.judge(7, 22, silent).map_err(|no| no.refusal);
+        let judged =
+            |found: AddressProbe, silent| found.judge(7, 22, silent).map_err(|no| no.refusal);
         for silent in [Duration::ZERO, SILENCE * 20] {
-            assert_eq!(judged(Found::Process(22), silent), Ok(()));
-            assert_eq!(judged(Found::Nobody, silent), Ok(()));
-            assert_eq!(judged(Found::Process(11), silent), Err(Refusal::Twin));
+            assert_eq!(judged(AddressProbe::Process(22), silent), Ok(()));
+            assert_eq!(judged(AddressProbe::NotRunning, silent), Ok(()));
+            assert_eq!(
+                judged(AddressProbe::Process(11), silent),
+                Err(Refusal::Twin)
+            );
             // A suspended process may resume at any moment.
-            assert_eq!(judged(Found::Mute, silent), Err(Refusal::Now));
+            assert_eq!(
+                judged(AddressProbe::Unresponsive, silent),
+                Err(Refusal::Now)
+            );
         }
-        assert_eq!(judged(Found::Nothing, SILENCE / 2), Err(Refusal::Now));
-        assert_eq!(judged(Found::Nothing, SILENCE), Ok(()));
+        assert_eq!(
+            judged(AddressProbe::Unreachable, SILENCE / 2),
+            Err(Refusal::Now)
+        );
+        assert_eq!(judged(AddressProbe::Unreachable, SILENCE), Ok(()));
     }
 }

@@ -3,10 +3,10 @@
 
 use super::Local;
 use super::frame::{self, Message};
-use super::incarnations::Lives;
+use super::incarnations::PeerProcesses;
 use super::transport::{BoxStream, Proof, Transport};
 use crate::codec::peer::{
-    Hello, PROTOCOL, Process, Purpose, Refusal, Request, Response, Welcome, decode_message,
+    Hello, HelloResponse, PROTOCOL, Process, Purpose, Refusal, Request, Response, decode_message,
     encode_message,
 };
 use crate::identity::Retired;
@@ -79,12 +79,12 @@ impl Connection {
 }
 
 /// A guard that removes a request from the pending requests when its caller stops waiting.
-struct Asked<'a> {
+struct PendingGuard<'a> {
     connection: &'a Connection,
     number: u64,
 }
 
-impl Drop for Asked<'_> {
+impl Drop for PendingGuard<'_> {
     fn drop(&mut self) {
         if let Some(waiting) = self.connection.waiting().as_mut() {
             waiting.remove(&self.number);
@@ -101,9 +101,9 @@ pub struct Dialer {
     /// Our host name.
     pub host: String,
     /// Tracks the current process of each peer.
-    pub lives: Arc<Lives>,
+    pub processes: Arc<PeerProcesses>,
     /// Looks up the host name and address of a member. Set once the Raft instance is running.
-    pub known: OnceLock<Known>,
+    pub member_lookup: OnceLock<MemberLookup>,
     /// Retires this member if a peer refuses it permanently. `None` if this process is not a
     /// member.
     pub(crate) retirement: Option<Retirement>,
@@ -117,12 +117,12 @@ impl Dialer {
     /// Returns the host name and address of a member from the local membership.
     #[must_use]
     pub fn member(&self, id: RaftId) -> Option<Member> {
-        self.known.get().and_then(|known| known(id))
+        self.member_lookup.get().and_then(|known| known(id))
     }
 }
 
 /// A function that returns the host name and address of a member.
-pub type Known = Box<dyn Fn(RaftId) -> Option<Member> + Send + Sync>;
+pub type MemberLookup = Box<dyn Fn(RaftId) -> Option<Member> + Send + Sync>;
 
 /// One connection to one peer for one purpose. Clones share it.
 #[derive(Clone)]
@@ -182,20 +182,20 @@ impl Link {
     /// # Errors
     /// [`LinkError::Unreachable`] if the request was certainly not sent, otherwise
     /// [`LinkError::Unanswered`].
-    pub async fn ask(&self, request: &Request, limit: Duration) -> Result<Response, LinkError> {
+    pub async fn request(&self, request: &Request, limit: Duration) -> Result<Response, LinkError> {
         let body = encode_message(request).map_err(|error| self.unreachable(error))?;
         let deadline = tokio::time::Instant::now() + limit;
         let late = || format!("not within {} ms", limit.as_millis());
         let connection = tokio::time::timeout_at(deadline, self.connection())
             .await
             .map_err(|_| self.unreachable(late()))??;
-        let (answer, answered) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let number = connection.next.fetch_add(1, Ordering::Relaxed);
         match connection.waiting().as_mut() {
-            Some(waiting) => waiting.insert(number, answer),
+            Some(waiting) => waiting.insert(number, sender),
             None => return Err(self.unreachable("the connection was lost")),
         };
-        let _asked = Asked {
+        let _pending = PendingGuard {
             connection: &connection,
             number,
         };
@@ -206,7 +206,7 @@ impl Link {
             Ok(Err(_)) => return Err(self.unreachable("the connection was lost")),
             Err(_) => return Err(self.unreachable(late())),
         }
-        match tokio::time::timeout_at(deadline, answered).await {
+        match tokio::time::timeout_at(deadline, receiver).await {
             Ok(Ok(response)) => Ok(response),
             Ok(Err(_)) => Err(self.unanswered("the connection was lost")),
             Err(_) => {
@@ -234,7 +234,7 @@ impl Link {
             .dial(&self.0.address)
             .await
             .map_err(|error| self.unreachable(error))?;
-        let (stream, life) = self.greet(stream).await?;
+        let (stream, nonce) = self.greet(stream).await?;
         let (outgoing, queue) = mpsc::channel(QUEUE_MAX);
         let connection = Arc::new(Connection {
             outgoing,
@@ -243,14 +243,14 @@ impl Link {
             received: AtomicU64::new(0),
             closed: dialer.stop.child_token(),
         });
-        let (lives, peer, open) = (dialer.lives.clone(), self.0.peer, connection.clone());
+        let (processes, peer, open) = (dialer.processes.clone(), self.0.peer, connection.clone());
         dialer.tasks.spawn(async move {
             tokio::select! {
                 biased;
-                () = carry(stream, queue, open.clone()) => {}
+                () = run_connection(stream, queue, open.clone()) => {}
                 // The peer has a new process, for example after a power loss. TCP would not notice
                 // that while this side only waits for a response.
-                () = lives.replaced(peer, life) => open.close(),
+                () = processes.replaced(peer, nonce) => open.close(),
             }
         });
         *slot = Some(connection.clone());
@@ -284,11 +284,11 @@ impl Link {
             .flush()
             .await
             .map_err(|error| self.unreachable(error))?;
-        let answer = frame::read(&mut stream)
+        let reply = frame::read(&mut stream)
             .await
             .map_err(|error| self.unreachable(error))?;
-        match decode_message(&answer.body).map_err(|error| self.unreachable(error))? {
-            Welcome::Accepted {
+        match decode_message(&reply.body).map_err(|error| self.unreachable(error))? {
+            HelloResponse::Accepted {
                 conductor,
                 process,
                 host,
@@ -300,9 +300,9 @@ impl Link {
                     self.check(conductor, process, &host)
                         .map_err(|reason| self.unreachable(reason))?;
                 }
-                Ok((stream, process.life))
+                Ok((stream, process.nonce))
             }
-            Welcome::Refused { reason, refusal } => {
+            HelloResponse::Refused { reason, refusal } => {
                 match (&self.0.dialer.retirement, refusal) {
                     (None, _) | (_, Refusal::Now) => {}
                     (Some(retirement), Refusal::Replaced(_)) => retirement.stop(reason.clone()),
@@ -330,13 +330,17 @@ impl Link {
                 known.host
             ));
         }
-        let answered = dialer.lives.answered(conductor, process);
+        let answered = dialer.processes.confirm(conductor, process);
         answered.map_err(|denied| denied.reason)
     }
 }
 
 /// Writes requests and reads responses until either direction fails.
-async fn carry(stream: BoxStream, mut queue: mpsc::Receiver<Message>, connection: Arc<Connection>) {
+async fn run_connection(
+    stream: BoxStream,
+    mut queue: mpsc::Receiver<Message>,
+    connection: Arc<Connection>,
+) {
     let (reader, writer) = tokio::io::split(stream);
     let mut reader = BufReader::with_capacity(BUFFER, reader);
     let mut writer = BufWriter::with_capacity(BUFFER, writer);
@@ -345,13 +349,13 @@ async fn carry(stream: BoxStream, mut queue: mpsc::Receiver<Message>, connection
             let message = frame::read(&mut reader).await?;
             let response: Response = decode_message(&message.body)?;
             connection.received.fetch_add(1, Ordering::Relaxed);
-            let asker = connection
+            let caller = connection
                 .waiting()
                 .as_mut()
                 .and_then(|waiting| waiting.remove(&message.number));
-            if let Some(asker) = asker {
+            if let Some(caller) = caller {
                 // The caller may just have stopped waiting.
-                drop(asker.send(response));
+                drop(caller.send(response));
             }
         }
     };

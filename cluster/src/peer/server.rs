@@ -4,7 +4,8 @@
 use super::frame::{self, Message};
 use super::transport::{BoxStream, Listener, Transport};
 use crate::codec::peer::{
-    Hello, PROTOCOL, Purpose, Refusal, Request, Response, Welcome, decode_message, encode_message,
+    Hello, HelloResponse, PROTOCOL, Purpose, Refusal, Request, Response, decode_message,
+    encode_message,
 };
 use crate::raft::types::RaftId;
 use baton_model::port::BoxFuture;
@@ -22,7 +23,7 @@ const CONNECTIONS_MAX: usize = 1024;
 
 /// Maximum of concurrent requests on one connection. At the limit, the server stops reading from
 /// it.
-const IN_WORK_MAX: usize = 1024;
+const IN_FLIGHT_MAX: usize = 1024;
 
 /// Timeout of the handshake. A caller that takes longer is gone, or is not a conductor.
 const GREETING_LIMIT: Duration = Duration::from_secs(5);
@@ -41,16 +42,16 @@ pub struct Caller {
     /// What its connection is for.
     pub purpose: Purpose,
     /// The nonce of the caller's process.
-    pub life: u64,
+    pub nonce: u64,
 }
 
 /// Handles the handshakes and requests that a `Server` receives.
-pub trait Answer: Send + Sync {
+pub trait RequestHandler: Send + Sync {
     /// Accepts or refuses a caller. May probe the caller's registered address.
-    fn greet<'a>(&'a self, hello: &'a Hello) -> BoxFuture<'a, Welcome>;
+    fn greet<'a>(&'a self, hello: &'a Hello) -> BoxFuture<'a, HelloResponse>;
 
     /// Handles one request. It runs to completion even if the caller disconnects.
-    fn answer(&self, caller: Caller, request: Request) -> BoxFuture<'_, Response>;
+    fn handle(&self, caller: Caller, request: Request) -> BoxFuture<'_, Response>;
 }
 
 /// The server for peer connections.
@@ -58,7 +59,7 @@ pub struct Server {
     /// Performs the TLS handshake on accepted streams.
     pub transport: Arc<dyn Transport>,
     /// Handles handshakes and requests.
-    pub answer: Arc<dyn Answer>,
+    pub handler: Arc<dyn RequestHandler>,
     /// Owns the connections' tasks.
     pub tasks: TaskTracker,
     /// Stops the server and cancels the connections' tasks.
@@ -118,8 +119,8 @@ impl Server {
         let (reader, writer) = tokio::io::split(stream);
         let mut reader = BufReader::with_capacity(BUFFER, reader);
         let mut writer = BufWriter::with_capacity(BUFFER, writer);
-        let (answers, mut queue) = mpsc::channel::<Message>(IN_WORK_MAX);
-        let in_work = Arc::new(Semaphore::new(IN_WORK_MAX));
+        let (responses, mut queue) = mpsc::channel::<Message>(IN_FLIGHT_MAX);
+        let in_work = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
         let incoming = async {
             loop {
                 let message = frame::read(&mut reader).await?;
@@ -127,16 +128,16 @@ impl Server {
                 let Ok(permit) = in_work.clone().acquire_owned().await else {
                     return Ok(());
                 };
-                let answer = self.answer.clone();
-                let answers = answers.clone();
+                let handler = self.handler.clone();
+                let responses = responses.clone();
                 self.tasks.spawn(async move {
-                    let response = answer.answer(caller, request).await;
+                    let response = handler.handle(caller, request).await;
                     let body = encode_message(&response)
                         .or_else(|error| encode_message(&Response::Failed(error.to_string())))
                         .unwrap_or_default();
                     let number = message.number;
                     // The caller may be gone.
-                    drop(answers.send(Message { number, body }).await);
+                    drop(responses.send(Message { number, body }).await);
                     drop(permit);
                 });
             }
@@ -158,7 +159,7 @@ impl Server {
         }
     }
 
-    fn is_news(&self, reason: &str) -> bool {
+    fn should_log(&self, reason: &str) -> bool {
         let mut last = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
         let is_known =
             |(known, at): &(String, Instant)| known == reason && at.elapsed() < REFUSAL_EVERY;
@@ -174,14 +175,14 @@ impl Server {
         let message = frame::read(&mut stream).await?;
         let hello: Hello = decode_message(&message.body)?;
         let welcome = if let Err(reason) = proof.check(&hello.host) {
-            Welcome::Refused {
+            HelloResponse::Refused {
                 reason,
                 refusal: Refusal::Now,
             }
         } else if hello.protocol == PROTOCOL {
-            self.answer.greet(&hello).await
+            self.handler.greet(&hello).await
         } else {
-            Welcome::Refused {
+            HelloResponse::Refused {
                 reason: format!(
                     "it speaks protocol {PROTOCOL}, the caller {}; run one version of baton, or two that follow each other",
                     hello.protocol
@@ -193,16 +194,16 @@ impl Server {
         frame::write(&mut stream, &Message { number: 0, body }).await?;
         stream.flush().await?;
         match welcome {
-            Welcome::Accepted { .. } => {
+            HelloResponse::Accepted { .. } => {
                 let caller = Caller {
                     id: hello.from,
                     purpose: hello.purpose,
-                    life: hello.process.life,
+                    nonce: hello.process.nonce,
                 };
                 Ok((stream, caller))
             }
-            Welcome::Refused { reason, .. } => {
-                if self.is_news(&reason) {
+            HelloResponse::Refused { reason, .. } => {
+                if self.should_log(&reason) {
                     tracing::warn!(conductor = hello.from, reason, "refused another conductor");
                 }
                 Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason))

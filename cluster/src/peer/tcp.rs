@@ -25,7 +25,7 @@ impl Transport for Tcp {
         Box::pin(async move { Ok(self.dial(address).await?.0) })
     }
 
-    fn knock<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<()>> {
+    fn check_reachable<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move { TcpStream::connect(address).await.map(drop) })
     }
 

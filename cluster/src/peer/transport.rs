@@ -21,7 +21,7 @@ pub trait Transport: Send + Sync {
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxStream>>;
 
     /// Checks that `host:port` accepts connections, without sending anything.
-    fn knock<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<()>> {
+    fn check_reachable<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move { self.connect(address).await.map(drop) })
     }
 

@@ -2,7 +2,7 @@
 
 use super::state_machine::StateMachine;
 use super::types::{RaftId, TypeConfig};
-use crate::codec::peer::NotDone;
+use crate::codec::peer::LeaderError;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::error::{LinearizableReadError, RaftError};
 use openraft::{ReadPolicy, ServerState};
@@ -29,22 +29,22 @@ pub(crate) fn address_of(raft: &Raft, id: RaftId) -> Option<String> {
 
 /// Returns the index that a reader must have applied to see everything committed so far. Succeeds
 /// only on the leader.
-pub(crate) async fn read_index(raft: &Raft) -> Result<u64, NotDone> {
+pub(crate) async fn read_index(raft: &Raft) -> Result<u64, LeaderError> {
     match raft.get_read_log_id(ReadPolicy::ReadIndex).await {
         Ok((id, _)) => Ok(id.index()),
         Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
-            Err(NotDone::NotLeader(forward.leader_id))
+            Err(LeaderError::NotLeader(forward.leader_id))
         }
         Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
-            Err(NotDone::NotLeader(None))
+            Err(LeaderError::NotLeader(None))
         }
-        Err(RaftError::Fatal(fatal)) => Err(NotDone::Unknown(fatal.to_string())),
+        Err(RaftError::Fatal(fatal)) => Err(LeaderError::Unknown(fatal.to_string())),
     }
 }
 
 /// On the leader, starts a leadership transfer to `to`, or, if `to` is zero, to the voter with the
 /// highest replicated log index. Returns the last log index without waiting for the transfer.
-pub(crate) async fn hand_over(raft: &Raft, to: RaftId) -> Result<u64, NotDone> {
+pub(crate) async fn transfer_leadership(raft: &Raft, to: RaftId) -> Result<u64, LeaderError> {
     let (leader, me, to, votes, last) = {
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -67,20 +67,20 @@ pub(crate) async fn hand_over(raft: &Raft, to: RaftId) -> Result<u64, NotDone> {
         )
     };
     if leader != Some(me) {
-        return Err(NotDone::NotLeader(leader));
+        return Err(LeaderError::NotLeader(leader));
     }
     if to == 0 {
-        return Err(NotDone::Refused(
+        return Err(LeaderError::Refused(
             "there is no other voting member".to_owned(),
         ));
     }
     if !votes {
-        return Err(NotDone::Refused(format!("conductor {to} has no vote")));
+        return Err(LeaderError::Refused(format!("conductor {to} has no vote")));
     }
     raft.trigger()
         .transfer_leader(to)
         .await
-        .map_err(|fatal| NotDone::Unknown(fatal.to_string()))?;
+        .map_err(|fatal| LeaderError::Unknown(fatal.to_string()))?;
     Ok(last.unwrap_or(0))
 }
 

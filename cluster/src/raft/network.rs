@@ -2,7 +2,7 @@
 //! connection each.
 
 use crate::codec::blob::Blob;
-use crate::codec::peer::{Purpose, Request, Response, SnapshotHead, Voted};
+use crate::codec::peer::{Purpose, Request, Response, SnapshotHead, VoteResult};
 use crate::codec::state::encode_stored;
 use crate::lease::LeaderLease;
 use crate::peer::link::{Dialer, Link, LinkError};
@@ -152,13 +152,13 @@ fn unexpected(response: &Response) -> RPCError<TypeConfig> {
 impl Peer {
     /// Sends a request. openraft keeps this client when the member's address changes, so after a
     /// failure the link is switched to the address in the current membership.
-    async fn ask(
+    async fn send_request(
         &mut self,
         request: Request,
         limit: Duration,
     ) -> Result<Response, RPCError<TypeConfig>> {
-        let answer = self.link.ask(&request, limit).await;
-        if answer.is_err()
+        let result = self.link.request(&request, limit).await;
+        if result.is_err()
             && let Some(member) = self.peers.dialer.member(self.link.peer())
             && member.address != self.link.address()
         {
@@ -166,15 +166,15 @@ impl Peer {
                 .peers
                 .link(self.link.peer(), &member.address, self.purpose);
         }
-        answer.map_err(rpc_error)
+        result.map_err(rpc_error)
     }
 
-    async fn vote_like(
+    async fn request_vote(
         &mut self,
         request: Request,
         option: &RPCOption,
-    ) -> Result<Voted, RPCError<TypeConfig>> {
-        let response = self.ask(request, option.soft_ttl()).await?;
+    ) -> Result<VoteResult, RPCError<TypeConfig>> {
+        let response = self.send_request(request, option.soft_ttl()).await?;
         let Response::Vote(voted) = response else {
             return Err(unexpected(&response));
         };
@@ -182,7 +182,7 @@ impl Peer {
     }
 
     async fn snapshot_part(&mut self, request: Request) -> Result<(), RPCError<TypeConfig>> {
-        let response = self.ask(request, PART_LIMIT).await?;
+        let response = self.send_request(request, PART_LIMIT).await?;
         let Response::SnapshotGoOn = response else {
             return Err(unexpected(&response));
         };
@@ -229,7 +229,7 @@ impl Peer {
             parts: number,
             records: total,
         };
-        let response = self.ask(end, INSTALL_LIMIT).await?;
+        let response = self.send_request(end, INSTALL_LIMIT).await?;
         let Response::SnapshotInstalled(vote) = response else {
             return Err(unexpected(&response));
         };
@@ -254,7 +254,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             None => option.soft_ttl(),
         };
         let request = Request::Append(rpc.into());
-        let response = self.ask(request, limit).await?;
+        let response = self.send_request(request, limit).await?;
         let Response::Append(appended) = response else {
             return Err(unexpected(&response));
         };
@@ -272,7 +272,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         if rpc.leadership_transfer {
             self.peers.lease.waive();
         }
-        let voted = self.vote_like(Request::Vote(rpc.into()), &option).await?;
+        let voted = self
+            .request_vote(Request::Vote(rpc.into()), &option)
+            .await?;
         if !voted.lease_kept {
             self.peers.lease.waive();
         }
@@ -284,7 +286,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let voted = self.vote_like(Request::PreVote(rpc.into()), &option);
+        let voted = self.request_vote(Request::PreVote(rpc.into()), &option);
         voted.await.map(Into::into)
     }
 
@@ -309,7 +311,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let request = Request::Transfer(req.into());
-        let response = self.ask(request, option.soft_ttl()).await?;
+        let response = self.send_request(request, option.soft_ttl()).await?;
         let Response::Transfer(transferred) = response else {
             return Err(unexpected(&response));
         };

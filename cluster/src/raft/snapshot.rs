@@ -18,13 +18,13 @@ pub struct Image(pub Arc<ClusterState>);
 pub type Snapshot = SnapshotOf<TypeConfig, Image>;
 
 /// A snapshot that is being received. Its parts must arrive in order.
-pub struct Arriving {
+pub struct IncomingSnapshot {
     head: SnapshotHead,
     parts: u64,
     records: Vec<Stored>,
 }
 
-impl Arriving {
+impl IncomingSnapshot {
     /// Starts receiving the snapshot that `head` announces.
     #[must_use]
     pub const fn new(head: SnapshotHead) -> Self {

@@ -55,14 +55,14 @@ fn stored_key(generation: u32, change: Change) -> Vec<u8> {
 
 /// Turns changed records into write operations. The changes must be in key order, so that the
 /// replies of one group are adjacent.
-struct Writing<'a> {
+struct RecordWriter<'a> {
     state: &'a ClusterState,
     generation: u32,
     /// The key of the group of replies written last.
     group: Vec<u8>,
 }
 
-impl<'a> Writing<'a> {
+impl<'a> RecordWriter<'a> {
     const fn new(state: &'a ClusterState, generation: u32) -> Self {
         Self {
             state,
@@ -180,7 +180,7 @@ pub fn first_ops(
         membership,
         generation: 0,
     };
-    let mut writing = Writing::new(state, meta.generation);
+    let mut writing = RecordWriter::new(state, meta.generation);
     let mut batches = vec![Vec::new()];
     for record in state.all_stored() {
         if batches
@@ -264,7 +264,7 @@ impl StateMachine {
         let mut ops = Vec::with_capacity(self.dirty.len() + 1);
         {
             let state = self.view.read();
-            let mut writing = Writing::new(&state, self.meta.generation);
+            let mut writing = RecordWriter::new(&state, self.meta.generation);
             for change in std::mem::take(&mut self.dirty) {
                 ops.extend(writing.op(change)?);
             }
@@ -367,7 +367,7 @@ impl StateMachine {
     async fn install(&mut self, meta: &SnapshotMeta, image: &Image) -> io::Result<()> {
         let generation = self.meta.generation.wrapping_add(1);
         let mut ops = Vec::with_capacity(INSTALL_CHUNK);
-        let mut writing = Writing::new(&image.0, generation);
+        let mut writing = RecordWriter::new(&image.0, generation);
         for record in image.0.all_stored() {
             ops.extend(writing.op(record.key())?);
             if ops.len() >= INSTALL_CHUNK {
@@ -414,9 +414,9 @@ impl StateMachine {
     }
 
     /// Reports an error in `outcome` as fatal, naming the failed operation.
-    fn noted<T>(&self, doing: &str, outcome: io::Result<T>) -> io::Result<T> {
+    fn fatal_on_error<T>(&self, operation: &str, outcome: io::Result<T>) -> io::Result<T> {
         if let Err(error) = &outcome {
-            self.fatal.report(format!("could not {doing}: {error}"));
+            self.fatal.report(format!("could not {operation}: {error}"));
         }
         outcome
     }
@@ -474,7 +474,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         while let Some(entry) = entries.try_next().await? {
             let outcome = self.apply_entry(entry).await;
-            self.noted("apply a log entry", outcome)?;
+            self.fatal_on_error("apply a log entry", outcome)?;
         }
         self.applied.send_modify(|_| {});
         Ok(())
@@ -496,7 +496,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         snapshot: Image,
     ) -> Result<(), io::Error> {
         let outcome = self.install(meta, &snapshot).await;
-        self.noted("install a snapshot", outcome)?;
+        self.fatal_on_error("install a snapshot", outcome)?;
         *self.current() = Some(Snapshot {
             meta: meta.clone(),
             snapshot,

@@ -7,16 +7,16 @@ use baton_model::command::{Command, Reply, Session};
 use baton_model::ids::{ConductorId, Incarnation, StartCount};
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{ClusterStatus, MemberRole, ProposeError};
-use baton_model::port::node::{NodeAnswer, NodeError};
-use baton_model::port::peer::{CallError, Forwarded, PeerAnswers, Peers};
-use baton_model::port::power::Told;
+use baton_model::port::node::{NodeError, NodeResponse};
+use baton_model::port::peer::{Forwarded, PeerCallError, PeerHandler, Peers};
+use baton_model::port::power::PowerReportResult;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_member_keeps_what_it_acknowledged_and_counts_its_lives() {
+async fn one_member_keeps_what_it_acknowledged_and_counts_its_starts() {
     let dir = tempfile::tempdir().unwrap();
     let storage = Storage::Directory(dir.path().join("data"));
     for life in 1..=3 {
@@ -271,7 +271,7 @@ async fn a_host_name_or_address_in_use_cannot_join() {
     let founders = Founders::start(1, memory(&[MemDisk::default()]), Compaction::default()).await;
     let mut options = options("c1", Storage::Memory(MemDisk::default()), &address());
     options.entry.via = founders.addresses.values().cloned().collect();
-    options.entry.patience = Duration::ZERO;
+    options.entry.join_timeout = Duration::ZERO;
     let error = start(options, 9).await.err().unwrap().to_string();
     assert!(
         error.contains("host name c1 belongs to conductor 1, which is alive"),
@@ -297,7 +297,7 @@ async fn a_peer_of_another_cluster_is_refused() {
     let called = stranger
         .power_report(ConductorId(1), 1, Duration::from_secs(5))
         .await;
-    let Err(CallError::NotSent { reason }) = called else {
+    let Err(PeerCallError::NotSent { reason }) = called else {
         panic!("a stranger was heard: {called:?}");
     };
     assert!(reason.contains("the caller belongs to"), "{reason}");
@@ -309,14 +309,14 @@ async fn a_peer_of_another_cluster_is_refused() {
 
 struct Echo(ConductorId);
 
-impl PeerAnswers for Echo {
-    fn forwarded(&self, request: Forwarded) -> BoxFuture<'_, Result<NodeAnswer, NodeError>> {
+impl PeerHandler for Echo {
+    fn forwarded(&self, request: Forwarded) -> BoxFuture<'_, Result<NodeResponse, NodeError>> {
         panic!("nobody forwards {request:?}")
     }
 
-    fn power_report(&self, worst: u32) -> BoxFuture<'_, Told> {
-        let told = format!("conductor {} was asked for {worst}", self.0);
-        Box::pin(async move { Err(told.into()) })
+    fn power_report(&self, worst: u32) -> BoxFuture<'_, PowerReportResult> {
+        let message = format!("conductor {} was asked for {worst}", self.0);
+        Box::pin(async move { Err(message.into()) })
     }
 }
 
@@ -325,14 +325,14 @@ async fn calls_reach_the_peer_they_are_meant_for() {
     let disks = std::array::from_fn::<_, 2, _>(|_| MemDisk::default());
     let founders = Founders::start(2, memory(&disks), Compaction::default()).await;
     for (id, cluster) in &founders.running {
-        cluster.answer_with(Arc::new(Echo(ConductorId(*id))));
+        cluster.set_handler(Arc::new(Echo(ConductorId(*id))));
     }
     founders.leader().await;
     let one = founders.get(1);
     let answer = one.power_report(ConductorId(2), 42, DEADLINE).await;
     assert_eq!(answer, Ok(Err("conductor 2 was asked for 42".into())));
     let nobody = one.power_report(ConductorId(7), 42, DEADLINE).await;
-    assert!(matches!(nobody, Err(CallError::NotSent { .. })));
+    assert!(matches!(nobody, Err(PeerCallError::NotSent { .. })));
     founders.stop_all().await;
 }
 

@@ -40,7 +40,7 @@ fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 /// Starts a member on `data`. Asserts that either all changes are present, or two starts report
 /// damage without changing any file. Returns whether damage was reported.
-async fn judge(data: &Path, what: &str) -> bool {
+async fn is_reported_as_damaged(data: &Path, what: &str) -> bool {
     let before = content(data);
     for _ in 0..2 {
         match single(Storage::Directory(data.to_owned())).await {
@@ -77,7 +77,7 @@ async fn a_truncated_store_is_noticed() {
             .unwrap();
         db.set_len(keep).unwrap();
         drop(db);
-        noticed += u32::from(judge(&data, &format!("cut to {keep} bytes")).await);
+        noticed += u32::from(is_reported_as_damaged(&data, &format!("cut to {keep} bytes")).await);
     }
     assert_eq!(noticed, 6, "a cut that nobody noticed");
 }
@@ -98,7 +98,9 @@ async fn a_flipped_bit_is_noticed_or_harmless() {
         let mut flipped = bytes.clone();
         flipped[place] ^= 1 << (n % 8);
         fs::write(data.join("store/db"), flipped).unwrap();
-        noticed += u32::from(judge(&data, &format!("bit flipped at {place} of {live}")).await);
+        noticed += u32::from(
+            is_reported_as_damaged(&data, &format!("bit flipped at {place} of {live}")).await,
+        );
     }
     assert!(noticed > 0, "no flipped bit fell on live data");
 }
@@ -119,11 +121,11 @@ async fn a_store_that_is_gone_or_exchanged_never_votes() {
     copy(&original, &emptied);
     fs::remove_dir_all(emptied.join("store")).unwrap();
     fs::create_dir(emptied.join("store")).unwrap();
-    assert!(judge(&emptied, "an empty store").await);
+    assert!(is_reported_as_damaged(&emptied, "an empty store").await);
     let format = root.path().join("format");
     copy(&original, &format);
     fs::write(format.join("store/FORMAT"), "segment_size 512\n").unwrap();
-    assert!(judge(&format, "another format").await);
+    assert!(is_reported_as_damaged(&format, "another format").await);
 }
 
 /// A process that was killed while it started leaves an unfinished snapshot, or a copy of the store
@@ -134,10 +136,10 @@ async fn a_start_that_was_killed_costs_nothing() {
     let data = root.path().join("data");
     template(&data).await;
     fs::write(data.join("store/snap.FFFFFFFFFFFFFFFF.generating"), "half").unwrap();
-    assert!(!judge(&data, "an unfinished snapshot").await);
+    assert!(!is_reported_as_damaged(&data, "an unfinished snapshot").await);
     copy(&data.join("store"), &data.join("store.before"));
     fs::write(data.join("store/db"), "torn").unwrap();
-    assert!(!judge(&data, "a start that tore the store").await);
+    assert!(!is_reported_as_damaged(&data, "a start that tore the store").await);
     assert!(!data.join("store.before").exists());
 }
 

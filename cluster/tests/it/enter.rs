@@ -58,7 +58,7 @@ impl Rack {
         let mut starting = tokio::task::JoinSet::new();
         for id in some.iter().copied() {
             let mut options = self.founder(id);
-            options.entry.patience = DEADLINE;
+            options.entry.join_timeout = DEADLINE;
             self.starts += 1;
             let seed = self.starts;
             starting.spawn(async move { (id, start(options, seed).await) });
@@ -72,9 +72,9 @@ impl Rack {
     }
 
     /// Starts a conductor that joins through the founders.
-    async fn join(&mut self, id: u64, patience: Duration) -> Result<Cluster, ClusterError> {
+    async fn join(&mut self, id: u64, timeout: Duration) -> Result<Cluster, ClusterError> {
         let mut options = self.newcomer(id, &address());
-        options.entry.patience = patience;
+        options.entry.join_timeout = timeout;
         self.starts += 1;
         start(options, self.starts).await
     }
@@ -231,7 +231,7 @@ async fn second_process(leads: bool) {
     // second.
     let mut options = rack.options(2, &address());
     options.storage = Storage::Directory(dir.path().join("copy"));
-    options.patience = Duration::from_millis(300);
+    options.request_timeout = Duration::from_millis(300);
     let second = start(options, 51).await.unwrap();
     for n in 1..=20 {
         running[&2].propose(change(n)).await.unwrap();
@@ -326,12 +326,12 @@ async fn a_member_that_comes_back_elsewhere_finds_a_leader_that_it_never_heard_o
         let leaders: Vec<_> = running.values().map(Cluster::leader).collect();
         leaders[0].filter(|_| leaders.iter().all(|one| *one == leaders[0]))
     };
-    let former = eventually("a leader", || agreed(&running)).await.0;
-    let mover = former % 5 + 1;
+    let previous = eventually("a leader", || agreed(&running)).await.0;
+    let mover = previous % 5 + 1;
     running.remove(&mover).unwrap().shutdown().await;
-    running.remove(&former).unwrap().shutdown().await;
+    running.remove(&previous).unwrap().shutdown().await;
     eventually("another leader", || {
-        agreed(&running).filter(|leader| leader.0 != former)
+        agreed(&running).filter(|leader| leader.0 != previous)
     })
     .await;
     let address = address();
@@ -377,8 +377,8 @@ async fn a_member_on_a_restored_disk_image_outvotes_nobody_and_is_rebuilt() {
     let mut fatal = reverted.fatal();
     let fatal = tokio::time::timeout(DEADLINE, fatal.wait_for(Option::is_some)).await;
     let fatal = fatal.unwrap().unwrap().clone().unwrap();
-    let told = fatal.what.contains("uses a copy of the data directory");
-    assert!(told && !fatal.expelled, "{fatal}");
+    let is_outdated = fatal.what.contains("uses a copy of the data directory");
+    assert!(is_outdated && !fatal.expelled, "{fatal}");
     reverted.shutdown().await;
     drop(reverted);
     // c2 stays retired across restarts, so that c3 cannot win an election with c2's vote while c1
@@ -387,7 +387,7 @@ async fn a_member_on_a_restored_disk_image_outvotes_nobody_and_is_rebuilt() {
     running.insert(3, rack.start(3).await.unwrap());
     let mut left = rack.options(2, &rack.first[&ConductorId(2)]);
     left.entry.via = vec![rack.first[&ConductorId(3)].clone()];
-    left.entry.patience = Duration::from_secs(2);
+    left.entry.join_timeout = Duration::from_secs(2);
     let refused = start(left, 60).await.err().unwrap();
     assert!(
         matches!(refused, ClusterError::Unusable { .. }),

@@ -171,20 +171,23 @@ async fn after_the_leader_is_gone_its_session_ends_and_renewed_ones_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_hands_its_office_over_and_falls_silent_keeps_what_was_granted_to_it() {
+async fn a_leader_that_transfers_leadership_and_stops_renewing_keeps_its_granted_lease() {
     let founders = founders().await;
     let leader = founders.leader().await;
     // A voter that has just started reports its leader lease as waived. Wait, so that only the
     // transfer waives it.
     tokio::time::sleep(TTL * 2).await;
-    let former = founders.get(leader);
-    let session = begin(former).await;
-    let heir = founders.get(leader % 3 + 1);
+    let old_leader = founders.get(leader);
+    let session = begin(old_leader).await;
+    let new_leader = founders.get(leader % 3 + 1);
     let sent = Instant::now();
-    assert_eq!(former.renew(session).await, Ok(()));
-    former.transfer_leader(heir.conductor()).await.unwrap();
+    assert_eq!(old_leader.renew(session).await, Ok(()));
+    old_leader
+        .transfer_leader(new_leader.conductor())
+        .await
+        .unwrap();
     eventually("the silent session to be declared over", || {
-        (status(heir, session.conductor) == Some(ConductorStatus::Down)).then_some(())
+        (status(new_leader, session.conductor) == Some(ConductorStatus::Down)).then_some(())
     })
     .await;
     let holder_may_act = TTL - TTL / 5;

@@ -10,7 +10,7 @@ use baton_cluster::{ClusterError, Compaction, Storage};
 use baton_config::tls::CertificateError;
 use baton_model::ids::ConductorId;
 use baton_model::port::cluster::ClusterStatus;
-use baton_model::port::peer::{CallError, Peers};
+use baton_model::port::peer::{PeerCallError, Peers};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use std::fs;
 use std::path::Path;
@@ -74,7 +74,7 @@ async fn members_with_certificates_agree_and_strangers_are_not_heard() {
     let plain: Arc<dyn Transport> = Arc::new(Tcp::default());
     // Three cases: a certificate from another authority, no certificate, and a valid certificate
     // for other host names.
-    for (transport, why) in [
+    for (transport, expected) in [
         (foreign, "invalid peer certificate"),
         (plain, ""),
         (ours.clone(), "certificate has a different name"),
@@ -83,13 +83,13 @@ async fn members_with_certificates_agree_and_strangers_are_not_heard() {
         let mut options = options("stranger", storage, &address());
         options.transport = transport;
         options.entry.via = via.clone();
-        options.entry.patience = Duration::ZERO;
+        options.entry.join_timeout = Duration::ZERO;
         let refused = start(options, 9).await.err().unwrap();
         assert!(
             matches!(refused, ClusterError::Unconfirmed { .. }),
             "{refused}"
         );
-        assert!(refused.to_string().contains(why), "{refused}");
+        assert!(refused.to_string().contains(expected), "{refused}");
         assert_eq!(founders.get(1).report().members.len(), 3);
     }
     let storage = Storage::Memory(MemDisk::default());
@@ -127,10 +127,10 @@ async fn a_certificate_of_one_member_is_no_other_member() {
     fs::write(&member, forged).unwrap();
     let mut options = options("spy", Storage::Directory(data), &address());
     options.transport = secured(&all);
-    options.patience = Duration::from_millis(300);
+    options.request_timeout = Duration::from_millis(300);
     let spy = start(options, 5).await.unwrap();
     let called = spy.power_report(ConductorId(1), 1, DEADLINE).await;
-    let Err(CallError::NotSent { reason }) = called else {
+    let Err(PeerCallError::NotSent { reason }) = called else {
         panic!("an impostor was heard: {called:?}");
     };
     assert!(

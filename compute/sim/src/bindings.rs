@@ -4,7 +4,7 @@
 //! A held request simulates one that is delayed in the network, or whose sender was paused right
 //! before sending it. Neutron executes such a request whenever it arrives.
 
-use super::networks::{Networks, Told};
+use super::networks::{Networks, NeutronResponse};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, VecDeque};
@@ -26,8 +26,8 @@ pub(super) struct PortRequest {
 }
 
 impl PortRequest {
-    fn send(&self, networks: &mut Networks) -> Told {
-        networks.answer(&self.method, &self.path, &self.query, &self.body)
+    fn send(&self, networks: &mut Networks) -> NeutronResponse {
+        networks.handle(&self.method, &self.path, &self.query, &self.body)
     }
 
     /// Returns the binding change that the request would cause now, without applying it.
@@ -102,7 +102,7 @@ impl Bindings {
         &mut self,
         networks: &mut Networks,
         request: PortRequest,
-    ) -> Option<Told> {
+    ) -> Option<NeutronResponse> {
         if let Some(hold) = self.hold.as_ref().filter(|_| self.held.is_none())
             && let Some(effect) = request.effect(networks)
             && effect.binds == hold.binds
@@ -114,7 +114,12 @@ impl Bindings {
         Some(self.carry_out(networks, &request, false))
     }
 
-    fn carry_out(&mut self, networks: &mut Networks, request: &PortRequest, late: bool) -> Told {
+    fn carry_out(
+        &mut self,
+        networks: &mut Networks,
+        request: &PortRequest,
+        late: bool,
+    ) -> NeutronResponse {
         let before = networks.bound();
         let response = request.send(networks);
         let after = networks.bound();

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use uuid::Uuid;
 
 /// Maximum number of events that are kept; the oldest are dropped.
-const HEARD_MAX: usize = 20_000;
+const RECEIVED_MAX: usize = 20_000;
 /// Maximum number of servers: more than the machines of any test.
 const SERVERS_MAX: usize = 500_000;
 
 /// An accepted power event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Heard {
+pub struct ReceivedEvent {
     /// The sequence number of the event, from 1.
     pub number: u64,
     /// The number of the request that contained the event.
@@ -36,9 +36,9 @@ pub struct Server {
 /// The received events, the server states and statistics.
 #[derive(Debug, Default)]
 pub struct Ledger {
-    pub(super) heard: VecDeque<Heard>,
+    pub(super) received: VecDeque<ReceivedEvent>,
     pub(super) servers: BTreeMap<Uuid, Server>,
-    pub(super) under_way: BTreeMap<Uuid, u32>,
+    pub(super) in_flight: BTreeMap<Uuid, u32>,
     /// The number of event requests.
     pub requests: u64,
     /// The number of accepted events.
@@ -57,7 +57,7 @@ impl Ledger {
         self.requests += 1;
         self.largest = self.largest.max(servers.len());
         for server in servers {
-            let count = self.under_way.entry(*server).or_default();
+            let count = self.in_flight.entry(*server).or_default();
             *count += 1;
             if *count > 1 {
                 self.overlaps += 1;
@@ -68,16 +68,16 @@ impl Ledger {
 
     pub(super) fn end(&mut self, servers: &BTreeSet<Uuid>) {
         for server in servers {
-            if let Some(count) = self.under_way.get_mut(server) {
+            if let Some(count) = self.in_flight.get_mut(server) {
                 *count -= 1;
                 if *count == 0 {
-                    self.under_way.remove(server);
+                    self.in_flight.remove(server);
                 }
             }
         }
     }
 
-    pub(super) fn take(&mut self, request: u64, server: Uuid, tag: &str, effect: bool) {
+    pub(super) fn record_event(&mut self, request: u64, server: Uuid, tag: &str, effect: bool) {
         self.events += 1;
         let known = self.servers.contains_key(&server);
         if known || self.servers.len() < SERVERS_MAX {
@@ -89,10 +89,10 @@ impl Ledger {
                 record.on = Some(on);
             }
         }
-        if self.heard.len() == HEARD_MAX {
-            self.heard.pop_front();
+        if self.received.len() == RECEIVED_MAX {
+            self.received.pop_front();
         }
-        self.heard.push_back(Heard {
+        self.received.push_back(ReceivedEvent {
             number: self.events,
             request,
             server,
@@ -101,8 +101,8 @@ impl Ledger {
     }
 
     /// The newest events, oldest first.
-    pub fn heard(&self) -> impl ExactSizeIterator<Item = &Heard> {
-        self.heard.iter()
+    pub fn received(&self) -> impl ExactSizeIterator<Item = &ReceivedEvent> {
+        self.received.iter()
     }
 
     /// Returns the record of a server.

@@ -14,5 +14,5 @@ mod server;
 
 pub use command::{ComputeSimArgs, section};
 pub use faults::Faults;
-pub use ledger::{Heard, Ledger, Server};
+pub use ledger::{Ledger, ReceivedEvent, Server};
 pub use server::{PASSWORD, Simulator, USER};

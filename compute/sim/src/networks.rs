@@ -20,21 +20,21 @@ pub(super) struct Networks {
     made: u128,
 }
 
-pub(super) type Told = (u16, Value);
+pub(super) type NeutronResponse = (u16, Value);
 
-fn refused(status: u16, kind: &str, message: &str) -> Told {
-    let told = json!({"type": kind, "message": message, "detail": ""});
-    (status, json!({"NeutronError": told}))
+fn refused(status: u16, kind: &str, message: &str) -> NeutronResponse {
+    let error = json!({"type": kind, "message": message, "detail": ""});
+    (status, json!({"NeutronError": error}))
 }
 
 impl Networks {
-    fn draw(&mut self) -> Uuid {
+    fn next_id(&mut self) -> Uuid {
         self.made += 1;
         Uuid::from_u128(0x4000_8000_0000_0000_0000 + self.made)
     }
 
     pub(super) fn add(&mut self, name: &str) -> Uuid {
-        let id = self.draw();
+        let id = self.next_id();
         self.networks.insert(id, name.to_owned());
         id
     }
@@ -64,7 +64,13 @@ impl Networks {
     }
 
     /// Handles a request; `path` is the path after the API version.
-    pub(super) fn answer(&mut self, method: &str, path: &str, query: &str, body: &Value) -> Told {
+    pub(super) fn handle(
+        &mut self,
+        method: &str,
+        path: &str,
+        query: &str,
+        body: &Value,
+    ) -> NeutronResponse {
         let mut parts = path.trim_matches('/').split('/');
         let kind = parts.next().unwrap_or_default();
         let id = parts
@@ -126,9 +132,9 @@ impl Networks {
     }
 
     /// Creates a subnet or segment, or shows the one of this id.
-    fn create_or_show(&mut self, kind: &str, id: Option<Uuid>, body: &Value) -> Told {
+    fn create_or_show(&mut self, kind: &str, id: Option<Uuid>, body: &Value) -> NeutronResponse {
         let (key, is_new) = (kind.trim_end_matches('s'), id.is_none());
-        let id = id.unwrap_or_else(|| self.draw());
+        let id = id.unwrap_or_else(|| self.next_id());
         let all = match key {
             "subnet" => &mut self.subnets,
             _ => &mut self.segments,
@@ -164,17 +170,19 @@ impl Networks {
         }
     }
 
-    fn create(&mut self, asked: &Value) -> Told {
-        let network = asked["network_id"].as_str().and_then(|id| id.parse().ok());
+    fn create(&mut self, attributes: &Value) -> NeutronResponse {
+        let network = attributes["network_id"]
+            .as_str()
+            .and_then(|id| id.parse().ok());
         if !network.is_some_and(|id: Uuid| self.networks.contains_key(&id)) {
             return refused(404, "NetworkNotFound", "Network could not be found.");
         }
-        let id = self.draw();
+        let id = self.next_id();
         let mut port = json!({
             "id": id, "mac_address": format!("fa:16:3e:00:00:{:02x}", self.made % 256), "binding:host_id": "", "binding:profile": {},
             "device_id": "", "device_owner": "", "project_id": "tenant", "extra_dhcp_opts": [], "binding:vnic_type": "normal",
         });
-        for (key, value) in asked.as_object().into_iter().flatten() {
+        for (key, value) in attributes.as_object().into_iter().flatten() {
             port[key] = value.clone();
         }
         let Value::Object(mut port) = port else {
@@ -189,7 +197,7 @@ impl Networks {
         (201, json!({"port": port}))
     }
 
-    fn change(&mut self, id: Uuid, asked: &Value) -> Told {
+    fn change(&mut self, id: Uuid, attributes: &Value) -> NeutronResponse {
         let Some(known) = self.ports.get(&id) else {
             return refused(
                 404,
@@ -198,7 +206,7 @@ impl Networks {
             );
         };
         let mut port = known.clone();
-        for (key, value) in asked.as_object().into_iter().flatten() {
+        for (key, value) in attributes.as_object().into_iter().flatten() {
             let value = if key == "mac_address" && value.is_null() {
                 format!("fa:16:3e:ff:00:{:02x}", id.as_u128() % 256).into()
             } else if key == "extra_dhcp_opts" {
@@ -225,7 +233,7 @@ impl Networks {
         (200, json!({"port": port}))
     }
 
-    fn conflict(&self, id: Uuid, port: &Map<String, Value>) -> Option<Told> {
+    fn conflict(&self, id: Uuid, port: &Map<String, Value>) -> Option<NeutronResponse> {
         let is_same = |(other, known): (&Uuid, &Map<String, Value>)| {
             *other != id
                 && known["network_id"] == port["network_id"]
@@ -241,12 +249,12 @@ impl Networks {
 
 /// Returns the items that match all query parameters except `fields`.
 fn filtered(all: impl Iterator<Item = Value>, query: &str) -> Vec<Value> {
-    let words = query.split('&').filter_map(|word| word.split_once('='));
-    let words: Vec<_> = words
+    let filters = query.split('&').filter_map(|word| word.split_once('='));
+    let filters: Vec<_> = filters
         .filter(|(key, _)| *key != "fields")
         .map(|(key, value)| (key, value.replace("%3A", ":")))
         .collect();
-    let fits = |one: &Value| words.iter().all(|(key, value)| one[*key] == **value);
+    let fits = |one: &Value| filters.iter().all(|(key, value)| one[*key] == **value);
     all.filter(fits).collect()
 }
 
@@ -263,9 +271,9 @@ fn bind(port: &mut Map<String, Value>, switches_wait: bool) {
 }
 
 /// Merges DHCP options: options that are not mentioned stay, and a null value removes an option.
-fn merged(known: &Value, asked: &Value) -> Value {
+fn merged(known: &Value, changes: &Value) -> Value {
     let mut all = known.as_array().cloned().unwrap_or_default();
-    for one in asked.as_array().into_iter().flatten() {
+    for one in changes.as_array().into_iter().flatten() {
         all.retain(|other| other["opt_name"] != one["opt_name"]);
         all.extend((!one["opt_value"].is_null()).then(|| one.clone()));
     }

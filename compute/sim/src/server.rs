@@ -55,17 +55,17 @@ impl State {
     }
 
     fn issue(&mut self) -> (String, u64) {
-        let life = match self.faults.token_life_s {
+        let lifetime = match self.faults.token_life_s {
             0 => 3600,
             seconds => u64::from(seconds),
         };
         self.issued += 1;
         self.tokens
-            .insert(self.issued, Instant::now() + Duration::from_secs(life));
+            .insert(self.issued, Instant::now() + Duration::from_secs(lifetime));
         if self.tokens.len() > TOKENS_MAX {
             self.tokens.pop_first();
         }
-        (format!("token-{}", self.issued), life)
+        (format!("token-{}", self.issued), lifetime)
     }
 
     fn accepts(&self, request: &Request<Incoming>) -> bool {
@@ -134,8 +134,8 @@ impl Simulator {
     }
 
     /// Calls `read` with the ledger of received events.
-    pub fn ledger<R>(&self, look: impl FnOnce(&Ledger) -> R) -> R {
-        look(&self.shared.state().ledger)
+    pub fn ledger<R>(&self, read: impl FnOnce(&Ledger) -> R) -> R {
+        read(&self.shared.state().ledger)
     }
 
     /// Announces a server, or changes its record.
@@ -165,7 +165,7 @@ impl Simulator {
         self.shared
             .state()
             .networks
-            .answer(method, path, "", body)
+            .handle(method, path, "", body)
             .1
     }
 
@@ -198,7 +198,7 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
         tokio::spawn(async move {
             let service = service_fn(move |request| {
                 let shared = shared.clone();
-                async move { answer(&shared, sender.ip(), request).await }
+                async move { handle(&shared, sender.ip(), request).await }
             });
             let connection = hyper::server::conn::http1::Builder::new()
                 .timer(TokioTimer::new())
@@ -226,7 +226,7 @@ fn fault(status: u16, message: &str) -> Reply {
 }
 
 /// Handles a request. Returning an error closes the connection without a response.
-async fn answer(shared: &Shared, sender: IpAddr, request: Request<Incoming>) -> io::Result<Reply> {
+async fn handle(shared: &Shared, sender: IpAddr, request: Request<Incoming>) -> io::Result<Reply> {
     let path = request.uri().path().to_owned();
     if let Some(path) = path.strip_prefix("/control") {
         return Ok(control(shared, path, request).await);
@@ -301,8 +301,8 @@ async fn identity(shared: &Shared, path: &str, request: Request<Incoming>) -> Re
     let Some(body) = body(request).await else {
         return fault(413, "too large");
     };
-    let asked: Value = serde_json::from_slice(&body).unwrap_or_default();
-    let identity = &asked["auth"]["identity"];
+    let parsed: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let identity = &parsed["auth"]["identity"];
     let user = &identity["password"]["user"];
     let credential = &identity["application_credential"];
     let by_token = identity["token"]["id"].as_str();
@@ -316,7 +316,7 @@ async fn identity(shared: &Shared, path: &str, request: Request<Incoming>) -> Re
     if !known {
         return fault(401, "The request you have made requires authentication.");
     }
-    let (token, life) = state.issue();
+    let (token, lifetime) = state.issue();
     let endpoints = |path: &str| {
         let url = format!("http://{}/{path}", shared.address);
         let endpoint = |interface| json!({"interface": interface, "url": url, "region": "RegionOne", "region_id": "RegionOne"});
@@ -326,7 +326,7 @@ async fn identity(shared: &Shared, path: &str, request: Request<Incoming>) -> Re
         201,
         &json!({"token": {
             "issued_at": jiff::Timestamp::UNIX_EPOCH.to_string(),
-            "expires_at": jiff::Timestamp::from_second(i64::try_from(life).unwrap_or(0)).unwrap_or_default().to_string(),
+            "expires_at": jiff::Timestamp::from_second(i64::try_from(lifetime).unwrap_or(0)).unwrap_or_default().to_string(),
             "catalog": [
                 {"type": "compute", "name": "nova", "endpoints": endpoints("compute/v2.1")},
                 {"type": "network", "name": "neutron", "endpoints": endpoints("network")},
@@ -369,10 +369,10 @@ async fn networks(
     let state = &mut *shared.state();
     let wait = state.faults.switches_wait;
     state.networks.hold_switches(wait);
-    let (status, told) = state.bindings.receive(&mut state.networks, request)?;
-    let mut reply = reply(status, &told);
+    let (status, response_body) = state.bindings.receive(&mut state.networks, request)?;
+    let mut reply = reply(status, &response_body);
     if state.faults.half_answers {
-        let whole = Bytes::from(told.to_string());
+        let whole = Bytes::from(response_body.to_string());
         *reply.body_mut() = Full::new(whole.slice(..whole.len() / 2));
     }
     Some(reply)
@@ -408,24 +408,24 @@ async fn events(
     let Some(body) = body(request).await else {
         return Ok(fault(413, "The body is too large."));
     };
-    let asked: Events = match serde_json::from_slice(&body) {
-        Ok(asked) => asked,
+    let batch: Events = match serde_json::from_slice(&body) {
+        Ok(batch) => batch,
         Err(error) => return Ok(fault(400, &error.to_string())),
     };
-    let wrong = asked
+    let wrong = batch
         .events
         .iter()
         .any(|event| &*event.name != "power-update");
-    if asked.events.is_empty() || wrong {
+    if batch.events.is_empty() || wrong {
         return Ok(fault(400, "Invalid input for field/attribute events."));
     }
-    let servers: BTreeSet<Uuid> = asked.events.iter().map(|event| event.server_uuid).collect();
+    let servers: BTreeSet<Uuid> = batch.events.iter().map(|event| event.server_uuid).collect();
     let number = shared.state().ledger.begin(&servers);
     tokio::time::sleep(latency).await;
     let mut state = shared.state();
     state.ledger.end(&servers);
     let limit = state.faults.events_max;
-    if limit > 0 && asked.events.len() > limit {
+    if limit > 0 && batch.events.len() > limit {
         return Ok(fault(413, "The body is too large."));
     }
     if servers
@@ -437,10 +437,10 @@ async fn events(
             "An unexpected error prevented the server from fulfilling your request.",
         ));
     }
-    let mut results = Vec::with_capacity(asked.events.len());
+    let mut results = Vec::with_capacity(batch.events.len());
     let mut all_taken = true;
-    for event in &asked.events {
-        let code = take(&mut state, number, event);
+    for event in &batch.events {
+        let code = apply_event(&mut state, number, event);
         all_taken &= code == 200;
         let status = if code == 200 { "completed" } else { "failed" };
         results.push(json!({"name": event.name, "server_uuid": event.server_uuid, "tag": event.tag, "status": status, "code": code}));
@@ -453,7 +453,7 @@ async fn events(
     Ok(reply(status, &json!({"events": results})))
 }
 
-fn take(state: &mut State, request: u64, event: &Event) -> u16 {
+fn apply_event(state: &mut State, request: u64, event: &Event) -> u16 {
     let server = event.server_uuid;
     let faults = &state.faults;
     let stranger = faults.strict && !state.ledger.servers.contains_key(&server);
@@ -466,7 +466,7 @@ fn take(state: &mut State, request: u64, event: &Event) -> u16 {
     }
     let percent = faults.drop_percent;
     let dropped = state.hit(percent);
-    state.ledger.take(request, server, tag, !dropped);
+    state.ledger.record_event(request, server, tag, !dropped);
     200
 }
 
@@ -507,7 +507,7 @@ async fn control(shared: &Shared, path: &str, request: Request<Incoming>) -> Rep
             }),
         ),
         ("GET", "/events") => {
-            let newest: Vec<_> = state.ledger.heard.iter().rev().take(200).collect();
+            let newest: Vec<_> = state.ledger.received.iter().rev().take(200).collect();
             reply(200, &json!({"events": newest}))
         }
         ("GET", "/servers") => {

@@ -12,16 +12,16 @@ impl NeutronClient {
     /// the ports that have an IP address.
     pub(super) async fn connect_ramdisk(
         &self,
-        wish: &Connection,
+        request: &Connection,
         is_node: IsNode<'_>,
     ) -> Result<Vec<Value>, AgentFailure> {
         let (mut network, mut cards) = (Value::Null, Vec::new());
-        if let Some(wanted) = &wish.ramdisk {
+        if let Some(wanted) = &request.ramdisk {
             network = self.network(&wanted.network, &wanted.tenant).await?;
             cards.extend(wanted.cards.iter().chain(&wanted.extra_cards));
         }
         let mut kept = Vec::new();
-        let mut found = self.ports("device_id", wish).await?;
+        let mut found = self.ports("device_id", request).await?;
         found.retain(|port| port["device_owner"] == OWNER);
         for port in found {
             if port["network_id"] == network["id"]
@@ -29,20 +29,22 @@ impl NeutronClient {
             {
                 kept.push(port);
             } else {
-                self.0.tell("DELETE", &path_of(&port), Value::Null).await?;
+                self.0
+                    .call_if_exists("DELETE", &path_of(&port), Value::Null)
+                    .await?;
             }
         }
-        let Some(wanted) = &wish.ramdisk else {
+        let Some(wanted) = &request.ramdisk else {
             return Ok(Vec::new());
         };
         let port_of = |card: &Card| kept.iter().find(|port| has_address(port, card)).cloned();
         let mut ports = Vec::new();
         for card in &wanted.cards {
             let port = if let Some(port) = port_of(card) {
-                self.keep(wish, port).await?
+                self.keep(request, port).await?
             } else {
-                let port = new_port(wish, wanted, &network, card);
-                self.create(port, wish, card, is_node).await?
+                let port = new_port(request, wanted, &network, card);
+                self.create(port, request, card, is_node).await?
             };
             ports.push(self.add_addresses(port, wanted.dhcpv6_addresses).await?);
         }
@@ -50,11 +52,11 @@ impl NeutronClient {
             if port_of(card).is_some() {
                 continue;
             }
-            let mut port = new_port(wish, wanted, &network, card);
+            let mut port = new_port(request, wanted, &network, card);
             port["fixed_ips"] = json!([]);
-            match self.create(port, wish, card, is_node).await {
+            match self.create(port, request, card, is_node).await {
                 Err(error) if error.is_final => {
-                    tracing::warn!(node = %wish.node, %error, "could not connect a port without pxe_enabled");
+                    tracing::warn!(node = %request.node, %error, "could not connect a port without pxe_enabled");
                 }
                 created => drop(created?),
             }
@@ -65,17 +67,17 @@ impl NeutronClient {
     async fn create(
         &self,
         port: Value,
-        wish: &Connection,
+        request: &Connection,
         card: &Card,
         is_node: IsNode<'_>,
     ) -> Result<Value, AgentFailure> {
-        self.delete_leftovers(wish, card, is_node).await?;
+        self.delete_leftovers(request, card, is_node).await?;
         match self
             .0
-            .ask("POST", "ports", json!({"port": port}), "port")
+            .call("POST", "ports", json!({"port": port}), "port")
             .await
         {
-            Err(error) => Err(self.explain(error, &port, wish, card, is_node).await),
+            Err(error) => Err(self.explain(error, &port, request, card, is_node).await),
             created => created,
         }
     }
@@ -99,10 +101,10 @@ impl NeutronClient {
     }
 }
 
-fn new_port(wish: &Connection, wanted: &RamdiskNetwork, network: &Value, card: &Card) -> Value {
-    let mut port = binding(wish, card, &Value::Null);
+fn new_port(request: &Connection, wanted: &RamdiskNetwork, network: &Value, card: &Card) -> Value {
+    let mut port = binding(request, card, &Value::Null);
     port["network_id"] = network["id"].clone();
-    port["device_id"] = wish.node.to_string().into();
+    port["device_id"] = request.node.to_string().into();
     port["device_owner"] = OWNER.into();
     if !wanted.security_groups.is_empty() {
         port["security_groups"] = json!(wanted.security_groups);

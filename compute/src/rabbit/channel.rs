@@ -41,7 +41,7 @@ impl From<Error> for RabbitError {
 
 /// The confirms and refusals that the server has sent on a channel.
 #[derive(Default)]
-struct Answers {
+struct Confirms {
     /// The delivery tags of the unconfirmed messages.
     open: BTreeSet<u64>,
     /// The number of messages in the current batch that a queue rejected.
@@ -52,7 +52,7 @@ struct Answers {
 
 pub(super) struct Channel {
     pub(super) amqp: Amqp,
-    answers: watch::Sender<Answers>,
+    confirms: watch::Sender<Confirms>,
     /// The delivery tag of the last message; the server numbers the messages of a channel from 1.
     published: u64,
 }
@@ -60,13 +60,13 @@ pub(super) struct Channel {
 impl Channel {
     pub(super) async fn open(connection: &Connection) -> Result<Self, RabbitError> {
         let amqp = connection.open_channel(None).await?;
-        let answers = watch::Sender::default();
-        amqp.register_callback(Callback(answers.clone())).await?;
+        let confirms = watch::Sender::default();
+        amqp.register_callback(Callback(confirms.clone())).await?;
         amqp.confirm_select(ConfirmSelectArguments::new(false))
             .await?;
         Ok(Self {
             amqp,
-            answers,
+            confirms,
             published: 0,
         })
     }
@@ -74,7 +74,7 @@ impl Channel {
     /// Returns the server's refusal that caused `error`, if there is one; otherwise converts
     /// `error`.
     pub(super) fn cause(&self, error: Error) -> RabbitError {
-        match self.answers.borrow().refusal.clone() {
+        match self.confirms.borrow().refusal.clone() {
             Some((code, text)) => RabbitError::Refused(code, text),
             None => error.into(),
         }
@@ -108,7 +108,7 @@ impl Channel {
             .with_content_encoding("utf-8")
             .with_persistence(true)
             .finish();
-        self.answers.send_modify(|answers| {
+        self.confirms.send_modify(|answers| {
             answers.open = (self.published + 1..).take(batch.len()).collect();
             answers.rejected = 0;
         });
@@ -126,21 +126,21 @@ impl Channel {
                 .await;
             outcome.map_err(|error| self.cause(error))?;
         }
-        let mut answers = self.answers.subscribe();
-        let is_over = |answers: &Answers| answers.open.is_empty() || answers.is_closed;
-        let answers = answers
+        let mut confirms = self.confirms.subscribe();
+        let is_over = |confirms: &Confirms| confirms.open.is_empty() || confirms.is_closed;
+        let confirms = confirms
             .wait_for(is_over)
             .await
             .map_err(|_| RabbitError::Lost)?;
-        match answers.refusal.clone() {
+        match confirms.refusal.clone() {
             Some((code, text)) => Err(RabbitError::Refused(code, text)),
-            None if answers.open.is_empty() => Ok(answers.rejected),
+            None if confirms.open.is_empty() => Ok(confirms.rejected),
             None => Err(RabbitError::Lost),
         }
     }
 }
 
-impl Answers {
+impl Confirms {
     /// Marks message `number` as confirmed, and with `multiple` all earlier messages too. Returns
     /// how many were still unconfirmed.
     fn settle(&mut self, number: u64, multiple: bool) -> usize {
@@ -151,18 +151,18 @@ impl Answers {
 
 /// Receives the server's confirms and refusals. The library drops it when the channel or the
 /// connection ends.
-struct Callback(watch::Sender<Answers>);
+struct Callback(watch::Sender<Confirms>);
 
 impl Callback {
     fn refuse(&self, code: u16, text: &str) {
         self.0
-            .send_modify(|answers| answers.refusal = Some((code, text.to_owned())));
+            .send_modify(|confirms| confirms.refusal = Some((code, text.to_owned())));
     }
 }
 
 impl Drop for Callback {
     fn drop(&mut self) {
-        self.0.send_modify(|answers| answers.is_closed = true);
+        self.0.send_modify(|confirms| confirms.is_closed = true);
     }
 }
 
@@ -182,14 +182,14 @@ impl ChannelCallback for Callback {
     }
 
     async fn publish_ack(&mut self, _: &Amqp, ack: Ack) {
-        self.0.send_modify(|answers| {
-            answers.settle(ack.delivery_tag(), ack.mutiple());
+        self.0.send_modify(|confirms| {
+            confirms.settle(ack.delivery_tag(), ack.mutiple());
         });
     }
 
     async fn publish_nack(&mut self, _: &Amqp, nack: Nack) {
-        self.0.send_modify(|answers| {
-            answers.rejected += answers.settle(nack.delivery_tag(), nack.multiple());
+        self.0.send_modify(|confirms| {
+            confirms.rejected += confirms.settle(nack.delivery_tag(), nack.multiple());
         });
     }
 

@@ -4,7 +4,9 @@ use super::{batch, client, section, simulator};
 use baton_compute::{ComputeOptions, OptionsError};
 use baton_config::sections::NovaSection;
 use baton_model::node::power::PowerState;
-use baton_model::port::compute::{Compute, ComputeError, ItemResult, ServerPower, Trouble};
+use baton_model::port::compute::{
+    Compute, ComputeError, ItemResult, ServerPower, UnavailableCause,
+};
 use baton_model::secret::Secret;
 use std::time::Duration;
 use uuid::Uuid;
@@ -13,15 +15,15 @@ fn id(n: u128) -> Uuid {
     Uuid::from_u128(n)
 }
 
-fn trouble<T: std::fmt::Debug>(result: Result<T, ComputeError>) -> Trouble {
+fn cause_of<T: std::fmt::Debug>(result: Result<T, ComputeError>) -> UnavailableCause {
     match result {
-        Err(ComputeError::Unavailable { trouble, .. }) => trouble,
+        Err(ComputeError::Unavailable { cause: trouble, .. }) => trouble,
         other => panic!("{other:?}"),
     }
 }
 
 #[tokio::test]
-async fn a_batch_is_told_and_each_event_has_its_result() {
+async fn a_batch_is_sent_and_each_event_has_its_result() {
     let simulator = simulator().await;
     let client = client(&section(&simulator));
     let results = client.power_update(&batch(1..=3), &|| true).await;
@@ -94,7 +96,7 @@ async fn a_token_is_renewed_before_it_ends_and_kept_while_identity_is_down() {
     while !matches!(
         &result,
         Err(ComputeError::Unavailable {
-            trouble: Trouble::Identity,
+            cause: UnavailableCause::Identity,
             ..
         })
     ) {
@@ -107,7 +109,7 @@ async fn a_token_is_renewed_before_it_ends_and_kept_while_identity_is_down() {
 }
 
 #[tokio::test]
-async fn troubles_are_told_apart_and_nothing_leaves_that_may_not() {
+async fn failures_are_classified_and_withheld_requests_are_not_sent() {
     let simulator = simulator().await;
     let mut nova = section(&simulator);
     let usual = client(&nova);
@@ -119,7 +121,7 @@ async fn troubles_are_told_apart_and_nothing_leaves_that_may_not() {
 
     simulator.fault(|faults| faults.lose_answers_percent = 100);
     let lost = usual.power_update(&batch([1]), &|| true).await;
-    assert_eq!(trouble(lost), Trouble::Reset);
+    assert_eq!(cause_of(lost), UnavailableCause::Reset);
     assert_eq!(
         simulator.ledger(|ledger| ledger.events),
         1,
@@ -148,17 +150,17 @@ async fn troubles_are_told_apart_and_nothing_leaves_that_may_not() {
     let hasty = client(&nova);
     simulator.fault(|faults| (faults.fail_percent, faults.latency_ms) = (0, 60_000));
     assert_eq!(
-        trouble(hasty.power_update(&batch([1]), &|| true).await),
-        Trouble::Timeout
+        cause_of(hasty.power_update(&batch([1]), &|| true).await),
+        UnavailableCause::Timeout
     );
     simulator.fault(|faults| (faults.down, faults.latency_ms) = (true, 0));
     assert_eq!(
-        trouble(usual.power_update(&batch([1]), &|| true).await),
-        Trouble::Reset
+        cause_of(usual.power_update(&batch([1]), &|| true).await),
+        UnavailableCause::Reset
     );
     drop(simulator);
     let gone = client(&nova).power_update(&batch([1]), &|| true).await;
-    assert_eq!(trouble(gone), Trouble::Identity);
+    assert_eq!(cause_of(gone), UnavailableCause::Identity);
 }
 
 #[tokio::test]

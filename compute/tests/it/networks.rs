@@ -22,10 +22,10 @@ const NEIGHBOUR: NodeId = NodeId(Uuid::from_u128(8));
 struct Client(NeutronClient);
 
 impl Client {
-    async fn connect(&self, wish: Connection) -> Result<(), AgentFailure> {
-        let node = wish.node;
+    async fn connect(&self, request: Connection) -> Result<(), AgentFailure> {
+        let node = request.node;
         self.0
-            .connect(wish, &|id| [node, NEIGHBOUR].contains(&id))
+            .connect(request, &|id| [node, NEIGHBOUR].contains(&id))
             .await
     }
 }
@@ -52,7 +52,7 @@ fn card() -> Card {
     }
 }
 
-fn wish(ramdisk: Option<&str>, vif: Option<&str>, has_instance: bool) -> Connection {
+fn connection(ramdisk: Option<&str>, vif: Option<&str>, has_instance: bool) -> Connection {
     Connection {
         node: NodeId(Uuid::from_u128(7)),
         ramdisk: ramdisk.map(|network| RamdiskNetwork {
@@ -101,7 +101,7 @@ async fn a_machine_goes_from_network_to_network_and_leaves_nothing_behind() {
     // request is sent twice, as after a takeover.
     for _ in 0..2 {
         client
-            .connect(wish(Some("racks"), Some(&user), false))
+            .connect(connection(Some("racks"), Some(&user), false))
             .await
             .expect("the ramdisk");
         assert_eq!(
@@ -115,7 +115,7 @@ async fn a_machine_goes_from_network_to_network_and_leaves_nothing_behind() {
     }
     for _ in 0..2 {
         client
-            .connect(wish(None, Some(&user), true))
+            .connect(connection(None, Some(&user), true))
             .await
             .expect("the instance");
         assert_eq!(
@@ -128,56 +128,68 @@ async fn a_machine_goes_from_network_to_network_and_leaves_nothing_behind() {
         );
     }
     client
-        .connect(wish(Some(&cleaning), Some(&user), false))
+        .connect(connection(Some(&cleaning), Some(&user), false))
         .await
         .expect("cleaning");
     assert_eq!(of_machine(&simulator).len(), 1);
-    client.connect(wish(None, None, false)).await.expect("none");
+    client
+        .connect(connection(None, None, false))
+        .await
+        .expect("none");
     assert_eq!(of_machine(&simulator), []);
     assert_eq!(simulator.ports().len(), 1, "the port of the user stays");
 }
 
 #[tokio::test]
-async fn what_is_missing_is_named_and_final_and_what_may_pass_is_not() {
+async fn missing_resources_are_final_errors_and_outages_are_not() {
     let simulator = simulator().await;
     let _ = (simulator.network("twice"), simulator.network("twice"));
     let client = client(&simulator);
     let gone = Uuid::from_u128(1).to_string();
-    for (wish, word) in [
-        (wish(Some("nowhere"), None, false), "no network nowhere"),
+    for (request, expected) in [
         (
-            wish(Some("twice"), None, false),
+            connection(Some("nowhere"), None, false),
+            "no network nowhere",
+        ),
+        (
+            connection(Some("twice"), None, false),
             "2 networks of the name twice",
         ),
-        (wish(None, Some(&gone), true), "no port 00000000"),
+        (connection(None, Some(&gone), true), "no port 00000000"),
     ] {
-        let error = client.connect(wish).await.expect_err(word);
+        let error = client.connect(request).await.expect_err(expected);
         assert!(
-            error.is_final && error.text.contains(word),
+            error.is_final && error.text.contains(expected),
             "{}",
             error.text
         );
     }
-    assert_eq!(client.connect(wish(None, Some(&gone), false)).await, Ok(()));
+    assert_eq!(
+        client.connect(connection(None, Some(&gone), false)).await,
+        Ok(())
+    );
     simulator.revoke_tokens();
-    assert_eq!(client.connect(wish(None, None, false)).await, Ok(()));
+    assert_eq!(client.connect(connection(None, None, false)).await, Ok(()));
     simulator.fault(|faults| faults.down = true);
     let error = client
-        .connect(wish(None, None, false))
+        .connect(connection(None, None, false))
         .await
         .expect_err("down");
     assert!(!error.is_final, "{}", error.text);
 }
 
 #[tokio::test]
-async fn a_port_that_no_record_names_is_freed_and_half_an_answer_is_no_proof_of_that() {
+async fn an_unlisted_port_is_freed_and_a_truncated_response_is_an_error() {
     let simulator = simulator().await;
     let user = simulator.user_port(&simulator.network("racks").to_string());
     let client = client(&simulator);
-    assert_eq!(client.connect(wish(None, Some(&user), true)).await, Ok(()));
+    assert_eq!(
+        client.connect(connection(None, Some(&user), true)).await,
+        Ok(())
+    );
     simulator.fault(|faults| faults.half_answers = true);
     let error = client
-        .connect(wish(None, None, false))
+        .connect(connection(None, None, false))
         .await
         .expect_err("half");
     assert!(
@@ -185,7 +197,7 @@ async fn a_port_that_no_record_names_is_freed_and_half_an_answer_is_no_proof_of_
         "{error}"
     );
     simulator.fault(|faults| faults.half_answers = false);
-    assert_eq!(client.connect(wish(None, None, false)).await, Ok(()));
+    assert_eq!(client.connect(connection(None, None, false)).await, Ok(()));
     assert_eq!(of_machine(&simulator), []);
     assert_eq!(simulator.ports()[0]["binding:host_id"], "");
 }
@@ -195,21 +207,24 @@ async fn a_ramdisk_needs_one_card_that_can_be_bound() {
     let simulator = simulator().await;
     let racks = simulator.network("racks").to_string();
     let client = client(&simulator);
-    let mut wish = Connection {
+    let mut request = Connection {
         awaits_switch: true,
-        ..wish(Some(&racks), None, false)
+        ..connection(Some(&racks), None, false)
     };
-    let error = client.connect(wish.clone()).await.expect_err("no switch");
+    let error = client
+        .connect(request.clone())
+        .await
+        .expect_err("no switch");
     assert!(
         error.is_final && error.text.contains("local_link_connection"),
         "{error}"
     );
-    wish.ramdisk.as_mut().expect("it has").cards.push(Card {
+    request.ramdisk.as_mut().expect("it has").cards.push(Card {
         address: Some("52:54:00:00:00:02".into()),
         links: vec![Json::parse(r#"{"port_id": "7"}"#).expect("JSON")],
         ..Card::default()
     });
-    assert_eq!(client.connect(wish).await, Ok(()));
+    assert_eq!(client.connect(request).await, Ok(()));
 }
 
 #[tokio::test]
@@ -235,9 +250,9 @@ async fn a_ramdisk_gets_no_port_in_a_network_of_another_project() {
     let id = simulator.network("private").to_string();
     let client = client(&simulator);
     let connect = |network: &str, project: &str| {
-        let mut wish = wish(Some(network), None, false);
-        wish.ramdisk.as_mut().expect("it has").tenant = Tenant(vec![project.into()]);
-        client.connect(wish)
+        let mut request = connection(Some(network), None, false);
+        request.ramdisk.as_mut().expect("it has").tenant = Tenant(vec![project.into()]);
+        client.connect(request)
     };
     for network in ["private", &id] {
         let error = connect(network, "other").await.expect_err(network);
@@ -280,13 +295,13 @@ async fn ramdisk_ports_of_ironic_or_of_a_deleted_node_are_not_in_the_way() {
             create(&simulator, "port", &port);
         }
         let user = simulator.user_port(&networks[0]);
-        let wish = wish(
+        let request = connection(
             (!has_instance).then_some("racks"),
             Some(&user),
             has_instance,
         );
-        let node = wish.node.to_string();
-        assert_eq!(client(&simulator).connect(wish).await, Ok(()));
+        let node = request.node.to_string();
+        assert_eq!(client(&simulator).connect(request).await, Ok(()));
         let ports = of_machine(&simulator);
         assert!(ports.len() == 1 && ports[0].2 == node, "{ports:?}");
     }
@@ -307,12 +322,12 @@ async fn an_address_that_another_port_needs_is_a_final_refusal_that_names_the_po
             create(&simulator, "port", &port),
             simulator.user_port(&racks),
         );
-        let wish = wish(
+        let request = connection(
             (!has_instance).then_some("racks"),
             Some(&user),
             has_instance,
         );
-        let error = client(&simulator).connect(wish).await.expect_err(owner);
+        let error = client(&simulator).connect(request).await.expect_err(owner);
         let names_both =
             error.text.contains("mac address is in use") && error.text.contains(&other);
         assert!(error.is_final && names_both, "{error:?}");
@@ -339,10 +354,10 @@ async fn a_vif_is_taken_from_a_deleted_node_and_one_in_use_is_refused_before_the
         );
         let deployment = Connection {
             checks_vifs: true,
-            ..wish(Some("racks"), Some(&vif), false)
+            ..connection(Some("racks"), Some(&vif), false)
         };
-        for wish in [deployment, wish(None, Some(&vif), true)] {
-            match client(&simulator).connect(wish).await {
+        for request in [deployment, connection(None, Some(&vif), true)] {
+            match client(&simulator).connect(request).await {
                 Ok(()) => assert!(is_free, "{host}"),
                 Err(error) => assert!(
                     !is_free && error.is_final && error.text.contains("another host"),
@@ -394,8 +409,9 @@ async fn a_card_gets_an_address_for_each_stage_with_stateful_dhcpv6_and_an_extra
             "subnet",
             &json!({"network_id": network, "ip_version": version, "ipv6_address_mode": mode}),
         );
-        let mut wish = wish(Some("racks"), None, false);
-        wish.ramdisk
+        let mut request = connection(Some("racks"), None, false);
+        request
+            .ramdisk
             .as_mut()
             .expect("it has")
             .extra_cards
@@ -404,13 +420,13 @@ async fn a_card_gets_an_address_for_each_stage_with_stateful_dhcpv6_and_an_extra
                 ..Card::default()
             });
         let client = client(&simulator);
-        assert_eq!(client.connect(wish.clone()).await, Ok(()));
+        assert_eq!(client.connect(request.clone()).await, Ok(()));
         let ports = simulator.ports();
         let counts = ports
             .iter()
             .map(|port| port["fixed_ips"].as_array().map(Vec::len));
         assert_eq!(Vec::from_iter(counts), [Some(count), Some(0)], "{mode:?}");
-        assert_eq!(client.connect(wish).await, Ok(()));
+        assert_eq!(client.connect(request).await, Ok(()));
         assert_eq!(simulator.ports(), ports);
     }
 }
@@ -434,11 +450,11 @@ async fn http_boot_gets_a_url_and_its_vendor_class_and_nothing_of_tftp() {
             server: "baton".into(),
             loader,
         });
-        let wish = Connection {
+        let request = Connection {
             boot,
-            ..wish(None, Some(&user), true)
+            ..connection(None, Some(&user), true)
         };
-        assert_eq!(client(&simulator).connect(wish).await, Ok(()));
+        assert_eq!(client(&simulator).connect(request).await, Ok(()));
         let options = simulator.ports()[0]["extra_dhcp_opts"].take();
         let pair = |one: &Value| {
             (

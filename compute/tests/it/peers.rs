@@ -62,8 +62,8 @@ impl Keystone {
             let log = std::fs::read_to_string(dir.join("keystone.log")).unwrap_or_default();
             panic!("keystone did not start:\n{log}");
         };
-        let words: Vec<&str> = ready.split_whitespace().collect();
-        let [url, id, secret] = words[..] else {
+        let fields: Vec<&str> = ready.split_whitespace().collect();
+        let [url, id, secret] = fields[..] else {
             panic!("{ready}");
         };
         Self {

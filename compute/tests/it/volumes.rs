@@ -109,9 +109,9 @@ async fn the_volume_of_a_server_of_nova_stays_and_the_refusal_is_final() {
 
 #[tokio::test]
 async fn a_project_gets_no_volume_of_another_one() {
-    for (project, words) in [("red", "has no volume"), ("blue", "still creating")] {
+    for (project, expected) in [("red", "has no volume"), ("blue", "still creating")] {
         let volume = ("2".into(), Tenant(vec![project.into()]));
         let error = attach(false, vec![volume]).await.unwrap_err();
-        assert!(error.text.contains(words), "{error:?}");
+        assert!(error.text.contains(expected), "{error:?}");
     }
 }

@@ -1,7 +1,7 @@
 //! Parses the files of oslo.config: sections, `option = value`, indented continuation lines, and
 //! `$option` references in values (`oslo_config/iniparser.py` and `cfg.py`).
 
-use crate::problem::{Place, Problem};
+use crate::problem::{ConfigLocation, Problem};
 use std::borrow::Cow;
 
 /// Maximum depth of references between options; a deeper chain is treated as a cycle.
@@ -55,7 +55,7 @@ impl Files {
         for (number, line) in text.lines().enumerate() {
             let mut wrong = |reason: &str| {
                 problems.push(Problem::Unreadable {
-                    place: Place::Line {
+                    place: ConfigLocation::Line {
                         file: name.to_owned(),
                         line: number + 1,
                     },

@@ -87,9 +87,9 @@ fn later_files_count_more_and_each_mistake_has_its_line() {
     assert!(toml.ends_with("[api]\nport = 2\nmax_limit = 7\n"), "{toml}");
     let wrong = "port = 1\n[api\n[api]\nport\n\n  more\n = 5\n";
     let errors = convert(&[file("a", wrong)]).expect_err("five mistakes");
-    let told: Vec<_> = errors.problems.iter().map(ToString::to_string).collect();
+    let messages: Vec<_> = errors.problems.iter().map(ToString::to_string).collect();
     assert_eq!(
-        told,
+        messages,
         [
             "a:1: cannot be read: an option before the first section",
             "a:2: cannot be read: expected `[section]`",

@@ -38,7 +38,7 @@ macro_rules! choice {
 pub(crate) use choice;
 
 /// Formats the values of a choice for messages and documentation.
-pub(crate) fn one_of(words: &[&str]) -> String {
-    let quoted: Vec<_> = words.iter().map(|word| format!("`{word}`")).collect();
+pub(crate) fn one_of(values: &[&str]) -> String {
+    let quoted: Vec<_> = values.iter().map(|word| format!("`{word}`")).collect();
     format!("one of {}", quoted.join(", "))
 }

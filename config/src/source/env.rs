@@ -1,7 +1,7 @@
 //! Environment variables named `BATON__SECTION__KEY`. Each one overrides an option of the file.
 
-use super::{Given, Value};
-use crate::problem::Place;
+use super::{OptionAssignment, Value};
+use crate::problem::ConfigLocation;
 
 /// Prefix of baton's variables. Section and option are separated by two underscores, because their
 /// names contain single ones.
@@ -39,7 +39,7 @@ impl Environment {
 
     /// Returns the options that the variables set. A name without a second `__` gets an empty key,
     /// which matches no option.
-    pub(crate) fn given(&self) -> impl Iterator<Item = Given> {
+    pub(crate) fn given(&self) -> impl Iterator<Item = OptionAssignment> {
         self.0.iter().map(|(name, value)| {
             let rest = name.strip_prefix(PREFIX).unwrap_or(name);
             let (section, key) = rest.split_once("__").unwrap_or((rest, ""));
@@ -48,11 +48,11 @@ impl Environment {
             } else {
                 section.to_lowercase()
             };
-            Given {
+            OptionAssignment {
                 section,
                 key: key.to_lowercase(),
                 value: Value::Text(value.clone()),
-                place: Place::Variable(name.clone()),
+                place: ConfigLocation::Variable(name.clone()),
             }
         })
     }

@@ -1,8 +1,8 @@
 //! The TOML file, read with the line of every key.
 
-use super::{Given, Value};
+use super::{OptionAssignment, Value};
 use crate::option::raw::Raw;
-use crate::problem::{Place, Problem};
+use crate::problem::{ConfigLocation, Problem};
 use std::io::Read as _;
 use std::path::Path;
 use toml::Spanned;
@@ -14,7 +14,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The whole file as text.
 pub(crate) fn read(path: &Path) -> Result<String, Problem> {
     let unreadable = |reason: String| Problem::Unreadable {
-        place: Place::File(path.display().to_string()),
+        place: ConfigLocation::File(path.display().to_string()),
         reason,
     };
     let file = std::fs::File::open(path).map_err(|error| unreadable(error.to_string()))?;
@@ -36,7 +36,7 @@ pub(crate) fn read(path: &Path) -> Result<String, Problem> {
 /// # Errors
 /// All syntax errors, or else the values that are outside of a section or of an unsupported type
 /// (dates).
-pub(crate) fn parse(file: &str, text: &str) -> (Vec<Given>, Vec<Problem>) {
+pub(crate) fn parse(file: &str, text: &str) -> (Vec<OptionAssignment>, Vec<Problem>) {
     let lines = Lines { file, text };
     let (document, errors) = DeTable::parse_recoverable(text);
     if !errors.is_empty() {
@@ -44,7 +44,7 @@ pub(crate) fn parse(file: &str, text: &str) -> (Vec<Given>, Vec<Problem>) {
         let assignments = text.lines().filter(|line| line.contains('=')).count();
         let is_foreign = problems.len() > 2 && problems.len() * 2 > assignments;
         let foreign = is_foreign.then(|| Problem::Syntax {
-            place: Place::File(file.to_owned()),
+            place: ConfigLocation::File(file.to_owned()),
             reason: format!(
                 "most lines are wrong; if it is a file of Ironic, convert it with `baton config from-ironic {file}`"
             ),
@@ -136,10 +136,10 @@ struct Lines<'a> {
 }
 
 impl Lines<'_> {
-    fn place(&self, at: usize) -> Place {
+    fn place(&self, at: usize) -> ConfigLocation {
         let before = self.text.as_bytes().get(..at).unwrap_or_default();
         let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
-        Place::Line {
+        ConfigLocation::Line {
             file: self.file.to_owned(),
             line,
         }
@@ -171,8 +171,8 @@ impl Lines<'_> {
         found.into_iter().map(|(_, problem)| problem).collect()
     }
 
-    fn given(&self, section: &str, key: &str, value: Raw, at: usize) -> Given {
-        Given {
+    fn given(&self, section: &str, key: &str, value: Raw, at: usize) -> OptionAssignment {
+        OptionAssignment {
             section: section.to_owned(),
             key: key.to_owned(),
             value: Value::Typed(value),

@@ -4,14 +4,14 @@ pub(crate) mod env;
 pub(crate) mod file;
 
 use crate::option::raw::Raw;
-use crate::problem::Place;
+use crate::problem::ConfigLocation;
 
 /// An assignment of an option from one of the sources.
-pub(crate) struct Given {
+pub(crate) struct OptionAssignment {
     pub(crate) section: String,
     pub(crate) key: String,
     pub(crate) value: Value,
-    pub(crate) place: Place,
+    pub(crate) place: ConfigLocation,
 }
 
 /// A value with a TOML type, or a text that is parsed according to the option's kind.

@@ -32,7 +32,7 @@ fn lines(name: &str, spec: &Spec) -> Vec<String> {
         .next()
         .unwrap_or_default()
         .trim_end();
-    let words = spec
+    let choices = spec
         .kind
         .split('`')
         .skip(1)
@@ -41,7 +41,7 @@ fn lines(name: &str, spec: &Spec) -> Vec<String> {
     let bounds = spec.bounds().unwrap_or_default();
     let numbers = bounds.split(' ').map(|part| part.trim_end_matches(','));
     let numbers = numbers.filter(|part| part.parse::<i64>().is_ok());
-    let values = words.chain(numbers.map(str::to_owned));
+    let values = choices.chain(numbers.map(str::to_owned));
     let values = values.flat_map(|value| [value.clone(), format!("[{value}]")]);
     let values = values.map(|value| format!("{name} = {value}"));
     let mut lines = vec![format!("{name}: {kind}")];

@@ -74,7 +74,7 @@ fn the_report_names_codes_and_says_that_nothing_happened() {
 }
 
 #[test]
-fn a_key_in_the_wrong_section_or_in_none_is_sent_home() {
+fn a_key_in_the_wrong_section_or_in_none_gets_a_hint() {
     assert_eq!(
         problems("[DEFAULT]\nrack = \"a\"\n"),
         ["baton.toml:2: unknown option `DEFAULT.rack`: it belongs to `[conductor]`"]

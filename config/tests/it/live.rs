@@ -7,7 +7,7 @@ use baton_config::{Config, diff_live};
 fn live_options_change_and_are_listed() {
     let new = parse("[conductor]\nsync_power_state_interval = 60\n\n[log]\nlevel = \"debug\"\n");
     let change = diff_live(&Config::default(), &new.expect("valid")).expect("both are live");
-    let told: Vec<_> = change
+    let messages: Vec<_> = change
         .changes
         .iter()
         .map(|change| {
@@ -18,7 +18,7 @@ fn live_options_change_and_are_listed() {
         })
         .collect();
     assert_eq!(
-        told,
+        messages,
         [
             "conductor.sync_power_state_interval: 120 -> 60",
             "log.level: \"info\" -> \"debug\""
@@ -31,9 +31,9 @@ fn live_options_change_and_are_listed() {
 fn one_option_that_is_not_live_refuses_the_reload_with_its_reason() {
     let new = parse("[conductor]\nsync_power_state_interval = 60\n\n[api]\nport = 80\n");
     let refused = diff_live(&Config::default(), &new.expect("valid")).expect_err("port is fixed");
-    let told: Vec<_> = refused.iter().map(ToString::to_string).collect();
+    let messages: Vec<_> = refused.iter().map(ToString::to_string).collect();
     assert_eq!(
-        told,
+        messages,
         [
             "`api.port` cannot change from 6385 to 80 without a restart: the listener is opened when the conductor starts"
         ]

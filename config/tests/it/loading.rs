@@ -93,10 +93,10 @@ fn a_token_that_nova_refuses_is_a_warning() {
         parse(&text).expect("valid").warnings()
     };
     for refused in ["system_scope = \"all\"", "domain_id = \"default\""] {
-        let said = warnings(refused);
+        let found = warnings(refused);
         assert!(
-            said.len() == 1 && said[0].contains("Nova refuses"),
-            "{refused}: {said:?}"
+            found.len() == 1 && found[0].contains("Nova refuses"),
+            "{refused}: {found:?}"
         );
     }
     assert_eq!(warnings("project_name = \"service\""), Vec::<String>::new());

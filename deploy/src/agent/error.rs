@@ -13,33 +13,33 @@ pub struct AgentError {
     /// The command, with its step.
     pub attempted: Box<str>,
     /// The cause of the failure.
-    pub trouble: AgentTrouble,
+    pub trouble: AgentErrorKind,
 }
 
 impl AgentError {
     /// Whether the command was not started because the agent is running an earlier one.
     #[must_use]
     pub const fn is_busy(&self) -> bool {
-        matches!(self.trouble, AgentTrouble::Busy(_))
+        matches!(self.trouble, AgentErrorKind::Busy(_))
     }
 
     /// Whether the agent accepts no connections, as after a shutdown or a lockdown.
     #[must_use]
     pub const fn is_gone(&self) -> bool {
-        matches!(self.trouble, AgentTrouble::Unreachable { .. })
+        matches!(self.trouble, AgentErrorKind::Unreachable { .. })
     }
 
     /// Whether the command may have been started. The agent's list of commands shows whether it
     /// was.
     #[must_use]
     pub const fn is_unsure(&self) -> bool {
-        matches!(self.trouble, AgentTrouble::Lost { .. })
+        matches!(self.trouble, AgentErrorKind::Lost { .. })
     }
 }
 
 /// The cause of a failed request to the agent.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AgentTrouble {
+pub enum AgentErrorKind {
     /// The URL from the heartbeat is not usable.
     #[error("the agent's heartbeat named an address that is no http or https URL with a host")]
     Address,
@@ -65,7 +65,7 @@ pub enum AgentTrouble {
         "it shows another TLS certificate than its heartbeat brought: the agent was started again, or another machine has its \
          address; its next heartbeat tells"
     )]
-    Stranger,
+    CertificateMismatch,
     /// The TLS handshake failed.
     #[error(
         "no TLS 1.3 connection ({0}); the agent's `tls_certificate_curve` must be p256 or p384, and its `tls_min_version` at \

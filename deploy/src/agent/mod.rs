@@ -11,10 +11,10 @@ mod report;
 mod tls;
 
 pub use command::{Command, NodeDocument, WriteImage};
-pub use error::{AgentError, AgentTrouble};
+pub use error::{AgentError, AgentErrorKind};
 pub use report::{CommandFailure, CommandReport, CommandState};
 
-use crate::net::{self, Duplex, Endpoint, HttpAnswer, Unread, printable};
+use crate::net::{self, BodyError, Duplex, Endpoint, HttpResponse, printable};
 use baton_model::causes::with_causes;
 use baton_model::ids::NodeId;
 use baton_model::json::parse_bounded;
@@ -33,7 +33,7 @@ use tokio_rustls::TlsConnector;
 
 /// Maximum size of a response, except for logs. A list of commands repeats the arguments of each
 /// step; lists of real deployments have 10 KB.
-const ANSWER_BYTES_MAX: usize = 16 << 20;
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// Maximum size of a response with logs. An archive of a ramdisk's whole journal has 0.1 to 5 MiB.
 const LOGS_BYTES_MAX: usize = 64 << 20;
 /// Timeout for the TCP connection and the TLS handshake. They normally take milliseconds; three
@@ -42,7 +42,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay before a retry. An agent whose API is just starting responds a second later.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum number of characters of the agent's message in an error.
-const WORDS_MAX: usize = 500;
+const MESSAGE_CHARS_MAX: usize = 500;
 
 /// Timeout and retry settings of the client.
 #[derive(Clone, Copy, Debug)]
@@ -84,13 +84,13 @@ pub struct AgentClient {
 }
 
 /// Why one attempt failed.
-enum Miss {
+enum AttemptError {
     /// The request was not sent.
     Unsent(String),
     /// The agent may have received the request.
     Lost(String),
     /// A retry would fail in the same way.
-    Final(AgentTrouble),
+    Final(AgentErrorKind),
 }
 
 /// A request to an agent, shared by all attempts of one call.
@@ -137,16 +137,16 @@ impl AgentClient {
             repeatable: command.is_repeatable(),
             bytes_max: match command {
                 Command::CollectSystemLogs => LOGS_BYTES_MAX,
-                _ => ANSWER_BYTES_MAX,
+                _ => RESPONSE_BYTES_MAX,
             },
         };
-        let answer = self.call(&call).await?;
-        let report = CommandReport::read(&answer)
-            .map_err(|reason| call.error(AgentTrouble::Garbled(reason.into())))?;
+        let response = self.call(&call).await?;
+        let report = CommandReport::read(&response)
+            .map_err(|reason| call.error(AgentErrorKind::Garbled(reason.into())))?;
         match &report.state {
             // Agents before 9.0 respond with 200 when they are busy.
             CommandState::Failed(failure) if means_busy(&failure.to_string()) => {
-                Err(call.error(AgentTrouble::Busy(failure.to_string().into())))
+                Err(call.error(AgentErrorKind::Busy(failure.to_string().into())))
             }
             CommandState::Failed(_)
             | CommandState::Running
@@ -169,16 +169,16 @@ impl AgentClient {
             path: format!("/v1/commands/?agent_token={token}"),
             body: Bytes::new(),
             repeatable: true,
-            bytes_max: ANSWER_BYTES_MAX,
+            bytes_max: RESPONSE_BYTES_MAX,
         };
-        let answer = self.call(&call).await?;
-        let commands = answer.get("commands").and_then(Value::as_array);
+        let response = self.call(&call).await?;
+        let commands = response.get("commands").and_then(Value::as_array);
         let commands = commands.ok_or("it has no list `commands`").and_then(|all| {
             all.iter()
                 .map(CommandReport::read)
                 .collect::<Result<_, _>>()
         });
-        commands.map_err(|reason| call.error(AgentTrouble::Garbled(reason.into())))
+        commands.map_err(|reason| call.error(AgentErrorKind::Garbled(reason.into())))
     }
 
     async fn call(&self, call: &AgentRequest<'_>) -> Result<Value, AgentError> {
@@ -189,16 +189,16 @@ impl AgentClient {
                 Err(miss) => miss,
             };
             let is_last = attempt >= self.options.attempts_max.max(1);
-            let trouble = match miss {
-                Miss::Final(trouble) => trouble,
-                Miss::Unsent(reason) if is_last => AgentTrouble::Unreachable {
+            let kind = match miss {
+                AttemptError::Final(kind) => kind,
+                AttemptError::Unsent(reason) if is_last => AgentErrorKind::Unreachable {
                     attempts: attempt,
                     reason: reason.into(),
                 },
-                Miss::Lost(reason) if is_last || !call.repeatable => AgentTrouble::Lost {
+                AttemptError::Lost(reason) if is_last || !call.repeatable => AgentErrorKind::Lost {
                     reason: reason.into(),
                 },
-                Miss::Unsent(reason) | Miss::Lost(reason) => {
+                AttemptError::Unsent(reason) | AttemptError::Lost(reason) => {
                     let node = &call.agent.node;
                     tracing::debug!(%node, attempt, error = reason, "agent did not answer; trying again");
                     tokio::time::sleep(RETRY_PAUSE).await;
@@ -206,22 +206,22 @@ impl AgentClient {
                     continue;
                 }
             };
-            return Err(call.error(trouble));
+            return Err(call.error(kind));
         }
     }
 
     /// Sends the request once.
-    async fn attempt(&self, call: &AgentRequest<'_>) -> Result<Value, Miss> {
+    async fn attempt(&self, call: &AgentRequest<'_>) -> Result<Value, AttemptError> {
         let agent = call.agent;
         let uri: Option<Uri> = agent.url.parse().ok();
         let Some((uri, endpoint)) = uri.and_then(|uri| Endpoint::of(&uri).map(|end| (uri, end)))
         else {
-            return Err(Miss::Final(AgentTrouble::Address));
+            return Err(AttemptError::Final(AgentErrorKind::Address));
         };
         let authority = uri.authority().map_or("", |authority| authority.as_str());
         let host = HeaderValue::from_str(authority);
         let (Ok(host), Ok(path)) = (host, call.path.parse::<Uri>()) else {
-            return Err(Miss::Final(AgentTrouble::Address));
+            return Err(AttemptError::Final(AgentErrorKind::Address));
         };
         let mut request = Request::new(Full::new(call.body.clone()));
         *request.method_mut() = call.method.clone();
@@ -235,21 +235,23 @@ impl AgentClient {
             let address = (&*endpoint.host, endpoint.port);
             let tcp = TcpStream::connect(address)
                 .await
-                .map_err(|error| Miss::Unsent(error.to_string()))?;
+                .map_err(|error| AttemptError::Unsent(error.to_string()))?;
             // Otherwise Nagle's algorithm may delay the body until the headers are acknowledged.
             drop(tcp.set_nodelay(true));
             if !endpoint.tls {
                 return Ok(Box::new(tcp) as Box<dyn Duplex>);
             }
             let pem = agent.certificate.as_deref().unwrap_or_default();
-            let config =
-                tls::config(&self.provider, pem).ok_or(Miss::Final(AgentTrouble::NoCertificate))?;
+            let config = tls::config(&self.provider, pem)
+                .ok_or(AttemptError::Final(AgentErrorKind::NoCertificate))?;
             let name = ServerName::try_from(&*endpoint.host)
-                .map_err(|_| Miss::Final(AgentTrouble::Address))?;
+                .map_err(|_| AttemptError::Final(AgentErrorKind::Address))?;
             let connector = TlsConnector::from(Arc::new(config));
             match connector.connect(name.to_owned(), tcp).await {
                 Ok(tls) => Ok(Box::new(tls) as Box<dyn Duplex>),
-                Err(error) if tls::is_stranger(&error) => Err(Miss::Final(AgentTrouble::Stranger)),
+                Err(error) if tls::is_certificate_mismatch(&error) => {
+                    Err(AttemptError::Final(AgentErrorKind::CertificateMismatch))
+                }
                 // A broken connection is retried, because the agent may be just starting. TLS
                 // errors are permanent.
                 Err(error)
@@ -257,46 +259,52 @@ impl AgentClient {
                         .get_ref()
                         .is_some_and(|inner| inner.is::<rustls::Error>()) =>
                 {
-                    Err(Miss::Final(AgentTrouble::Tls(error.to_string().into())))
+                    Err(AttemptError::Final(AgentErrorKind::Tls(
+                        error.to_string().into(),
+                    )))
                 }
-                Err(error) => Err(Miss::Unsent(error.to_string())),
+                Err(error) => Err(AttemptError::Unsent(error.to_string())),
             }
         };
         let connection = tokio::time::timeout(CONNECT_TIMEOUT, connecting)
             .await
             .map_err(|_| {
-                Miss::Unsent(format!("no connection in {} s", CONNECT_TIMEOUT.as_secs()))
+                AttemptError::Unsent(format!("no connection in {} s", CONNECT_TIMEOUT.as_secs()))
             })??;
 
         let lost = |error: hyper::Error| {
-            Miss::Lost(format!(
+            AttemptError::Lost(format!(
                 "the connection ended without an answer ({})",
                 with_causes(&error)
             ))
         };
-        let asking = async {
-            let answer = net::exchange(connection, request).await.map_err(lost)?;
-            read(answer, call).await
+        let exchange = async {
+            let response = net::exchange(connection, request).await.map_err(lost)?;
+            read(response, call).await
         };
-        tokio::time::timeout(self.options.command_timeout, asking)
+        tokio::time::timeout(self.options.command_timeout, exchange)
             .await
             .unwrap_or_else(|_| {
                 let seconds = self.options.command_timeout.as_secs_f32();
-                Err(Miss::Lost(format!("no answer within {seconds} s")))
+                Err(AttemptError::Lost(format!("no answer within {seconds} s")))
             })
     }
 }
 
 /// Reads the response and returns its JSON body, or the error that it stands for.
-async fn read(answer: HttpAnswer, call: &AgentRequest<'_>) -> Result<Value, Miss> {
-    let status = answer.response.status();
-    let garbled = |reason: String| Miss::Final(AgentTrouble::Garbled(reason.into()));
-    let body = answer
+async fn read(response: HttpResponse, call: &AgentRequest<'_>) -> Result<Value, AttemptError> {
+    let status = response.response.status();
+    let garbled = |reason: String| AttemptError::Final(AgentErrorKind::Garbled(reason.into()));
+    let body = response
         .read(call.bytes_max)
         .await
         .map_err(|unread| match unread {
-            Unread::TooLarge => garbled(format!("it has more than {} MiB", call.bytes_max >> 20)),
-            Unread::Broken(reason) => Miss::Lost(format!("the answer broke off ({reason})")),
+            BodyError::TooLarge => {
+                garbled(format!("it has more than {} MiB", call.bytes_max >> 20))
+            }
+            BodyError::Broken(reason) => {
+                AttemptError::Lost(format!("the answer broke off ({reason})"))
+            }
         })?;
     let Ok(text) = std::str::from_utf8(&body) else {
         return Err(garbled("it is no text".to_owned()));
@@ -311,35 +319,35 @@ async fn read(answer: HttpAnswer, call: &AgentRequest<'_>) -> Result<Value, Miss
     if status == StatusCode::OK {
         return value.map_err(|error| garbled(format!("it is no JSON: {error}")));
     }
-    let words = value
+    let message = value
         .as_ref()
         .ok()
         .and_then(|value| value.get("faultstring"));
-    let words = words.and_then(Value::as_str).unwrap_or_default();
-    let words = Box::<str>::from(printable(words, WORDS_MAX));
-    Err(Miss::Final(
+    let message = message.and_then(Value::as_str).unwrap_or_default();
+    let words = Box::<str>::from(printable(message, MESSAGE_CHARS_MAX));
+    Err(AttemptError::Final(
         if status == StatusCode::CONFLICT || means_busy(&words) {
-            AgentTrouble::Busy(words)
+            AgentErrorKind::Busy(words)
         } else if status == StatusCode::UNAUTHORIZED {
-            AgentTrouble::TokenRefused
+            AgentErrorKind::TokenRefused
         } else {
             let status = status.as_u16();
-            AgentTrouble::Refused { status, words }
+            AgentErrorKind::Refused { status, words }
         },
     ))
 }
 
 impl AgentRequest<'_> {
-    fn error(&self, trouble: AgentTrouble) -> AgentError {
+    fn error(&self, trouble: AgentErrorKind) -> AgentError {
         AgentError {
             node: self.agent.node,
-            address: printable(&self.agent.url, WORDS_MAX).into(),
+            address: printable(&self.agent.url, MESSAGE_CHARS_MAX).into(),
             attempted: self.attempted.into(),
             trouble,
         }
     }
 }
 
-fn means_busy(words: &str) -> bool {
-    words.to_ascii_lowercase().contains("agent is busy")
+fn means_busy(message: &str) -> bool {
+    message.to_ascii_lowercase().contains("agent is busy")
 }

@@ -10,7 +10,7 @@ use std::fmt;
 
 /// Maximum number of characters kept of a message or its details. The agent appends the output of
 /// failed programs, and a node's `last_error` holds 4096 characters.
-const WORDS_MAX: usize = 2000;
+const MESSAGE_CHARS_MAX: usize = 2000;
 
 /// An entry of the agent's list of commands. The list is lost when the agent restarts.
 #[derive(Clone, Debug, PartialEq)]
@@ -73,8 +73,8 @@ impl fmt::Debug for CommandState {
 impl CommandReport {
     pub(super) fn read(value: &Value) -> Result<Self, &'static str> {
         let text = |value: &Value, key: &str| {
-            let words = value.get(key).and_then(Value::as_str).unwrap_or_default();
-            Box::<str>::from(printable(words, WORDS_MAX))
+            let raw = value.get(key).and_then(Value::as_str).unwrap_or_default();
+            Box::<str>::from(printable(raw, MESSAGE_CHARS_MAX))
         };
         let state = match value.get("command_status").and_then(Value::as_str) {
             Some("RUNNING") => CommandState::Running,
@@ -86,9 +86,9 @@ impl CommandReport {
                 let error = value.get("command_error").unwrap_or(&Value::Null);
                 CommandState::Failed(match error.as_str() {
                     // Errors of the standard library come as plain text.
-                    Some(words) => CommandFailure {
+                    Some(message) => CommandFailure {
                         kind: "".into(),
-                        message: printable(words, WORDS_MAX).into(),
+                        message: printable(message, MESSAGE_CHARS_MAX).into(),
                         details: "".into(),
                     },
                     None => CommandFailure {

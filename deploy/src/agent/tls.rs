@@ -31,7 +31,7 @@ pub(super) fn config(provider: &Arc<CryptoProvider>, pem: &str) -> Option<Client
 }
 
 /// Whether a handshake failed because the certificate differs from the pinned one.
-pub(super) fn is_stranger(error: &std::io::Error) -> bool {
+pub(super) fn is_certificate_mismatch(error: &std::io::Error) -> bool {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
     matches!(
         inner,

@@ -4,7 +4,7 @@
 //! Their URLs are relative, so all files come from the conductor that served the first script,
 //! whatever its address.
 
-use super::parameters::{Parameters, Way};
+use super::parameters::{BootMethod, Parameters};
 use baton_model::object::volume::Iscsi;
 
 /// The first script, which DHCP names for all machines. It sends the MAC address of every network
@@ -36,7 +36,7 @@ exit
 
 /// The script that boots the ramdisk. `folder` is where its files are, relative to the script.
 pub(super) fn script(folder: &str, parameters: &Parameters) -> Result<String, String> {
-    let line = escaped(&parameters.line(Way::Network)?);
+    let line = escaped(&parameters.line(BootMethod::Network)?);
     Ok(format!(
         "\
 #!ipxe

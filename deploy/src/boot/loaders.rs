@@ -60,7 +60,7 @@ const GRUB: &[(&str, Option<&str>)] = &[
 
 /// Configuration for a GRUB that reads the file next to its binary. It loads the real configuration
 /// from the CD.
-const GO_ON: &str =
+const CHAIN_CONFIG: &str =
     "search --no-floppy --file --set=root /boot/grub/baton.cfg\nconfigfile /boot/grub/baton.cfg\n";
 
 /// The configured paths of boot loaders. For `None`, the paths of the distributions are searched.
@@ -131,7 +131,7 @@ fn isolinux(loader: &Path, module: &Path) -> Result<Isolinux, String> {
 fn esp(grub: &str, shim: Option<&str>) -> Option<Bytes> {
     let grub = read(Path::new(grub)).ok()?;
     let shim = shim.and_then(|shim| read(Path::new(shim)).ok());
-    let go_on = Entry::File("GRUB.CFG", GO_ON.as_bytes());
+    let go_on = Entry::File("GRUB.CFG", CHAIN_CONFIG.as_bytes());
     let files = match &shim {
         // The firmware starts shim, and shim starts the file named `GRUBX64.EFI`.
         Some(shim) => vec![

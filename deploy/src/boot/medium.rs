@@ -4,7 +4,7 @@
 //! every conductor, so a BMC can continue reading the medium from another conductor.
 
 use super::loaders::Loaders;
-use super::parameters::{Parameters, Way};
+use super::parameters::{BootMethod, Parameters};
 use crate::iso::{BootFiles, Content, Extents, Iso, IsoFile};
 use crate::store::Stored;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub(super) fn build(
              grub2-efi-x64-cdboot (Fedora), or set `[conductor]bootloader`, and restart it"
             .to_owned());
     }
-    let line = parameters.line(Way::Media)?;
+    let line = parameters.line(BootMethod::Media)?;
     let mut files: Vec<IsoFile> = Vec::new();
     let mut add = |path: &str, content: Content| {
         files.push(IsoFile {

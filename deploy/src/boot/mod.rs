@@ -33,7 +33,7 @@ use uuid::Uuid;
 /// twice.
 const FILE_BYTES_MAX: u64 = 2 << 30;
 /// Size of the copy buffer.
-const STEP_BYTES: usize = 256 << 10;
+const BUFFER_BYTES: usize = 256 << 10;
 
 /// A kernel or ramdisk, as `driver_info` or the configuration names it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,7 +86,9 @@ impl BootFile {
         match text.trim().strip_prefix("file://") {
             Some(path) if path.starts_with('/') => Ok(Self::File(path.into())),
             Some(_) => Err("a file: address needs an absolute path"),
-            None if WebAddress::is_meant(text) => WebAddress::parse(text.trim()).map(Self::Web),
+            None if WebAddress::has_http_scheme(text) => {
+                WebAddress::parse(text.trim()).map(Self::Web)
+            }
             None => Err(
                 "it is no http://, https:// or file:// address, and no id of an image in Glance",
             ),
@@ -96,7 +98,7 @@ impl BootFile {
 
 /// Fetches kernels and ramdisks, and builds boot media and iPXE scripts.
 #[derive(Clone)]
-pub struct Boots {
+pub struct BootPreparer {
     web: Web,
     images: Images,
     store: Arc<Store>,
@@ -105,7 +107,7 @@ pub struct Boots {
     flights: Arc<Flights<BootFile, Result<Arc<Stored>, BootError>>>,
 }
 
-impl Boots {
+impl BootPreparer {
     /// Creates a preparer that keeps files in `store`. They come from `web`, from Glance through
     /// `images`, or from local files below `allowed_paths`.
     #[must_use]
@@ -193,7 +195,7 @@ impl Boots {
         let mut fetches = 1;
         loop {
             match self.fetch_once(web, address, known.clone()).await {
-                Err(BootError::Web(error)) if error.is_cut && fetches < FETCHES_MAX => {
+                Err(BootError::Web(error)) if error.is_interrupted && fetches < FETCHES_MAX => {
                     fetches += 1;
                 }
                 fetched => return fetched,
@@ -222,7 +224,7 @@ impl Boots {
         }
         let name = address.to_string();
         download
-            .pour(move |source| keep(&store, &name, key, source))
+            .read_blocking(move |source| keep(&store, &name, key, source))
             .await
     }
 }
@@ -267,7 +269,7 @@ fn keep(
         let mut draft: Draft = store.draft()?;
         let mut source = source.take(FILE_BYTES_MAX + 1);
         let (mut sha256, mut bytes) = (Sha256::new(), 0);
-        let mut piece = vec![0; STEP_BYTES];
+        let mut piece = vec![0; BUFFER_BYTES];
         loop {
             let count = source.read(&mut piece)?;
             if count == 0 {

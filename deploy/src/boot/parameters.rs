@@ -28,14 +28,14 @@ pub struct Parameters {
 
 /// How the machine boots the ramdisk.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Way {
+pub(super) enum BootMethod {
     Media,
     Network,
 }
 
 impl Parameters {
     /// Returns the command line. The error is a message for the user.
-    pub(super) fn line(&self, way: Way) -> Result<String, String> {
+    pub(super) fn line(&self, method: BootMethod) -> Result<String, String> {
         let mut line = self.append.trim().to_owned();
         let mut add = |key: &str, value: &str| line.push_str(&format!(" {key}={value}"));
         add("ipa-api-url", &self.api_url);
@@ -45,14 +45,16 @@ impl Parameters {
         if self.debug {
             add("ipa-debug", "1");
         }
-        match (way, &self.boot_mac) {
+        match (method, &self.boot_mac) {
             // iPXE substitutes the MAC address of the card that it booted from.
-            (Way::Network, _) => add("BOOTIF", "${mac}"),
+            (BootMethod::Network, _) => add("BOOTIF", "${mac}"),
             // As PXELINUX writes it: 01 is Ethernet.
-            (Way::Media, Some(mac)) => add("BOOTIF", &format!("01-{}", mac.replace(':', "-"))),
-            (Way::Media, None) => {}
+            (BootMethod::Media, Some(mac)) => {
+                add("BOOTIF", &format!("01-{}", mac.replace(':', "-")))
+            }
+            (BootMethod::Media, None) => {}
         }
-        if way == Way::Media {
+        if method == BootMethod::Media {
             add("boot_method", "vmedia");
             if let Some(token) = &self.token {
                 add("ipa-agent-token", token.expose());

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// Interval for checking that the work still holds its lock. It is shorter than the time that the
 /// next work needs to take the lock and send a request.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Refuses to put a switch port into a network while another node uses it.
 fn check_cables(
@@ -29,7 +29,7 @@ fn check_cables(
     }
     for port in state.objects().of_node(node.id, Kind::Port, None) {
         if let Some(other) = other_user(state, node, port) {
-            return Err(AgentFailure::never(format!(
+            return Err(AgentFailure::permanent(format!(
                 "port {} names a switch port that node {other} is using; correct local_link_connection of one of them",
                 port.id
             )));
@@ -57,17 +57,17 @@ impl Inner {
         };
         let lost = async {
             while is_held() {
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(LOCK_CHECK_INTERVAL).await;
             }
         };
         tokio::select! {
             biased;
-            () = lost => Err(AgentFailure::later("the work has lost its lock")),
-            done = self.ask_services(node, wanted) => done,
+            () = lost => Err(AgentFailure::transient("the work has lost its lock")),
+            done = self.call_services(node, wanted) => done,
         }
     }
 
-    async fn ask_services(&self, node: &NodeRecord, wanted: Network) -> Result<(), AgentFailure> {
+    async fn call_services(&self, node: &NodeRecord, wanted: Network) -> Result<(), AgentFailure> {
         let state = &self.records.state;
         check_cables(&state.read(), node, wanted)?;
         match (&*node.interfaces.network, &self.neutron) {

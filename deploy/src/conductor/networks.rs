@@ -10,9 +10,9 @@ use baton_model::machine::{AgentFailure, BootMode, Flow, Network, Tenant};
 use baton_model::node::boot::{loads_ipxe_over_http, wanted_mode};
 use baton_model::node::intent::{IntentKind, Rewiring};
 use baton_model::node::provision::ProvisionState;
-use baton_model::node::ramdisk::{BootWay, boots_from_volume};
+use baton_model::node::ramdisk::{BootMethod, boots_from_volume};
 use baton_model::node::record::NodeRecord;
-use baton_model::object::vif::{places, vif_of};
+use baton_model::object::vif::{ports_and_groups, vif_of};
 use baton_model::object::{Kind, Object};
 use baton_model::port::network::{
     Card, Connection, Loader, NetworkBoot, Networks, RamdiskNetwork, Vif,
@@ -23,8 +23,8 @@ use serde_json::{Map, Value};
 use std::sync::Arc;
 
 /// Describes a port or port group for the network service.
-fn card(state: &ClusterState, node: &NodeRecord, place: &Object) -> Card {
-    let body = place.body.to_map();
+fn card(state: &ClusterState, node: &NodeRecord, attachment: &Object) -> Card {
+    let body = attachment.body.to_map();
     let text = |body: &Map<String, Value>, key: &str| body.get(key)?.as_str().map(Box::<str>::from);
     let link = |body: &Map<String, Value>| {
         let link = body.get("local_link_connection")?.as_object()?;
@@ -36,8 +36,8 @@ fn card(state: &ClusterState, node: &NodeRecord, place: &Object) -> Card {
         group: None,
         physical_network: text(&body, "physical_network"),
     };
-    if place.kind == Kind::Portgroup {
-        let id = place.id.to_string();
+    if attachment.kind == Kind::Portgroup {
+        let id = attachment.id.to_string();
         let ports = state.objects().of_node(node.id, Kind::Port, None);
         for port in ports {
             let body = port.body.to_map();
@@ -61,7 +61,7 @@ fn card(state: &ClusterState, node: &NodeRecord, place: &Object) -> Card {
             ("id", id.into()),
             (
                 "name",
-                place.name.as_deref().map_or(Value::Null, Value::from),
+                attachment.name.as_deref().map_or(Value::Null, Value::from),
             ),
             ("bond_mode", body.get("mode").cloned().unwrap_or_default()),
             ("bond_properties", properties.collect()),
@@ -144,15 +144,15 @@ impl Neutron {
         node: &NodeRecord,
         wanted: Network,
     ) -> Result<(), AgentFailure> {
-        let wish = self.wish(&state.read(), node, wanted);
+        let connection = self.desired_connection(&state.read(), node, wanted);
         let is_node = |id| state.read().node(id).is_some();
         self.service
-            .connect(wish.map_err(AgentFailure::never)?, &is_node)
+            .connect(connection.map_err(AgentFailure::permanent)?, &is_node)
             .await
     }
 
     /// Computes the desired connections of the machine.
-    fn wish(
+    fn desired_connection(
         &self,
         state: &ClusterState,
         node: &NodeRecord,
@@ -169,7 +169,7 @@ impl Neutron {
                 is_flat
                     && (matches!(flow, Some(Flow::Deploy | Flow::Service))
                         || matches!(node.provision_state, Rescuing | RescueWait)),
-                BootWay::of(node) == Some(BootWay::Network),
+                BootMethod::of(node) == Some(BootMethod::Network),
             ),
             Network::Nothing => (false, false),
         };
@@ -177,7 +177,7 @@ impl Neutron {
             Some(IntentKind::Connect(why)) => Some(why),
             _ => None,
         };
-        let vifs = places(state, node.id).filter_map(|place| {
+        let vifs = ports_and_groups(state, node.id).filter_map(|place| {
             let id: Box<str> = vif_of(place)?.into();
             let is_wanted = match rewiring {
                 // Leave the other VIFs alone, so that a broken one cannot block the detach.
@@ -251,7 +251,10 @@ impl Neutron {
             if self.options.add_all_ports || flag(&port.body.to_map(), "pxe_enabled") != Some(false)
             {
                 cards.push(card);
-            } else if matches!(BootWay::of(node), Some(BootWay::Media | BootWay::Http)) {
+            } else if matches!(
+                BootMethod::of(node),
+                Some(BootMethod::Media | BootMethod::Http)
+            ) {
                 others.push(card);
             }
         }

@@ -14,7 +14,7 @@ use baton_model::json::Json;
 use baton_model::machine::{FirmwareFile, FirmwareSource, Flow};
 use baton_model::node::jobs;
 use baton_model::node::provision::ProvisionState;
-use baton_model::node::ramdisk::{BootWay, Ramdisk, is_rescued, own_medium};
+use baton_model::node::ramdisk::{BootMethod, Ramdisk, is_rescued, own_medium};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::port::BoxFuture;
@@ -190,8 +190,8 @@ fn agent_keys(node: &NodeRecord, level: u32) -> Vec<Secret<Box<str>>> {
     let own = HEXLOWER.encode(&sign(ramdisk.token().as_bytes(), "files"));
     // Older versions accept only the key of the boot files, and a virtual IP address may lead to
     // any conductor.
-    let former = (level < 3).then(|| ramdisk.files_token());
-    let keys = former.into_iter().chain([own.as_str()]);
+    let legacy = (level < 3).then(|| ramdisk.files_token());
+    let keys = legacy.into_iter().chain([own.as_str()]);
     keys.map(|key| Secret::new(key.into())).collect()
 }
 
@@ -239,7 +239,7 @@ impl Attempts for Records {
             return Box::pin(async move { attempt });
         }
         let attempt = found
-            .filter(|node| BootWay::of(node) == Some(BootWay::Network))
+            .filter(|node| BootMethod::of(node) == Some(BootMethod::Network))
             .filter(|node| Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_none()))
             .and_then(|node| self.attempt(&node).ok());
         Box::pin(async move { attempt })

@@ -3,11 +3,11 @@
 
 use super::{Inner, agent};
 use crate::agent::{Agent, Command, CommandFailure, CommandReport, CommandState, WriteImage};
-use crate::image::ImageWish;
+use crate::image::ImageRequest;
 use crate::serve::{Files, Item};
 use baton_config::sections::CollectLogs;
 use baton_model::json::Json;
-use baton_model::machine::{AgentFailure, AgentSteps, Answer, BootMode, Flow};
+use baton_model::machine::{AgentFailure, AgentSteps, BootMode, CallResponse, Flow};
 use baton_model::node::boot::wanted_mode;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{name_of, needs_agent_again};
@@ -24,7 +24,7 @@ const WRITE_IMAGE: &str = "deploy.write_image";
 /// finds at the conductor's address: nothing (`CommandExecutionError`), or another conductor that
 /// does not have the file (`ImageDownloadFatalError`, since 11.6). See
 /// `ironic_python_agent/extensions/standby.py`.
-const CUT_OFF: [&str; 3] = [
+const DOWNLOAD_ERRORS: [&str; 3] = [
     "ImageDownloadError",
     "ImageDownloadFatalError",
     "CommandExecutionError",
@@ -37,41 +37,43 @@ const NO_CONFIG_DRIVE: &str = "Can't download the configdrive";
 
 /// The next action for a step.
 #[derive(Debug, PartialEq)]
-enum Move<'a> {
+enum StepDecision<'a> {
     /// Start the step.
     Begin,
     /// List the steps again, because the hardware managers have changed.
     List,
     /// Report the state of this run of the step.
-    Tell(&'a CommandReport),
+    Report(&'a CommandReport),
     /// The agent's list lacks earlier steps, so the agent was restarted.
-    Forgotten,
+    AgentRestarted,
     /// The agent ran a different step at this position, because of a delayed request of a previous
     /// conductor.
     Displaced,
 }
 
-impl<'a> Move<'a> {
+impl<'a> StepDecision<'a> {
     /// Decides from the agent's `commands` what to do about the step `name`, which follows `number`
     /// other steps.
     fn of(commands: &'a [CommandReport], number: u32, name: &str) -> Self {
         let number = usize::try_from(number).unwrap_or(usize::MAX);
         let Some(tries) = tries(commands.iter().filter(|one| is_step(one)), number) else {
-            return Self::Forgotten;
+            return Self::AgentRestarted;
         };
         let Some(last) = tries.last() else {
             return Self::Begin;
         };
-        let is_first = tries.len() < TRIES_MAX;
+        let may_retry = tries.len() < TRIES_MAX;
         let was_listed = commands
             .last()
             .is_some_and(|last| last.name.starts_with("get_") && last.name.ends_with("_steps"));
         match &last.state {
-            CommandState::Failed(failure) if is_first && is_cut_off(name, failure) => Self::Begin,
+            CommandState::Failed(failure) if may_retry && is_download_failure(name, failure) => {
+                Self::Begin
+            }
             CommandState::Succeeded(result) if is_of_other_step(name, result) => Self::Displaced,
-            CommandState::VersionMismatch if is_first && was_listed => Self::Begin,
-            CommandState::VersionMismatch if is_first => Self::List,
-            _ => Self::Tell(last),
+            CommandState::VersionMismatch if may_retry && was_listed => Self::Begin,
+            CommandState::VersionMismatch if may_retry => Self::List,
+            _ => Self::Report(last),
         }
     }
 }
@@ -94,9 +96,9 @@ fn tries<'a>(
 
 /// Whether a step failed to download its image or config drive, for example because the serving
 /// conductor died.
-fn is_cut_off(name: &str, failure: &CommandFailure) -> bool {
+fn is_download_failure(name: &str, failure: &CommandFailure) -> bool {
     name == WRITE_IMAGE
-        && (CUT_OFF.contains(&&*failure.kind) || failure.details.contains(NO_CONFIG_DRIVE))
+        && (DOWNLOAD_ERRORS.contains(&&*failure.kind) || failure.details.contains(NO_CONFIG_DRIVE))
 }
 
 /// Whether `result` belongs to a step other than `name` (`ironic_python_agent/extensions/clean.py`,
@@ -139,7 +141,7 @@ impl Inner {
         };
         let report = self.client.run(&agent(node)?, &command).await?;
         let steps = report.steps(flow);
-        steps.ok_or_else(|| AgentFailure::later("the deploy agent sent no list of steps"))
+        steps.ok_or_else(|| AgentFailure::transient("the deploy agent sent no list of steps"))
     }
 
     /// Starts the step with this `number` in the agent unless it was already started, and returns
@@ -151,24 +153,25 @@ impl Inner {
         number: u32,
         step: Json,
         version: Json,
-    ) -> Result<Answer, AgentFailure> {
+    ) -> Result<CallResponse, AgentFailure> {
         let agent = agent(node)?;
         let commands = self.client.commands(&agent).await?;
         let name = name_of(&step);
-        let is_running = || Answer::Running(format!("the deploy agent to finish {name}").into());
-        let report = match Move::of(&commands, number, &name) {
-            Move::Forgotten => {
-                return Err(AgentFailure::never(
+        let is_running =
+            || CallResponse::Running(format!("the deploy agent to finish {name}").into());
+        let report = match StepDecision::of(&commands, number, &name) {
+            StepDecision::AgentRestarted => {
+                return Err(AgentFailure::permanent(
                     "the machine was restarted while the deploy agent worked in it, so it is not known what was done",
                 ));
             }
-            Move::Displaced => {
-                return Err(AgentFailure::never(format!(
+            StepDecision::Displaced => {
+                return Err(AgentFailure::permanent(format!(
                     "the deploy agent has run a late request of a former conductor instead of {name}"
                 )));
             }
-            Move::List => return self.list(node, flow).await.map(Answer::Steps),
-            Move::Begin => {
+            StepDecision::List => return self.list(node, flow).await.map(CallResponse::Steps),
+            StepDecision::Begin => {
                 let step = self.with_arguments(node, step).await?;
                 let command = Command::ExecuteStep {
                     kind: flow,
@@ -180,36 +183,36 @@ impl Inner {
                     Ok(_) => Ok(is_running()),
                     // The next call sees in the list of commands whether the step was started.
                     Err(error) if error.is_unsure() || error.is_busy() => {
-                        Err(AgentFailure::later(error.to_string()))
+                        Err(AgentFailure::transient(error.to_string()))
                     }
                     Err(error) => Err(error.into()),
                 };
             }
-            Move::Tell(report) => report,
+            StepDecision::Report(report) => report,
         };
         match &report.state {
             CommandState::Running => Ok(is_running()),
             CommandState::Succeeded(result) => {
                 self.save_logs_at_the_end(node, flow, &agent).await;
                 match &*name {
-                    "raid.delete_configuration" => Ok(Answer::Raid(Json::EMPTY)),
+                    "raid.delete_configuration" => Ok(CallResponse::Raid(Json::EMPTY)),
                     "raid.create_configuration" | "raid.apply_configuration" => {
                         let made = result[format!("{}_result", flow.as_str())].as_object();
                         let made = made.filter(|made| !made.is_empty()).ok_or_else(|| {
-                            AgentFailure::never("the deploy agent has made no RAID volumes; does the node have a target_raid_config?")
+                            AgentFailure::permanent("the deploy agent has made no RAID volumes; does the node have a target_raid_config?")
                         })?;
-                        Ok(Answer::Raid(Json::from_map(made)))
+                        Ok(CallResponse::Raid(Json::from_map(made)))
                     }
-                    _ => Ok(Answer::Done),
+                    _ => Ok(CallResponse::Done),
                 }
             }
             CommandState::Failed(failure) => {
                 if self.records.options.collect != CollectLogs::Never {
                     self.save_logs(node, &agent).await;
                 }
-                Err(AgentFailure::never(failure.to_string()))
+                Err(AgentFailure::permanent(failure.to_string()))
             }
-            CommandState::VersionMismatch => Err(AgentFailure::never(
+            CommandState::VersionMismatch => Err(AgentFailure::permanent(
                 "the hardware managers of the deploy agent change each time it lists its steps",
             )),
         }
@@ -222,7 +225,10 @@ impl Inner {
             return Ok(step);
         }
         let image = self.image(node).await?;
-        let attempt = self.records.attempt(node).map_err(AgentFailure::never)?;
+        let attempt = self
+            .records
+            .attempt(node)
+            .map_err(AgentFailure::permanent)?;
         let url = &self.records.options.files_url;
         let address = |item, image| format!("{url}{}", Files::path(&attempt, item, image)).into();
         let write = WriteImage {
@@ -243,10 +249,13 @@ impl Inner {
     }
 
     /// Makes the written disk bootable, and flushes it.
-    pub(super) async fn finish_disk(&self, node: &NodeRecord) -> Result<Answer, AgentFailure> {
+    pub(super) async fn finish_disk(
+        &self,
+        node: &NodeRecord,
+    ) -> Result<CallResponse, AgentFailure> {
         const NAME: &str = "install_bootloader";
         let agent = agent(node)?;
-        let running = || Answer::Running("the deploy agent to make the disk bootable".into());
+        let running = || CallResponse::Running("the deploy agent to make the disk bootable".into());
         let commands = self.client.commands(&agent).await?;
         let last = commands.iter().rfind(|one| &*one.name == NAME);
         match last.map(|one| &one.state) {
@@ -264,13 +273,13 @@ impl Inner {
                     ""
                 };
                 let text = format!("Failed to install a bootloader: {failure}{hint}");
-                return Err(AgentFailure::never(text));
+                return Err(AgentFailure::permanent(text));
             }
             Some(CommandState::Succeeded(_) | CommandState::VersionMismatch) => {}
         }
         self.client.run(&agent, &Command::Sync).await?;
         self.save_logs_at_the_end(node, Flow::Deploy, &agent).await;
-        Ok(Answer::Done)
+        Ok(CallResponse::Done)
     }
 
     /// Returns the command that makes the disk bootable, if one is needed. A partition image has no
@@ -288,7 +297,7 @@ impl Inner {
             let uuids = self.client.run(agent, &Command::GetPartitionUuids).await?;
             let uuids = uuids.partition_uuids().unwrap_or_default();
             if let Some(command) =
-                Command::boot_partitions(&uuids, mode).map_err(AgentFailure::never)?
+                Command::boot_partitions(&uuids, mode).map_err(AgentFailure::permanent)?
             {
                 return Ok(Some(command));
             }
@@ -319,14 +328,14 @@ impl Inner {
             return Ok(given.into());
         }
         if has_software_raid(node)
-            && let ImageWish::Glance(image, _) = self.wish(node)?
+            && let ImageRequest::Glance(image, _) = self.image_request(node)?
             && let Ok(found) = self.images.find_for_node(&image, node).await
             && let Some(root) = found.root
         {
             return Ok(root);
         }
         if mode == BootMode::Bios {
-            return Err(AgentFailure::never(
+            return Err(AgentFailure::permanent(
                 "BIOS cannot boot this software RAID, since its root file system is not known; set image_rootfs_uuid in \
                  instance_info, or rootfs_uuid at the image in Glance",
             ));
@@ -402,19 +411,26 @@ mod tests {
 
     #[test]
     fn a_step_whose_image_broke_off_is_run_again_in_its_place() {
-        for kind in CUT_OFF {
+        for kind in DOWNLOAD_ERRORS {
             let broken = [done(), failed(kind)];
-            assert_eq!(Move::of(&broken, 1, WRITE_IMAGE), Move::Begin, "{kind}");
+            assert_eq!(
+                StepDecision::of(&broken, 1, WRITE_IMAGE),
+                StepDecision::Begin,
+                "{kind}"
+            );
             // Other steps can fail with the same errors, but are not retried because they may have
             // changed something.
-            let other = Move::of(&broken, 1, "deploy.inject_files");
-            assert_eq!(other, Move::Tell(&broken[1]));
+            let other = StepDecision::of(&broken, 1, "deploy.inject_files");
+            assert_eq!(other, StepDecision::Report(&broken[1]));
             let often = [done(), failed(kind), failed(kind), failed(kind)];
-            assert_eq!(Move::of(&often, 1, WRITE_IMAGE), Move::Tell(&often[3]));
+            assert_eq!(
+                StepDecision::of(&often, 1, WRITE_IMAGE),
+                StepDecision::Report(&often[3])
+            );
         }
         let checksum = [failed("ImageChecksumError")];
-        let told = Move::of(&checksum, 0, WRITE_IMAGE);
-        assert_eq!(told, Move::Tell(&checksum[0]));
+        let decision = StepDecision::of(&checksum, 0, WRITE_IMAGE);
+        assert_eq!(decision, StepDecision::Report(&checksum[0]));
 
         let runs = [
             done(),
@@ -422,12 +438,24 @@ mod tests {
             done(),
             run(CommandState::Running),
         ];
-        assert_eq!(Move::of(&runs, 0, "a"), Move::Tell(&runs[0]));
-        assert_eq!(Move::of(&runs, 1, "a"), Move::Tell(&runs[2]));
-        assert_eq!(Move::of(&runs, 2, "a"), Move::Tell(&runs[3]));
+        assert_eq!(
+            StepDecision::of(&runs, 0, "a"),
+            StepDecision::Report(&runs[0])
+        );
+        assert_eq!(
+            StepDecision::of(&runs, 1, "a"),
+            StepDecision::Report(&runs[2])
+        );
+        assert_eq!(
+            StepDecision::of(&runs, 2, "a"),
+            StepDecision::Report(&runs[3])
+        );
         // After a restart of the machine, the agent lists fewer successful steps than were
         // completed.
-        assert_eq!(Move::of(&runs, 3, "a"), Move::Forgotten);
+        assert_eq!(
+            StepDecision::of(&runs, 3, "a"),
+            StepDecision::AgentRestarted
+        );
     }
 
     #[test]
@@ -442,9 +470,12 @@ mod tests {
         let gone = failed(
             "Can't download the configdrive content for node 7 from 'http://a/b'. Got status code 404",
         );
-        assert_eq!(Move::of(&gone, 0, WRITE_IMAGE), Move::Begin);
+        assert_eq!(StepDecision::of(&gone, 0, WRITE_IMAGE), StepDecision::Begin);
         let other = failed("Config drive for node 7 is not base64 encoded");
-        assert_eq!(Move::of(&other, 0, WRITE_IMAGE), Move::Tell(&other[0]));
+        assert_eq!(
+            StepDecision::of(&other, 0, WRITE_IMAGE),
+            StepDecision::Report(&other[0])
+        );
     }
 
     #[test]
@@ -456,9 +487,12 @@ mod tests {
             ))
         };
         let twice = [metadata(), metadata()];
-        let first = Move::of(&twice, 0, "deploy.erase_devices_metadata");
-        assert_eq!(first, Move::Tell(&twice[0]));
-        assert_eq!(Move::of(&twice, 1, "deploy.erase_devices"), Move::Displaced);
+        let first = StepDecision::of(&twice, 0, "deploy.erase_devices_metadata");
+        assert_eq!(first, StepDecision::Report(&twice[0]));
+        assert_eq!(
+            StepDecision::of(&twice, 1, "deploy.erase_devices"),
+            StepDecision::Displaced
+        );
     }
 
     #[test]
@@ -466,10 +500,13 @@ mod tests {
         let mismatch = || run(CommandState::VersionMismatch);
         let list = || command("get_clean_steps", CommandState::Succeeded(Value::Null));
         let mut commands = vec![list(), mismatch()];
-        assert_eq!(Move::of(&commands, 0, "a"), Move::List);
+        assert_eq!(StepDecision::of(&commands, 0, "a"), StepDecision::List);
         commands.push(list());
-        assert_eq!(Move::of(&commands, 0, "a"), Move::Begin);
+        assert_eq!(StepDecision::of(&commands, 0, "a"), StepDecision::Begin);
         commands.extend([mismatch(), list(), mismatch()]);
-        assert_eq!(Move::of(&commands, 0, "a"), Move::Tell(&commands[5]));
+        assert_eq!(
+            StepDecision::of(&commands, 0, "a"),
+            StepDecision::Report(&commands[5])
+        );
     }
 }

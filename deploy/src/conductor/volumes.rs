@@ -36,13 +36,13 @@ pub(super) async fn connect(
         // Without an initiator or WWPNs, no storage system can identify this machine.
         return Ok(());
     }
-    let wish = Attachments {
+    let attachments = Attachments {
         node: node.id,
         instance: node.instance_uuid,
         connector: Json::from_map(&connector),
         volumes,
     };
-    match cinder.attach(wish).await {
+    match cinder.attach(attachments).await {
         // A node without volumes also works in a cloud without Cinder.
         Err(error) if error.is_final && targets.is_empty() => {
             tracing::warn!(node = %node.id, %error, "could not look for volumes that are still attached");

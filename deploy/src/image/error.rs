@@ -43,7 +43,7 @@ pub enum ImageError {
         /// The cause of the failure.
         reason: Box<str>,
         /// Whether another attempt may succeed.
-        is_passing: bool,
+        is_transient: bool,
     },
     /// An image of Glance that cannot be used.
     #[error("image {image} of Glance cannot be used: {reason}")]
@@ -115,11 +115,11 @@ impl ImageError {
     /// Whether the error is transient, so that a retry may succeed. Requests to image servers were
     /// already retried.
     #[must_use]
-    pub const fn is_passing(&self) -> bool {
+    pub const fn is_transient(&self) -> bool {
         matches!(
             self,
             Self::Login {
-                is_passing: true,
+                is_transient: true,
                 ..
             }
         )

@@ -22,7 +22,7 @@ const RECORD_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum number of images with the same name in one listing. Each may need a request for its
 /// members.
-const NAMESAKES_MAX: usize = 100;
+const SAME_NAME_MAX: usize = 100;
 /// Number of IDs that the error for an ambiguous name lists.
 const SHOWN_MAX: usize = 3;
 
@@ -74,7 +74,7 @@ struct Member {
 }
 
 /// An image that may be fetched.
-pub(crate) struct Found {
+pub(crate) struct LocatedImage {
     /// The equivalent of describing the image in `instance_info`.
     pub(super) spec: ImageSpec,
     /// A client that is authenticated at Glance.
@@ -100,7 +100,7 @@ impl Glance {
         &self,
         image: &GlanceImage,
         tenant: &Tenant,
-    ) -> Result<Found, ImageError> {
+    ) -> Result<LocatedImage, ImageError> {
         let access = self.access(None).await?;
         match self.find_with(&access, image, tenant).await {
             // A token can be revoked before it expires.
@@ -117,7 +117,7 @@ impl Glance {
         access: &Access,
         image: &GlanceImage,
         tenant: &Tenant,
-    ) -> Result<Found, ImageError> {
+    ) -> Result<LocatedImage, ImageError> {
         let refuse = |reason: String| ImageError::Glance {
             image: image.to_string().into(),
             reason: reason.into(),
@@ -140,7 +140,7 @@ impl Glance {
         }
         let checksum = record.checksum();
         let checksum = checksum.ok_or_else(|| refuse("Glance has no checksum of it".to_owned()))?;
-        Ok(Found {
+        Ok(LocatedImage {
             spec: ImageSpec {
                 source: ImageSource::Web(address(access, &format!("/{}/file", record.id))?),
                 checksum: ChecksumSource::Given(checksum),
@@ -164,7 +164,7 @@ impl Glance {
     ) -> Result<Record, ImageError> {
         let mut namesakes = self.list(access, name, "").await?;
         if namesakes.is_none() {
-            namesakes = self.list_without_strangers(access, name, tenant).await?;
+            namesakes = self.list_public_and_owned(access, name, tenant).await?;
         }
         let namesakes = namesakes
             .ok_or_else(|| refuse("too many images have this name; use the id".to_owned()))?;
@@ -202,17 +202,17 @@ impl Glance {
         // Without `eq:`, Glance would parse the text before a colon in the name as a filter
         // operator.
         let query = format!(
-            "?name=eq:{}&status=active&limit={NAMESAKES_MAX}{filter}",
+            "?name=eq:{}&status=active&limit={SAME_NAME_MAX}{filter}",
             escape(name)
         );
         let Listing { images, next } = self.read(access, &query).await?;
-        Ok((next.is_none() && images.len() <= NAMESAKES_MAX).then_some(images))
+        Ok((next.is_none() && images.len() <= SAME_NAME_MAX).then_some(images))
     }
 
     /// Lists only the public images with this name, and those of `tenant` and of baton's own
     /// project. An administrator's listing includes all projects, so any project could flood it.
     /// Shared images are left out, because Glance cannot list them for another project.
-    async fn list_without_strangers(
+    async fn list_public_and_owned(
         &self,
         access: &Access,
         name: &str,
@@ -235,7 +235,7 @@ impl Glance {
         let access = self.service.access(refused).await;
         access.map_err(|error| ImageError::Login {
             reason: error.text,
-            is_passing: error.is_passing,
+            is_transient: error.is_transient,
         })
     }
 

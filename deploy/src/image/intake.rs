@@ -15,11 +15,11 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 /// Size of the copy buffer.
-const STEP_BYTES: usize = 256 << 10;
+const BUFFER_BYTES: usize = 256 << 10;
 
 /// The parameters for importing one image into the store.
 #[derive(Clone)]
-pub(super) struct Intake {
+pub(super) struct ImageImport {
     pub(super) store: Arc<Store>,
     /// The key of the image in the store.
     pub(super) key: Box<str>,
@@ -37,7 +37,7 @@ pub(super) struct Intake {
     pub(super) cancelled: CancellationToken,
 }
 
-impl Intake {
+impl ImageImport {
     /// Imports the image from `source`.
     pub(super) fn run(&self, mut source: impl Read) -> Result<Arc<Stored>, ImageError> {
         let head = self.head(&mut source)?;
@@ -173,9 +173,9 @@ impl Intake {
         &self,
         mut source: impl Read,
         to: &mut impl Write,
-        mut look: impl FnMut(&[u8]),
+        mut inspect: impl FnMut(&[u8]),
     ) -> Result<u64, ImageError> {
-        let mut piece = vec![0; STEP_BYTES];
+        let mut piece = vec![0; BUFFER_BYTES];
         let mut bytes = 0;
         loop {
             if self.cancelled.is_cancelled() {
@@ -196,7 +196,7 @@ impl Intake {
                 return Err(self.refused(&format!("larger than {max} MiB (`image_size_max`)")));
             }
             let piece = &piece[..count];
-            look(piece);
+            inspect(piece);
             to.write_all(piece).map_err(|error| self.stopped(&error))?;
         }
     }

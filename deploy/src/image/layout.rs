@@ -76,7 +76,7 @@ impl Layout {
 
     /// Checks that an image of this size fits the root partition. The agent would notice only after
     /// erasing the disk.
-    pub(super) fn check_room(&self, bytes: u64) -> Result<(), ImageError> {
+    pub(super) fn check_fits(&self, bytes: u64) -> Result<(), ImageError> {
         if bytes > self.root_mb << 20 {
             let reason = format!("the image needs at least {} GiB", bytes.div_ceil(1 << 30));
             return Err(ImageError::invalid("root_gb", &reason));
@@ -117,8 +117,8 @@ mod tests {
             assert!(error.contains(key), "{info}: {error}");
         }
         let layout = read(r#"{"root_gb": "1"}"#).unwrap();
-        layout.check_room(1 << 30).unwrap();
-        let error = layout.check_room((1 << 30) + 1).unwrap_err();
+        layout.check_fits(1 << 30).unwrap();
+        let error = layout.check_fits((1 << 30) + 1).unwrap_err();
         assert!(error.to_string().contains("at least 2 GiB"), "{error}");
     }
 }

@@ -25,7 +25,7 @@ pub use error::ImageError;
 pub use glance::Glance;
 pub use layout::Layout;
 pub use oci::Registries;
-pub(crate) use spec::ImageWish;
+pub(crate) use spec::ImageRequest;
 
 use crate::background;
 use crate::flight::Flights;
@@ -37,7 +37,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use data_encoding::HEXLOWER;
 use format::{Format, ImageType};
-use intake::Intake;
+use intake::ImageImport;
 use scope::Scope;
 use sha2::{Digest as _, Sha256};
 use spec::{ChecksumSource, GlanceImage, ImageSource, ImageSpec};
@@ -162,7 +162,7 @@ pub struct Images {
     registries: Registries,
     store: Arc<Store>,
     rules: Arc<ImageRules>,
-    places: Arc<Semaphore>,
+    download_slots: Arc<Semaphore>,
     flights: Arc<Flights<FlightKey, Result<Image, ImageError>>>,
 }
 
@@ -182,7 +182,7 @@ impl Images {
             glance,
             registries,
             store,
-            places: Arc::new(Semaphore::new(rules.concurrency.max(1))),
+            download_slots: Arc::new(Semaphore::new(rules.concurrency.max(1))),
             rules: Arc::new(rules),
             flights: Arc::default(),
         }
@@ -195,20 +195,26 @@ impl Images {
     /// # Errors
     /// See [`ImageError`]. All callers that share a download get the same error.
     pub async fn prepare(&self, node: &NodeRecord) -> Result<Image, ImageError> {
-        let wish = ImageWish::read(node.id, &node.instance_info, &self.rules)?;
-        let attempt = || Box::pin(self.prepare_wish(&wish, node));
+        let request = ImageRequest::read(node.id, &node.instance_info, &self.rules)?;
+        let attempt = || Box::pin(self.prepare_request(&request, node));
         match attempt().await {
             // A token may expire while the download is queued, or before an interrupted transfer
             // resumes.
-            Err(error) if error.is_unauthorized() && !matches!(wish, ImageWish::Described(_)) => {
+            Err(error)
+                if error.is_unauthorized() && !matches!(request, ImageRequest::Described(_)) =>
+            {
                 attempt().await
             }
             prepared => prepared,
         }
     }
 
-    async fn prepare_wish(&self, wish: &ImageWish, node: &NodeRecord) -> Result<Image, ImageError> {
-        let (web, spec) = self.locate(wish, node).await?;
+    async fn prepare_request(
+        &self,
+        request: &ImageRequest,
+        node: &NodeRecord,
+    ) -> Result<Image, ImageError> {
+        let (web, spec) = self.locate(request, node).await?;
         let layout = match spec.image_type {
             ImageType::WholeDisk => None,
             ImageType::Partition => Some(Layout::read(&node.instance_info)?),
@@ -217,14 +223,14 @@ impl Images {
             web,
             ..self.clone()
         };
-        let scope = match (wish, &spec.source) {
-            (ImageWish::Glance(..), ImageSource::Web(file)) => Scope::of_glance(file),
+        let scope = match (request, &spec.source) {
+            (ImageRequest::Glance(..), ImageSource::Web(file)) => Scope::of_glance(file),
             _ if spec.checksum == ChecksumSource::Unknown => Scope::OPERATOR,
             _ => Scope::of_projects(node),
         };
         let image = images.prepare_described(&spec, &scope).await?;
         if let Some(layout) = &layout {
-            layout.check_room(image.bytes())?;
+            layout.check_fits(image.bytes())?;
         }
         Ok(Image { layout, ..image })
     }
@@ -232,12 +238,12 @@ impl Images {
     /// Resolves the request to a file, and returns the client that can download it.
     async fn locate(
         &self,
-        wish: &ImageWish,
+        request: &ImageRequest,
         node: &NodeRecord,
     ) -> Result<(Web, ImageSpec), ImageError> {
-        match wish {
-            ImageWish::Described(spec) => Ok((self.web.clone(), spec.clone())),
-            ImageWish::Glance(image, image_type) => {
+        match request {
+            ImageRequest::Described(spec) => Ok((self.web.clone(), spec.clone())),
+            ImageRequest::Glance(image, image_type) => {
                 let found = self.find_for_node(image, node).await?;
                 let image_type = image_type.unwrap_or(found.spec.image_type);
                 Ok((
@@ -248,7 +254,7 @@ impl Images {
                     },
                 ))
             }
-            ImageWish::Registry(image, image_type) => {
+            ImageRequest::Registry(image, image_type) => {
                 let blob = self.registries.find(image, node).await?;
                 let spec = ImageSpec {
                     source: ImageSource::Web(blob.address),
@@ -279,7 +285,7 @@ impl Images {
         &self,
         image: &GlanceImage,
         node: &NodeRecord,
-    ) -> Result<glance::Found, ImageError> {
+    ) -> Result<glance::LocatedImage, ImageError> {
         let tenant = match image {
             GlanceImage::Id(_) => authors::of_image(node),
             GlanceImage::Name(_) => authors::of_image_name(node),
@@ -292,7 +298,7 @@ impl Images {
         &self,
         image: &GlanceImage,
         tenant: &Tenant,
-    ) -> Result<glance::Found, ImageError> {
+    ) -> Result<glance::LocatedImage, ImageError> {
         let glance = self.glance.as_ref().ok_or_else(|| ImageError::Glance {
             image: image.to_string().into(),
             reason: "baton has no credentials for it; set [glance]".into(),
@@ -394,11 +400,15 @@ impl Images {
         expected: Option<Checksum>,
         key: Box<str>,
     ) -> Result<Image, ImageError> {
-        let _place = self.places.acquire().await.expect("it is never closed");
+        let _slot = self
+            .download_slots
+            .acquire()
+            .await
+            .expect("it is never closed");
         // Ends the thread when this future is dropped.
         let cancelled = CancellationToken::new();
         let _guard = cancelled.clone().drop_guard();
-        let intake = Arc::new(Intake {
+        let intake = Arc::new(ImageImport {
             store: Arc::clone(&self.store),
             key,
             image: name(&spec.source),
@@ -423,7 +433,9 @@ impl Images {
                 let mut fetches = 1;
                 loop {
                     match self.fetch_from_web(address, Arc::clone(&intake)).await {
-                        Err(ImageError::Web(error)) if error.is_cut && fetches < FETCHES_MAX => {
+                        Err(ImageError::Web(error))
+                            if error.is_interrupted && fetches < FETCHES_MAX =>
+                        {
                             fetches += 1;
                         }
                         fetched => break fetched?,
@@ -437,7 +449,7 @@ impl Images {
     async fn fetch_from_web(
         &self,
         address: &WebAddress,
-        intake: Arc<Intake>,
+        intake: Arc<ImageImport>,
     ) -> Result<Arc<Stored>, ImageError> {
         let download = self.web.get(address, true).await?;
         if let Some(length) = download
@@ -454,7 +466,9 @@ impl Images {
                 .into(),
             });
         }
-        download.pour(move |source| intake.run(source)).await
+        download
+            .read_blocking(move |source| intake.run(source))
+            .await
     }
 
     fn open(&self, path: &std::path::Path) -> Result<std::fs::File, ImageError> {

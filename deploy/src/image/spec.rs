@@ -1,5 +1,5 @@
-//! [`ImageWish`]: the image that a user requests, parsed from `instance_info` and validated without
-//! any network request.
+//! [`ImageRequest`]: the image that a user requests, parsed from `instance_info` and validated
+//! without any network request.
 //!
 //! `instance_info` is never modified. Ironic writes the converted image's checksum and the
 //! redirect's target back into it, which makes the next rebuild fail.
@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 /// The image that a user requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum ImageWish {
+pub(crate) enum ImageRequest {
     /// A URL or file, with the checksum and format that the user gives.
     Described(ImageSpec),
     /// An image in Glance, which provides its checksum and format, and its type unless the user
@@ -109,7 +109,7 @@ pub(crate) enum ChecksumSource {
     Unknown,
 }
 
-impl ImageWish {
+impl ImageRequest {
     /// Reads the keys `image_*` of `instance_info`.
     ///
     /// # Errors
@@ -182,7 +182,7 @@ impl<'a> Info<'a> {
 
 fn read_source(text: &str) -> Result<ImageSource, ImageError> {
     const KEY: &str = "image_source";
-    if WebAddress::is_meant(text) {
+    if WebAddress::has_http_scheme(text) {
         let address = WebAddress::parse(text).map_err(|reason| ImageError::invalid(KEY, reason))?;
         return Ok(ImageSource::Web(address));
     }
@@ -249,7 +249,7 @@ fn read_checksum(
     // `image_os_hash_algo` does not apply to `image_checksum`, whose length determines its
     // algorithm.
     let algorithm = algorithm.filter(|_| key == "image_os_hash_value");
-    if WebAddress::is_meant(text) {
+    if WebAddress::has_http_scheme(text) {
         let address = WebAddress::parse(text).map_err(|reason| ImageError::invalid(key, reason))?;
         return Ok(ChecksumSource::Listed { address, algorithm });
     }
@@ -275,15 +275,15 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn wish(info: Value) -> Result<ImageWish, String> {
+    fn request(info: Value) -> Result<ImageRequest, String> {
         let info = Json::from_map(info.as_object().unwrap());
-        let wish = ImageWish::read(NodeId(Uuid::nil()), &info, &ImageRules::default());
-        wish.map_err(|error| error.to_string())
+        let parsed = ImageRequest::read(NodeId(Uuid::nil()), &info, &ImageRules::default());
+        parsed.map_err(|error| error.to_string())
     }
 
     fn read(info: Value) -> Result<ImageSpec, String> {
-        match wish(info)? {
-            ImageWish::Described(spec) => Ok(spec),
+        match request(info)? {
+            ImageRequest::Described(spec) => Ok(spec),
             other => panic!("{other:?}"),
         }
     }
@@ -319,10 +319,10 @@ mod tests {
         ));
         let id = "2d0ab8d9-5ea0-4ff4-8f6c-6d0f1b6c1d3f";
         for source in [id.to_owned(), format!("glance://{id}")] {
-            let found = wish(json!({ "image_source": source })).unwrap();
+            let found = request(json!({ "image_source": source })).unwrap();
             assert_eq!(
                 found,
-                ImageWish::Glance(GlanceImage::Id(id.parse().unwrap()), None)
+                ImageRequest::Glance(GlanceImage::Id(id.parse().unwrap()), None)
             );
         }
         let file = read(json!({ "image_source": "file:///var/lib/ironic/a.raw" })).unwrap();
@@ -332,7 +332,7 @@ mod tests {
     #[test]
     fn what_is_wrong_is_named() {
         let sha = "a".repeat(64);
-        for (info, words) in [
+        for (info, expected) in [
             (json!({}), "image_source"),
             (
                 json!({ "image_source": 7 }),
@@ -378,7 +378,7 @@ mod tests {
             ),
         ] {
             let error = read(info.clone()).unwrap_err();
-            assert!(error.contains(words), "{info}: {error}");
+            assert!(error.contains(expected), "{info}: {error}");
         }
     }
 }

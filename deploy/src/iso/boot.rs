@@ -1,6 +1,6 @@
 //! El Torito: the boot catalog, through which firmware finds the boot loaders of a CD.
 
-use super::{Place, SECTOR};
+use super::{SECTOR, SectorSpan};
 
 /// Platforms of El Torito and of UEFI (UEFI 2.10 §13.3.2.1).
 const BIOS: u8 = 0;
@@ -16,7 +16,10 @@ pub(crate) struct BootFiles<'a> {
 
 impl BootFiles<'_> {
     /// The boot catalog (El Torito §2.0): one entry per platform.
-    pub(super) fn catalog(&self, place: impl Fn(&str) -> Option<Place>) -> Result<Vec<u8>, String> {
+    pub(super) fn catalog(
+        &self,
+        place: impl Fn(&str) -> Option<SectorSpan>,
+    ) -> Result<Vec<u8>, String> {
         let mut entries = Vec::new();
         for (platform, path) in [(BIOS, self.bios), (UEFI, self.uefi)] {
             if let Some(path) = path {
@@ -51,7 +54,7 @@ impl BootFiles<'_> {
 }
 
 /// An entry that boots without emulating a floppy.
-fn entry(platform: u8, place: Place) -> [u8; 32] {
+fn entry(platform: u8, place: SectorSpan) -> [u8; 32] {
     let sectors = match platform {
         // ISOLINUX loads the rest of itself.
         BIOS => 4,
@@ -75,7 +78,7 @@ pub(super) fn record(catalog: u32) -> Vec<u8> {
 }
 
 /// Returns ISOLINUX patched with the table of its own location (`mkisofs -boot-info-table`).
-pub(super) fn with_info_table(loader: &[u8], descriptor: u32, place: Place) -> Vec<u8> {
+pub(super) fn with_info_table(loader: &[u8], descriptor: u32, place: SectorSpan) -> Vec<u8> {
     let mut loader = loader.to_vec();
     let mut sum: u32 = 0;
     for word in loader.get(64..).unwrap_or_default().chunks(4) {

@@ -53,7 +53,7 @@ pub(crate) struct Iso<'a> {
 
 /// The first sector and the size of a file or folder.
 #[derive(Clone, Copy, Default)]
-struct Place {
+struct SectorSpan {
     sector: u32,
     bytes: u32,
 }
@@ -82,7 +82,7 @@ impl Iso<'_> {
         for file in &self.files {
             let bytes = u32::try_from(file.content.bytes())
                 .map_err(|_| format!("{} has 4 GiB or more, which no CD can hold", file.path))?;
-            places.push(Place {
+            places.push(SectorSpan {
                 sector: next.take(bytes as usize)?,
                 bytes,
             });

@@ -4,7 +4,7 @@
 //! Linux and GRUB read. The Joliet tree has the real names in UCS-2, for Windows. Both trees point
 //! to the same files.
 
-use super::{Place, SECTOR, SHORT_DATE, both16, both32};
+use super::{SECTOR, SHORT_DATE, SectorSpan, both16, both32};
 
 /// Maximum length of a name. The directory record of a file has at most 255 bytes and contains the
 /// name twice.
@@ -65,7 +65,7 @@ struct Folder<'a> {
     identifier: Vec<u8>,
     parent: usize,
     entries: Vec<Entry<'a>>,
-    place: Place,
+    place: SectorSpan,
 }
 
 struct Entry<'a> {
@@ -124,7 +124,7 @@ impl<'a> Tree<'a> {
                 identifier,
                 parent,
                 entries: Vec::new(),
-                place: Place::default(),
+                place: SectorSpan::default(),
             });
         }
         for (number, path) in split.iter().enumerate() {
@@ -185,7 +185,7 @@ impl<'a> Tree<'a> {
         for number in 0..self.folders.len() {
             let bytes = self.folder_bytes(number);
             let sector = take(bytes)?;
-            self.folders[number].place = Place {
+            self.folders[number].place = SectorSpan {
                 sector,
                 bytes: bytes as u32,
             };
@@ -207,7 +207,7 @@ impl<'a> Tree<'a> {
     }
 
     /// Returns the first sector and the directory records of each folder.
-    pub(super) fn records(&self, places: &[Place]) -> Vec<(u32, Vec<u8>)> {
+    pub(super) fn records(&self, places: &[SectorSpan]) -> Vec<(u32, Vec<u8>)> {
         let folders = self.folders.iter().enumerate().map(|(number, folder)| {
             let mut bytes: Vec<u8> = Vec::new();
             for record in self.folder_records(number, places) {
@@ -222,7 +222,7 @@ impl<'a> Tree<'a> {
         folders.collect()
     }
 
-    fn folder_records(&self, number: usize, places: &[Place]) -> Vec<Vec<u8>> {
+    fn folder_records(&self, number: usize, places: &[SectorSpan]) -> Vec<Vec<u8>> {
         let folder = &self.folders[number];
         let mut records = vec![
             self.record(&[0], Target::Folder(number), "", number == 0, places),
@@ -249,7 +249,7 @@ impl<'a> Tree<'a> {
         target: Target,
         name: &str,
         is_first: bool,
-        places: &[Place],
+        places: &[SectorSpan],
     ) -> Vec<u8> {
         let (place, is_folder) = match target {
             Target::Folder(number) => (self.folders[number].place, true),
@@ -306,7 +306,7 @@ impl<'a> Tree<'a> {
     }
 }
 
-fn plain_record(identifier: &[u8], place: Place, is_folder: bool) -> Vec<u8> {
+fn plain_record(identifier: &[u8], place: SectorSpan, is_folder: bool) -> Vec<u8> {
     let mut record = vec![0, 0];
     record.extend(both32(place.sector));
     record.extend(both32(place.bytes));

@@ -25,7 +25,7 @@ use swift::Swift;
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The login at an OpenStack service, and the TLS configuration for it.
-pub type Trusted = (Arc<dyn Service>, ClientConfig);
+pub type ServiceLogin = (Arc<dyn Service>, ClientConfig);
 
 /// A container in Swift or a folder in an S3 bucket.
 pub(crate) struct Container(Kind);
@@ -40,7 +40,7 @@ impl Container {
     ///
     /// # Errors
     /// No login for Swift is configured.
-    pub(crate) fn in_swift(login: Option<Trusted>, name: &str) -> Result<Self, String> {
+    pub(crate) fn in_swift(login: Option<ServiceLogin>, name: &str) -> Result<Self, String> {
         let (service, tls) = login.ok_or("baton has no login at Swift; set [swift]")?;
         Ok(Self(Kind::Swift(Swift {
             service,

@@ -64,16 +64,16 @@ impl S3 {
         now: Timestamp,
     ) -> Result<(), String> {
         let address = self.presign(&Method::PUT, name, now, UPLOAD_LIFETIME)?;
-        let answer = self
+        let response = self
             .web
             .send_with_retries(Method::PUT, &address, content)
             .await?;
-        let status = answer.response.status();
+        let status = response.response.status();
         if status.is_success() {
             return Ok(());
         }
         // Report only the error code, because the rest may repeat the signature.
-        let refusal = answer.read(REFUSAL_BYTES_MAX).await.unwrap_or_default();
+        let refusal = response.read(REFUSAL_BYTES_MAX).await.unwrap_or_default();
         let refusal = String::from_utf8_lossy(&refusal);
         let code = refusal
             .split("<Code>")

@@ -77,14 +77,14 @@ impl Swift {
             let access = access
                 .map_err(|error| format!("no login at Swift; check [swift] and [nova]: {error}"))?;
             let address = below(&access.url, path)?;
-            let answer = web
+            let response = web
                 .with_access(&access)
                 .send_with_retries(method.clone(), &address, content.clone())
                 .await?;
-            match answer.response.status() {
+            match response.response.status() {
                 StatusCode::UNAUTHORIZED if refused.is_none() => refused = Some(access),
                 status if status.is_success() => {
-                    return Ok((address, answer.response.headers().clone()));
+                    return Ok((address, response.response.headers().clone()));
                 }
                 status => {
                     let remedy = remedy(status, "swift");

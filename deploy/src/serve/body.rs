@@ -20,7 +20,7 @@ pub struct Served {
     left: u64,
     sent: u64,
     /// Called with the total bytes sent after each piece, and once more when the body is dropped.
-    tell: Option<Box<dyn FnMut(u64, bool) + Send>>,
+    on_progress: Option<Box<dyn FnMut(u64, bool) + Send>>,
 }
 
 enum State {
@@ -48,13 +48,16 @@ impl Served {
             },
             left: bytes,
             sent: 0,
-            tell: None,
+            on_progress: None,
         }
     }
 
     /// Sets a callback that gets the total bytes sent, and whether the transfer has ended.
-    pub(super) fn telling(mut self, tell: impl FnMut(u64, bool) + Send + 'static) -> Self {
-        self.tell = Some(Box::new(tell));
+    pub(super) fn with_progress(
+        mut self,
+        on_progress: impl FnMut(u64, bool) + Send + 'static,
+    ) -> Self {
+        self.on_progress = Some(Box::new(on_progress));
         self
     }
 }
@@ -98,8 +101,8 @@ impl Body for Served {
                         self.state = State::Idle(source);
                     }
                     let sent = self.sent;
-                    if let Some(tell) = &mut self.tell {
-                        tell(sent, false);
+                    if let Some(on_progress) = &mut self.on_progress {
+                        on_progress(sent, false);
                     }
                     return Poll::Ready(Some(Ok(Frame::data(piece))));
                 }
@@ -119,8 +122,8 @@ impl Body for Served {
 impl Drop for Served {
     fn drop(&mut self) {
         let sent = self.sent;
-        if let Some(tell) = &mut self.tell {
-            tell(sent, true);
+        if let Some(on_progress) = &mut self.on_progress {
+            on_progress(sent, true);
         }
     }
 }

@@ -73,11 +73,11 @@ async fn checksum(stored: Arc<Stored>, digits: usize) -> Result<String, String> 
 impl Files {
     async fn fetch_firmware(&self, url: &str) -> Result<Arc<Stored>, AgentFailure> {
         let file = BootFile::parse(url)
-            .map_err(|why| AgentFailure::never(format!("url of the firmware: {why}")))?;
+            .map_err(|why| AgentFailure::permanent(format!("url of the firmware: {why}")))?;
         self.boots.file(&file).await.map_err(|error| AgentFailure {
             text: error.to_string().into(),
             is_final: match error {
-                BootError::Web(error) => !ImageError::Web(error).is_passing(),
+                BootError::Web(error) => !ImageError::Web(error).is_transient(),
                 _ => true,
             },
         })
@@ -94,9 +94,9 @@ impl Files {
                 .checksums
                 .of(&stored, expected.len())
                 .await
-                .map_err(AgentFailure::never)?;
+                .map_err(AgentFailure::permanent)?;
             if !found.eq_ignore_ascii_case(expected) {
-                return Err(AgentFailure::never(format!(
+                return Err(AgentFailure::permanent(format!(
                     "the firmware file does not have the checksum {expected}"
                 )));
             }

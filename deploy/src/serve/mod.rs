@@ -18,7 +18,9 @@ mod range;
 pub use body::Served;
 pub(crate) use loader::HttpLoader;
 
-use crate::boot::{BootError, Boots, FIRST_SCRIPT, NOTHING_TO_BOOT, Parameters, RamdiskFiles};
+use crate::boot::{
+    BootError, BootPreparer, FIRST_SCRIPT, NOTHING_TO_BOOT, Parameters, RamdiskFiles,
+};
 use crate::config_drive::{self, ConfigDrive};
 use crate::flight::Flights;
 use crate::image::{Image, ImageError, Images};
@@ -34,7 +36,7 @@ use bytes::Bytes;
 use flate2::read::GzDecoder;
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
-use range::Wanted;
+use range::RequestedRange;
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::net::IpAddr;
@@ -148,7 +150,7 @@ pub struct Fetch {
 
 /// A callback for the progress of downloads. It is called while a response is sent, so it must not
 /// block.
-pub type Watch = Arc<dyn Fn(Fetch) + Send + Sync>;
+pub type FetchObserver = Arc<dyn Fn(Fetch) + Send + Sync>;
 
 /// Boot media by machine and key, with the time of their last request.
 type Media = BTreeMap<(NodeId, Box<str>), (Extents, Instant)>;
@@ -156,10 +158,10 @@ type Media = BTreeMap<(NodeId, Box<str>), (Extents, Instant)>;
 /// The handler for the requests of machines and BMCs.
 pub struct Files {
     web: Web,
-    boots: Boots,
+    boots: BootPreparer,
     images: Images,
     attempts: Arc<dyn Attempts>,
-    watch: Watch,
+    watch: FetchObserver,
     media: Mutex<Media>,
     /// Running image preparations, by the key of the attempt. A preparation may outlast its
     /// deployment, and the next deployment must not join it.
@@ -179,7 +181,7 @@ struct Sendable {
     encoding: Option<&'static str>,
     /// Whether range requests are supported. They are not for compressed files, because client and
     /// server could disagree on whether offsets refer to the compressed data.
-    has_parts: bool,
+    supports_ranges: bool,
     /// Opens a reader at the given offset.
     open: Box<dyn FnOnce(u64) -> Box<dyn Read + Send> + Send>,
 }
@@ -189,10 +191,10 @@ impl Files {
     #[must_use]
     pub fn new(
         web: Web,
-        boots: Boots,
+        boots: BootPreparer,
         images: Images,
         attempts: Arc<dyn Attempts>,
-        watch: Watch,
+        watch: FetchObserver,
     ) -> Self {
         Self {
             web,
@@ -229,21 +231,21 @@ impl Files {
 
     /// Handles a request from the client `peer`.
     pub async fn serve<B>(&self, peer: IpAddr, request: &Request<B>) -> Response<Served> {
-        let answer = match *request.method() {
-            Method::GET | Method::HEAD => self.answer(peer, request).await,
+        let result = match *request.method() {
+            Method::GET | Method::HEAD => self.handle(peer, request).await,
             _ => Err(Refusal(
                 StatusCode::METHOD_NOT_ALLOWED,
                 "only GET and HEAD".to_owned(),
             )),
         };
-        answer.unwrap_or_else(|Refusal(status, words)| {
-            let mut response = Response::new(Served::text(format!("{words}\n")));
+        result.unwrap_or_else(|Refusal(status, message)| {
+            let mut response = Response::new(Served::text(format!("{message}\n")));
             *response.status_mut() = status;
             response
         })
     }
 
-    async fn answer<B>(
+    async fn handle<B>(
         &self,
         peer: IpAddr,
         request: &Request<B>,
@@ -301,7 +303,7 @@ impl Files {
                     kind: "text/plain",
                     bytes,
                     encoding: None,
-                    has_parts: true,
+                    supports_ranges: true,
                     open: Box::new(open),
                 }
             }
@@ -331,7 +333,7 @@ impl Files {
             .headers()
             .get(header::RANGE)
             .and_then(|range| range.to_str().ok());
-        let range = range.filter(|_| file.has_parts);
+        let range = range.filter(|_| file.supports_ranges);
         let wanted = range::read(range, file.bytes);
         let mut response = Response::new(Served::text(""));
         let mut put = |name, value: String| {
@@ -342,13 +344,13 @@ impl Files {
         if let Some(encoding) = file.encoding {
             put(header::CONTENT_ENCODING, encoding.to_owned());
         }
-        if file.has_parts {
+        if file.supports_ranges {
             put(header::ACCEPT_RANGES, "bytes".to_owned());
         }
         let all = file.bytes;
         let (status, start, count) = match wanted {
-            Wanted::Whole => (StatusCode::OK, 0, all),
-            Wanted::Part(part) => {
+            RequestedRange::Whole => (StatusCode::OK, 0, all),
+            RequestedRange::Part(part) => {
                 put(
                     header::CONTENT_RANGE,
                     format!("bytes {}-{}/{all}", part.start, part.end - 1),
@@ -359,7 +361,7 @@ impl Files {
                     part.end - part.start,
                 )
             }
-            Wanted::Nothing => {
+            RequestedRange::Unsatisfiable => {
                 put(header::CONTENT_RANGE, format!("bytes */{all}"));
                 (StatusCode::RANGE_NOT_SATISFIABLE, 0, 0)
             }
@@ -377,7 +379,7 @@ impl Files {
                 is_over: false,
             };
             let served = Served::new((file.open)(start), count);
-            *response.body_mut() = served.telling(reporter(fetch, Arc::clone(&self.watch)));
+            *response.body_mut() = served.with_progress(reporter(fetch, Arc::clone(&self.watch)));
         }
         response
     }
@@ -417,7 +419,7 @@ impl Files {
             };
         };
         let folder = format!("{}/{}", attempt.node, attempt.key);
-        let script = Boots::script(&folder, &attempt.parameters)?;
+        let script = BootPreparer::script(&folder, &attempt.parameters)?;
         let bytes = script.len() as u64;
         let fetch = Fetch {
             node: attempt.node,
@@ -430,7 +432,7 @@ impl Files {
         };
         let mut response = text(script);
         let body = std::mem::replace(response.body_mut(), Served::text(""));
-        *response.body_mut() = body.telling(reporter(fetch, Arc::clone(&self.watch)));
+        *response.body_mut() = body.with_progress(reporter(fetch, Arc::clone(&self.watch)));
         Ok(response)
     }
 
@@ -509,7 +511,7 @@ fn medium(medium: Extents) -> Sendable {
         kind: "application/octet-stream",
         bytes: medium.bytes(),
         encoding: None,
-        has_parts: true,
+        supports_ranges: true,
         open: Box::new(move |start| Box::new(medium.reader(start))),
     }
 }
@@ -528,7 +530,7 @@ fn stored(item: Item, stored: Arc<Stored>, accepts_gzip: bool) -> Sendable {
             stored.disk_bytes()
         },
         encoding: (is_packed && !unpack).then_some("gzip"),
-        has_parts: !is_packed,
+        supports_ranges: !is_packed,
         open: Box::new(move |start| {
             let file = StoredReader {
                 stored,
@@ -569,7 +571,7 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
 
 /// Returns a callback that reports a download at its first bytes, every `REPORT_BYTES`, and at its
 /// end.
-fn reporter(mut fetch: Fetch, watch: Watch) -> impl FnMut(u64, bool) + Send + 'static {
+fn reporter(mut fetch: Fetch, watch: FetchObserver) -> impl FnMut(u64, bool) + Send + 'static {
     let mut next = 0;
     move |sent, is_over| {
         if sent >= next || is_over {

@@ -4,42 +4,42 @@ use std::ops::Range;
 
 /// The requested part of a file.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum RequestedRange {
     /// The whole file. Also used for a malformed header, as RFC 9110 §14.2 specifies, and for
     /// multiple ranges.
     Whole,
     /// One range of bytes.
     Part(Range<u64>),
     /// A range beyond the end of the file.
-    Nothing,
+    Unsatisfiable,
 }
 
 /// Parses the header for a file of size `bytes`.
-pub(super) fn read(header: Option<&str>, bytes: u64) -> Wanted {
+pub(super) fn read(header: Option<&str>, bytes: u64) -> RequestedRange {
     let Some((first, last)) = header
         .and_then(|header| header.trim().strip_prefix("bytes="))
         .filter(|ranges| !ranges.contains(','))
         .and_then(|range| range.split_once('-'))
     else {
-        return Wanted::Whole;
+        return RequestedRange::Whole;
     };
     let part = match (first.trim().parse::<u64>(), last.trim()) {
         (Ok(first), "") => first..bytes,
         (Ok(first), last) => match last.parse::<u64>() {
             Ok(last) if last >= first => first..last.saturating_add(1).min(bytes),
-            Ok(_) | Err(_) => return Wanted::Whole,
+            Ok(_) | Err(_) => return RequestedRange::Whole,
         },
         // A suffix range: the last `count` bytes.
         (Err(_), last) if first.trim().is_empty() => match last.parse::<u64>() {
             Ok(count) => bytes.saturating_sub(count)..bytes,
-            Err(_) => return Wanted::Whole,
+            Err(_) => return RequestedRange::Whole,
         },
-        (Err(_), _) => return Wanted::Whole,
+        (Err(_), _) => return RequestedRange::Whole,
     };
     if part.start >= part.end {
-        return Wanted::Nothing;
+        return RequestedRange::Unsatisfiable;
     }
-    Wanted::Part(part)
+    RequestedRange::Part(part)
 }
 
 #[cfg(test)]
@@ -52,21 +52,24 @@ mod tests {
     #[test]
     fn ranges_are_read_as_the_standard_says() {
         for (header, wanted) in [
-            ("bytes=0-99", Wanted::Part(0..100)),
-            ("bytes=900-", Wanted::Part(900..1000)),
-            ("bytes=900-5000", Wanted::Part(900..1000)),
-            ("bytes=-10", Wanted::Part(990..1000)),
-            ("bytes=-5000", Wanted::Part(0..1000)),
-            ("bytes=1000-", Wanted::Nothing),
-            ("bytes=-0", Wanted::Nothing),
-            ("bytes=5-2", Wanted::Whole),
-            ("bytes=0-1,5-6", Wanted::Whole),
-            ("bytes=x-", Wanted::Whole),
-            ("lines=1-2", Wanted::Whole),
-            ("bytes=0-18446744073709551615", Wanted::Part(0..1000)),
+            ("bytes=0-99", RequestedRange::Part(0..100)),
+            ("bytes=900-", RequestedRange::Part(900..1000)),
+            ("bytes=900-5000", RequestedRange::Part(900..1000)),
+            ("bytes=-10", RequestedRange::Part(990..1000)),
+            ("bytes=-5000", RequestedRange::Part(0..1000)),
+            ("bytes=1000-", RequestedRange::Unsatisfiable),
+            ("bytes=-0", RequestedRange::Unsatisfiable),
+            ("bytes=5-2", RequestedRange::Whole),
+            ("bytes=0-1,5-6", RequestedRange::Whole),
+            ("bytes=x-", RequestedRange::Whole),
+            ("lines=1-2", RequestedRange::Whole),
+            (
+                "bytes=0-18446744073709551615",
+                RequestedRange::Part(0..1000),
+            ),
         ] {
             assert_eq!(read(Some(header), 1000), wanted, "{header}");
         }
-        assert_eq!(read(None, 1000), Wanted::Whole);
+        assert_eq!(read(None, 1000), RequestedRange::Whole);
     }
 }

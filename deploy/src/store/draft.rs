@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Bytes that are written between two checks of the free space. The file is also synced at that
 /// interval, because a sync of a Raft log on the same disk waits for all dirty data. A slow disk
 /// needs 0.1 s for 8 MiB.
-const STEP: u64 = 8 << 20;
+const GRANT_BYTES: u64 = 8 << 20;
 
 /// Numbers the drafts of this process.
 static NEXT: AtomicU64 = AtomicU64::new(0);
@@ -73,8 +73,8 @@ impl Write for Draft {
         let end = self.written + bytes.len() as u64;
         while end > self.granted {
             self.file.sync_data()?;
-            self.store.grant(STEP)?;
-            self.granted += STEP;
+            self.store.grant(GRANT_BYTES)?;
+            self.granted += GRANT_BYTES;
         }
         self.file.write_all(bytes)?;
         self.written = end;

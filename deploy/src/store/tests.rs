@@ -5,9 +5,9 @@ use baton_model::ids::WallMs;
 use std::io::Write as _;
 
 #[derive(Default)]
-struct Hand(AtomicU64);
+struct ManualClock(AtomicU64);
 
-impl Clock for Hand {
+impl Clock for ManualClock {
     fn now(&self) -> baton_model::env::Mono {
         baton_model::env::Mono(0)
     }
@@ -48,7 +48,10 @@ fn options(path: &Path) -> StoreOptions {
 
 #[test]
 fn the_longest_unused_file_makes_room_and_one_in_use_never_goes() {
-    let (dir, clock) = (tempfile::tempdir().unwrap(), Arc::new(Hand::default()));
+    let (dir, clock) = (
+        tempfile::tempdir().unwrap(),
+        Arc::new(ManualClock::default()),
+    );
     let store = Store::open(options(dir.path()), clock.clone()).unwrap();
     for (time, key) in [(1, "a"), (2, "b"), (3, "c")] {
         clock.0.store(time, Ordering::Relaxed);
@@ -86,7 +89,7 @@ fn the_disk_keeps_its_reserve() {
         reserve: free(dir.path()).unwrap(),
         ..options(dir.path())
     };
-    let store = Store::open(greedy, Arc::new(Hand::default())).unwrap();
+    let store = Store::open(greedy, Arc::new(ManualClock::default())).unwrap();
     let error = put(&store, "a", MIB).err().unwrap();
     assert!(
         error.to_string().contains("kept for the conductor itself"),
@@ -96,7 +99,10 @@ fn the_disk_keeps_its_reserve() {
 
 #[test]
 fn the_next_process_finds_whole_files_only() {
-    let (dir, clock) = (tempfile::tempdir().unwrap(), Arc::new(Hand::default()));
+    let (dir, clock) = (
+        tempfile::tempdir().unwrap(),
+        Arc::new(ManualClock::default()),
+    );
     let store = Store::open(options(dir.path()), clock.clone()).unwrap();
     drop(put(&store, "a", MIB).unwrap());
     assert!(
@@ -130,7 +136,10 @@ fn names_say_all_and_others_are_left_alone() {
 
 #[test]
 fn the_same_content_is_stored_once_and_stays_until_its_last_name_goes() {
-    let (dir, clock) = (tempfile::tempdir().unwrap(), Arc::new(Hand::default()));
+    let (dir, clock) = (
+        tempfile::tempdir().unwrap(),
+        Arc::new(ManualClock::default()),
+    );
     let store = Store::open(options(dir.path()), clock.clone()).unwrap();
     drop(put(&store, "a", MIB).unwrap());
     for key in ["b", "b", "c"] {
@@ -159,7 +168,7 @@ fn the_same_content_is_stored_once_and_stays_until_its_last_name_goes() {
 #[test]
 fn no_file_url_opens_a_file_of_the_store() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(options(dir.path()), Arc::new(Hand::default())).unwrap();
+    let store = Store::open(options(dir.path()), Arc::new(ManualClock::default())).unwrap();
     drop(put(&store, "a", MIB).unwrap());
     let allowed = [dir.path().to_owned()];
     let opens = |name: &str| crate::image::local::open(&dir.path().join(name), &allowed).is_ok();

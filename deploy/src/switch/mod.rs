@@ -13,7 +13,7 @@ pub use plan::Machine;
 use baton_config::sections::NetworkingSection;
 use baton_model::machine::{AgentFailure, Network};
 use futures_util::future::join_all;
-use plan::{Plug, Site};
+use plan::{PortPlan, Site};
 
 /// The switches of the configuration.
 pub struct Switches(Site);
@@ -40,7 +40,7 @@ impl Switches {
     /// The failure of one port. It is final only if no port has a failure that a retry might fix.
     pub async fn connect(&self, machine: &Machine, wanted: Network) -> Result<(), AgentFailure> {
         let (plugs, mistake) = self.0.plan(machine, wanted);
-        let mistake = mistake.map(AgentFailure::never);
+        let mistake = mistake.map(AgentFailure::permanent);
         // When disconnecting, a misconfigured port must not leave the other ports in a tenant's
         // network.
         if let Some(mistake) = mistake.as_ref().filter(|_| wanted != Network::Nothing) {
@@ -55,11 +55,11 @@ impl Switches {
     }
 }
 
-async fn set(plug: &Plug<'_>) -> Result<(), AgentFailure> {
+async fn set(plug: &PortPlan<'_>) -> Result<(), AgentFailure> {
     let (switch, port, vlans) = (&plug.switch.name, plug.port, &plug.vlans);
     let work = async {
-        let mut turn = plug.switch.client.turn().await?;
-        if openconfig::set(&mut turn, port, plug.group.is_some(), vlans).await? {
+        let mut session = plug.switch.client.acquire().await?;
+        if openconfig::set(&mut session, port, plug.group.is_some(), vlans).await? {
             tracing::info!(switch, port, %vlans, "changed the VLANs of a switch port");
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! The VLANs of a port in the models `openconfig-interfaces`, `-if-ethernet`, `-if-aggregate` and
 //! `-vlan`, as JSON (RFC 7951).
 
-use super::restconf::Turn;
+use super::restconf::SwitchSession;
 use crate::net::printable;
 use baton_config::{PortVlans, Vlans};
 use baton_model::machine::AgentFailure;
@@ -47,14 +47,14 @@ impl Trunk {
 /// Sets exactly these VLANs on a port, and returns whether anything changed. For a port in a link
 /// aggregation, the VLANs are set on the aggregation.
 pub(super) async fn set(
-    turn: &mut Turn<'_>,
+    session: &mut SwitchSession<'_>,
     port: &str,
     is_in_group: bool,
     vlans: &PortVlans,
 ) -> Result<bool, AgentFailure> {
     let ethernet = format!("{}/openconfig-if-ethernet:ethernet", interface(port));
-    let found = turn.get(&ethernet).await?.ok_or_else(|| {
-        AgentFailure::never("the switch has no such Ethernet port, or OpenConfig is not enabled; check port_id in local_link_connection")
+    let found = session.get(&ethernet).await?.ok_or_else(|| {
+        AgentFailure::permanent("the switch has no such Ethernet port, or OpenConfig is not enabled; check port_id in local_link_connection")
     })?;
     let settings = member(content(&found, "ethernet"), "config");
     let parent = match member(settings, "aggregate-id").as_str() {
@@ -65,18 +65,18 @@ pub(super) async fn set(
         // It may be an uplink that somebody has named by mistake.
         Some(name) => {
             let name = printable(name, QUOTE_MAX);
-            return Err(AgentFailure::never(format!(
+            return Err(AgentFailure::permanent(format!(
                 "the switch has it in the link aggregation {name}, but it is in no port group"
             )));
         }
     };
     let path = format!("{parent}/openconfig-vlan:switched-vlan/config");
-    let trunk = if turn.client.trunk_uses_access_vlan {
+    let trunk = if session.client.trunk_uses_access_vlan {
         Trunk::AccessVlan
     } else {
         Trunk::NativeVlan
     };
-    if has(&turn.get(&path).await?.unwrap_or_default(), vlans, trunk) {
+    if has(&session.get(&path).await?.unwrap_or_default(), vlans, trunk) {
         return Ok(false);
     }
     // Wrap the body in its container only if the switch wraps its own responses.
@@ -84,15 +84,15 @@ pub(super) async fn set(
         Value::Null => config(vlans, trunk),
         _ => json!({"openconfig-vlan:config": config(vlans, trunk)}),
     };
-    turn.put(&path, &body).await?;
+    session.put(&path, &body).await?;
     // Read back, because a switch that merges instead of replacing would leave the machine in the
     // VLANs of its previous user.
-    let now = turn.get(&path).await?.unwrap_or_default();
+    let now = session.get(&path).await?.unwrap_or_default();
     if has(&now, vlans, trunk) {
         return Ok(true);
     }
     let now = printable(&now.to_string(), QUOTE_MAX);
-    Err(AgentFailure::never(format!(
+    Err(AgentFailure::permanent(format!(
         "the switch accepted {vlans}, but the port now has {now}"
     )))
 }
@@ -114,8 +114,8 @@ fn config(vlans: &PortVlans, trunk: Trunk) -> Value {
 }
 
 /// Whether `switched-vlan/config` has these VLANs and no others.
-fn has(answer: &Value, vlans: &PortVlans, trunk: Trunk) -> bool {
-    let leaf = |name| member(content(answer, "config"), name);
+fn has(response: &Value, vlans: &PortVlans, trunk: Trunk) -> bool {
+    let leaf = |name| member(content(response, "config"), name);
     // Switches report their default, VLAN 1, for unset leaves.
     let is = |name, wanted: Option<u16>| {
         let id = match leaf(name) {
@@ -149,9 +149,9 @@ fn member<'a>(object: &'a Value, name: &str) -> &'a Value {
 
 /// Returns the content of the requested container. RFC 8040 wraps it in the container's name;
 /// Arista's EOS does not.
-fn content<'a>(answer: &'a Value, name: &str) -> &'a Value {
-    match member(answer, name) {
-        Value::Null => answer,
+fn content<'a>(response: &'a Value, name: &str) -> &'a Value {
+    match member(response, name) {
+        Value::Null => response,
         inner => inner,
     }
 }

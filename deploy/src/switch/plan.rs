@@ -84,7 +84,7 @@ impl Switch {
 }
 
 /// The desired configuration of a switch port.
-pub(super) struct Plug<'a> {
+pub(super) struct PortPlan<'a> {
     pub(super) switch: &'a Switch,
     pub(super) port: &'a str,
     /// The UUID of its port group.
@@ -136,14 +136,14 @@ impl Site {
         &'a self,
         machine: &'a Machine,
         wanted: Network,
-    ) -> (Vec<Plug<'a>>, Option<String>) {
-        let (mut plugs, mut mistake) = (Vec::<Plug<'a>>::new(), None);
+    ) -> (Vec<PortPlan<'a>>, Option<String>) {
+        let (mut plugs, mut mistake) = (Vec::<PortPlan<'a>>::new(), None);
         for port in &machine.ports {
-            let differs = |plug: &Plug<'_>| {
+            let differs = |plug: &PortPlan<'_>| {
                 let mut group = plugs.iter().filter(|other| other.group == plug.group);
                 plug.group.is_some() && group.any(|other| other.vlans != plug.vlans)
             };
-            let reason = match self.plug(machine, port, wanted) {
+            let reason = match self.plan_port(machine, port, wanted) {
                 Ok(Some(plug)) if wanted != Network::Nothing && differs(&plug) => {
                     "the ports of a port group need the same extra/switchport".to_owned()
                 }
@@ -164,12 +164,12 @@ impl Site {
     }
 
     /// Plans one port. Returns `None` for a port that baton does not manage.
-    fn plug<'a>(
+    fn plan_port<'a>(
         &'a self,
         machine: &Machine,
         port: &'a Value,
         wanted: Network,
-    ) -> Result<Option<Plug<'a>>, String> {
+    ) -> Result<Option<PortPlan<'a>>, String> {
         let (link, own) = (&port["local_link_connection"], &port["extra"]["switchport"]);
         if link["network_type"] == "unmanaged" {
             return Ok(None);
@@ -213,7 +213,7 @@ impl Site {
             Err(_) if wanted == Network::Nothing => None,
             own => own?,
         };
-        Ok(Some(Plug {
+        Ok(Some(PortPlan {
             switch,
             port: name,
             group: port["portgroup_uuid"].as_str(),

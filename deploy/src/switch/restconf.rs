@@ -3,7 +3,7 @@
 //! Nothing is retried here. Each failure states whether it is final, and the node's work retries
 //! the others.
 
-use crate::net::{self, Unread, printable};
+use crate::net::{self, BodyError, printable};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_config::switches::SwitchSection;
@@ -26,7 +26,7 @@ use tokio_rustls::TlsConnector;
 /// A port with its counters and all 4094 VLANs, indented, has about 200 KiB.
 const BYTES_MAX: usize = 1 << 20;
 /// Maximum length of a switch's error text in a message: two or three sentences.
-const WORDS_MAX: usize = 300;
+const MESSAGE_CHARS_MAX: usize = 300;
 /// Backoff after a refused login. Without it, the nodes of one rack would get the account locked.
 const LOGIN_PAUSE: Duration = Duration::from_secs(60);
 /// Backoff after a request without a response. It lets all queued callers fail at once instead of
@@ -56,7 +56,7 @@ pub(super) struct Client {
     login: Secret<String>,
     timeout: Duration,
     /// Serializes access to the switch. The lock is granted in FIFO order.
-    line: Mutex<Pause>,
+    access: Mutex<Pause>,
 }
 
 impl Client {
@@ -82,18 +82,18 @@ impl Client {
             login: Secret::new(STANDARD.encode(format!("{user}:{}", password.expose()))),
             password,
             timeout,
-            line: Mutex::default(),
+            access: Mutex::default(),
         })
     }
 
     /// Waits for exclusive access to the switch, at most for the request timeout.
-    pub(super) async fn turn(&self) -> Result<Turn<'_>, AgentFailure> {
-        let pause = timeout(self.timeout, self.line.lock()).await;
-        let pause =
-            pause.map_err(|_| AgentFailure::later("the switch is still busy with other ports"))?;
+    pub(super) async fn acquire(&self) -> Result<SwitchSession<'_>, AgentFailure> {
+        let pause = timeout(self.timeout, self.access.lock()).await;
+        let pause = pause
+            .map_err(|_| AgentFailure::transient("the switch is still busy with other ports"))?;
         match &*pause {
             Some((until, why)) if Instant::now() < *until => Err(why.clone()),
-            _ => Ok(Turn {
+            _ => Ok(SwitchSession {
                 client: self,
                 pause,
             }),
@@ -119,28 +119,29 @@ impl Client {
             .header(ACCEPT, accept)
             .header(CONTENT_TYPE, &self.media_type)
             .body(Full::from(body))
-            .map_err(|error| AgentFailure::never(format!("no request can be made: {error}")))?;
-        let lost = |reason: String| AgentFailure::later(format!("no answer from {at}: {reason}"));
+            .map_err(|error| AgentFailure::permanent(format!("no request can be made: {error}")))?;
+        let lost =
+            |reason: String| AgentFailure::transient(format!("no answer from {at}: {reason}"));
         let tcp = TcpStream::connect(at).await;
         let tcp = tcp.map_err(|error| lost(error.to_string()))?;
         // Otherwise Nagle's algorithm may delay the request until the handshake is acknowledged.
         drop(tcp.set_nodelay(true));
         let tls = self.tls.connect(self.name.clone(), tcp).await;
         let tls = tls.map_err(|error| match error.downcast::<rustls::Error>() {
-            Ok(error) => AgentFailure::never(format!(
+            Ok(error) => AgentFailure::permanent(format!(
                 "TLS with {at} failed: {error}; check port and cafile of the switch"
             )),
             Err(error) => lost(error.to_string()),
         })?;
-        let answer = net::exchange(Box::new(tls), request).await;
-        let answer = answer.map_err(|error| lost(with_causes(&error)))?;
-        let status = answer.response.status();
-        match answer.read(BYTES_MAX).await {
+        let response = net::exchange(Box::new(tls), request).await;
+        let response = response.map_err(|error| lost(with_causes(&error)))?;
+        let status = response.response.status();
+        match response.read(BYTES_MAX).await {
             Ok(body) => Ok((status, body)),
-            Err(Unread::TooLarge) => Err(AgentFailure::never(format!(
+            Err(BodyError::TooLarge) => Err(AgentFailure::permanent(format!(
                 "the answer has more than {BYTES_MAX} bytes"
             ))),
-            Err(Unread::Broken(reason)) => Err(lost(reason)),
+            Err(BodyError::Broken(reason)) => Err(lost(reason)),
         }
     }
 
@@ -148,18 +149,21 @@ impl Client {
     fn failure(&self, status: StatusCode, body: &[u8]) -> AgentFailure {
         let errors: Value = serde_json::from_slice(body).unwrap_or_default();
         let error = &errors["ietf-restconf:errors"]["error"][0];
-        let words = match error["error-message"].as_str() {
-            Some(words) => words.into(),
+        let message = match error["error-message"].as_str() {
+            Some(message) => message.into(),
             None => String::from_utf8_lossy(body),
         };
-        let words = words.replace(self.login.expose(), "***");
-        let words = printable(&words.replace(self.password.expose(), "***"), WORDS_MAX);
-        let text = format!("the switch answered {status}: {words}");
+        let message = message.replace(self.login.expose(), "***");
+        let message = printable(
+            &message.replace(self.password.expose(), "***"),
+            MESSAGE_CHARS_MAX,
+        );
+        let text = format!("the switch answered {status}: {message}");
         match (status.as_u16(), error["error-tag"].as_str()) {
-            (409, Some("data-missing" | "data-exists")) => AgentFailure::never(text),
+            (409, Some("data-missing" | "data-exists")) => AgentFailure::permanent(text),
             // The other tags of 409 mean that the configuration is locked or in use.
-            (408 | 409 | 429 | 500 | 502..=504, _) => AgentFailure::later(text),
-            _ => AgentFailure::never(text),
+            (408 | 409 | 429 | 500 | 502..=504, _) => AgentFailure::transient(text),
+            _ => AgentFailure::permanent(text),
         }
     }
 }
@@ -183,19 +187,19 @@ fn root_in(document: &str) -> Option<String> {
 }
 
 /// Exclusive access to a switch. Paths are relative to `data/` in the root of its API.
-pub(super) struct Turn<'a> {
+pub(super) struct SwitchSession<'a> {
     pub(super) client: &'a Client,
     pause: MutexGuard<'a, Pause>,
 }
 
-impl Turn<'_> {
+impl SwitchSession<'_> {
     /// Reads a resource. Returns `None` if it does not exist or is empty.
     pub(super) async fn get(&mut self, path: &str) -> Result<Option<Value>, AgentFailure> {
         let path = self.locate(path).await?;
         match self.send(Method::GET, &path, String::new()).await? {
             (StatusCode::NOT_FOUND | StatusCode::NO_CONTENT, _) => Ok(None),
             (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(|error| {
-                AgentFailure::later(format!("the answer is not valid JSON: {error}"))
+                AgentFailure::transient(format!("the answer is not valid JSON: {error}"))
             }),
             (status, body) => Err(self.client.failure(status, &body)),
         }
@@ -242,14 +246,14 @@ impl Turn<'_> {
         let (pause, failure) = match timeout(client.timeout, exchange).await {
             Ok(Ok((StatusCode::UNAUTHORIZED, _))) => {
                 let text = "the switch refused the login; check username and password in switch_config_file";
-                (LOGIN_PAUSE, AgentFailure::never(text))
+                (LOGIN_PAUSE, AgentFailure::permanent(text))
             }
             Ok(Err(failure)) if !failure.is_final => (SILENCE_PAUSE, failure),
             Ok(result) => return result,
             Err(_) => {
                 let (at, seconds) = (&client.authority, client.timeout.as_secs_f32());
                 let text = format!("no answer from {at} within {seconds} s");
-                (SILENCE_PAUSE, AgentFailure::later(text))
+                (SILENCE_PAUSE, AgentFailure::transient(text))
             }
         };
         *self.pause = Some((Instant::now() + pause, failure.clone()));

@@ -15,7 +15,7 @@ pub struct WebAddress(Box<str>);
 impl WebAddress {
     /// Whether `text` has the scheme `http` or `https`, even if it is otherwise invalid.
     #[must_use]
-    pub fn is_meant(text: &str) -> bool {
+    pub fn has_http_scheme(text: &str) -> bool {
         let scheme = Url::split(text).scheme().unwrap_or_default();
         scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https")
     }
@@ -28,7 +28,7 @@ impl WebAddress {
         if text.len() > CHARS_MAX {
             return Err("the address has more than 8192 characters");
         }
-        if !Self::is_meant(text) {
+        if !Self::has_http_scheme(text) {
             return Err("the address begins with neither http:// nor https://");
         }
         let text = text.split('#').next().unwrap_or_default();

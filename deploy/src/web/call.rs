@@ -23,9 +23,10 @@ impl Web {
         }
         let sent = Box::pin(web.send(Method::GET, &address, Bytes::new()));
         let seconds = call.timeout.as_secs_f32();
-        let answer = tokio::time::timeout(call.timeout, sent).await;
-        let answer = answer.map_err(|_| format!("{host} did not answer within {seconds} s"))??;
-        match answer.response.status() {
+        let response = tokio::time::timeout(call.timeout, sent).await;
+        let response =
+            response.map_err(|_| format!("{host} did not answer within {seconds} s"))??;
+        match response.response.status() {
             status if status.is_success() => Ok(()),
             status => Err(format!("{host} answers HTTP {status}")),
         }

@@ -2,7 +2,7 @@
 //! never with data of a different file.
 
 use super::{PAUSE_MIN, Web, WebAddress, WebError};
-use crate::net::HttpAnswer;
+use crate::net::HttpResponse;
 use baton_model::causes::with_causes;
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
@@ -18,7 +18,7 @@ const RESUMES_MAX: u32 = 5;
 pub(crate) struct Download {
     pub(super) web: Web,
     pub(super) address: WebAddress,
-    answer: HttpAnswer,
+    http: HttpResponse,
     /// The paths of the original URL and of each redirect.
     pub(crate) paths: Vec<String>,
     /// Size of the whole file, if the server reports it.
@@ -46,11 +46,11 @@ impl Download {
     pub(super) fn new(
         web: Web,
         address: WebAddress,
-        answer: HttpAnswer,
+        http: HttpResponse,
         paths: Vec<String>,
         has_checksum: bool,
     ) -> Self {
-        let head = answer.response.headers();
+        let head = http.response.headers();
         Self {
             web,
             address,
@@ -58,7 +58,7 @@ impl Download {
             length: text(head, header::CONTENT_LENGTH).and_then(|length| length.parse().ok()),
             version: version(head).cloned(),
             has_checksum,
-            answer,
+            http,
             received: 0,
             resumes: 0,
             begun: Instant::now(),
@@ -80,9 +80,9 @@ impl Download {
                 );
                 return Err(WebError::new(&self.address, &reason));
             }
-            let patience = options.silence_max.min(options.duration_max - elapsed);
+            let read_timeout = options.silence_max.min(options.duration_max - elapsed);
             let frame =
-                tokio::time::timeout(patience, self.answer.response.body_mut().frame()).await;
+                tokio::time::timeout(read_timeout, self.http.response.body_mut().frame()).await;
             let reason = match frame {
                 Ok(None) if self.length.is_none_or(|length| self.received >= length) => {
                     return Ok(None);
@@ -96,7 +96,7 @@ impl Download {
                     Err(_trailers) => continue,
                 },
                 Ok(Some(Err(error))) => with_causes(&error),
-                Err(_) => format!("nothing came for {} s", patience.as_secs_f32()),
+                Err(_) => format!("nothing came for {} s", read_timeout.as_secs_f32()),
             };
             self.resume(&reason).await?;
         }
@@ -121,26 +121,26 @@ impl Download {
             headers.insert(header::IF_RANGE, version.clone());
         }
         // Follow all redirects again, because a signed URL may have expired.
-        let (answer, _) = self.web.insist(&self.address, &headers).await?;
-        if !self.is_continued_by(&answer) {
+        let (http, _) = self.web.get_with_retries(&self.address, &headers).await?;
+        if !self.is_continued_by(&http) {
             let reason = format!(
                 "{broken}, and the server cannot continue it, or has another file there now"
             );
             return Err(WebError::cut(&self.address, &reason));
         }
-        self.answer = answer;
+        self.http = http;
         Ok(())
     }
 
     /// Whether the response continues the same file at the right offset.
-    fn is_continued_by(&self, answer: &HttpAnswer) -> bool {
-        let head = answer.response.headers();
+    fn is_continued_by(&self, http: &HttpResponse) -> bool {
+        let head = http.response.headers();
         let part = text(head, header::CONTENT_RANGE).and_then(|range| {
             let (start, whole) = range.strip_prefix("bytes ")?.split_once('/')?;
             Some((start.split('-').next()?, whole))
         });
         let length = self.length.map(|length| length.to_string());
-        let is_next = match (answer.response.status(), part) {
+        let is_next = match (http.response.status(), part) {
             (StatusCode::PARTIAL_CONTENT, Some((start, whole))) => {
                 let is_whole = |length: &String| whole == "*" || *length == whole;
                 start == self.received.to_string() && length.as_ref().is_none_or(is_whole)

@@ -13,7 +13,7 @@ pub struct WebError {
     pub reason: Box<str>,
     /// Whether the transfer was interrupted and cannot be resumed. A new download from the start
     /// may succeed.
-    pub is_cut: bool,
+    pub is_interrupted: bool,
     /// The HTTP status, if the server responded with an error.
     pub status: Option<u16>,
     /// The `WWW-Authenticate` headers of the response, one per line.
@@ -27,7 +27,7 @@ impl WebError {
         Self {
             address: address.to_string().into(),
             reason: reason.into(),
-            is_cut: false,
+            is_interrupted: false,
             status: None,
             challenge: None,
             is_tls: false,
@@ -36,7 +36,7 @@ impl WebError {
 
     pub(super) fn cut(address: &WebAddress, reason: &str) -> Self {
         Self {
-            is_cut: true,
+            is_interrupted: true,
             ..Self::new(address, reason)
         }
     }

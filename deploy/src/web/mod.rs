@@ -6,18 +6,18 @@
 //! interrupted transfers are resumed.
 
 mod address;
+mod blocking_reader;
 mod call;
 mod download;
 mod error;
-mod pour;
 mod reach;
 
 pub use address::WebAddress;
 pub(crate) use download::Download;
 pub use error::WebError;
-pub use reach::Reach;
+pub use reach::HostPolicy;
 
-use crate::net::{self, Duplex, Endpoint, HttpAnswer};
+use crate::net::{self, Duplex, Endpoint, HttpResponse};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_config::tls;
@@ -45,7 +45,7 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How long a request to an object store is retried. This allows four attempts, and is short
 /// because an API client waits meanwhile.
-const STORE_PATIENCE: Duration = Duration::from_secs(10);
+const STORE_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of downloads from the start, if the server cannot resume a transfer or the file
 /// changes meanwhile.
 pub(crate) const FETCHES_MAX: u32 = 3;
@@ -64,11 +64,11 @@ pub struct WebOptions {
     /// How long requests to an unreachable or busy server are retried, at the start and after each
     /// interruption. The deploy agent retries for 90 s (`image_download_connection_retries`), but a
     /// mistyped name should be reported sooner.
-    pub patience: Duration,
+    pub retry_timeout: Duration,
     /// Maximum number of redirects. Mirrors need one or two; browsers follow 20.
     pub redirects_max: u32,
     /// The hosts that may be contacted.
-    pub reach: Reach,
+    pub reach: HostPolicy,
     /// A TLS configuration to use instead of the system's trust store.
     pub tls: Option<Arc<ClientConfig>>,
     /// `[deploy]image_server_user` and `image_server_password`.
@@ -81,9 +81,9 @@ impl Default for WebOptions {
             silence_max: Duration::from_secs(60),
             duration_max: Duration::from_secs(3600),
             speed_min: 100_000,
-            patience: Duration::from_secs(60),
+            retry_timeout: Duration::from_secs(60),
             redirects_max: 5,
-            reach: Reach::default(),
+            reach: HostPolicy::default(),
             tls: None,
             credentials: None,
         }
@@ -135,12 +135,12 @@ impl Web {
     /// loopback.
     pub(crate) fn of_operator(tls: ClientConfig) -> Self {
         Self::new(WebOptions {
-            reach: Reach {
+            reach: HostPolicy {
                 loopback: true,
-                ..Reach::default()
+                ..HostPolicy::default()
             },
             tls: Some(Arc::new(tls)),
-            patience: STORE_PATIENCE,
+            retry_timeout: STORE_RETRY_TIMEOUT,
             ..WebOptions::default()
         })
     }
@@ -180,9 +180,9 @@ impl Web {
         method: Method,
         address: &WebAddress,
         body: Bytes,
-    ) -> Result<HttpAnswer, String> {
-        let answer = self.ask(address, address, request(method, body)).await;
-        answer.map_err(|miss| miss.into_error().reason.into())
+    ) -> Result<HttpResponse, String> {
+        let result = self.send_to(address, address, request(method, body)).await;
+        result.map_err(|miss| miss.into_error().reason.into())
     }
 
     /// Like [`Self::send`], but retries while the server is busy or unreachable. The request must
@@ -192,25 +192,25 @@ impl Web {
         method: Method,
         address: &WebAddress,
         body: Bytes,
-    ) -> Result<HttpAnswer, String> {
+    ) -> Result<HttpResponse, String> {
         let attempt = || async {
             let request = request(method.clone(), body.clone());
-            Ok((Box::pin(self.ask(address, address, request)).await?, ()))
+            Ok((Box::pin(self.send_to(address, address, request)).await?, ()))
         };
-        let (answer, ()) = self
+        let (response, ()) = self
             .retry(address, attempt)
             .await
             .map_err(|error| error.reason)?;
-        Ok(answer)
+        Ok(response)
     }
 
     /// Probes a file once, and returns the authentication challenges if the server refuses access.
     pub(crate) async fn challenges(&self, address: &WebAddress) -> Option<Box<str>> {
         let first_byte = [(header::RANGE, HeaderValue::from_static("bytes=0-0"))];
-        let answer = self
+        let result = self
             .follow(address, &HeaderMap::from_iter(first_byte))
             .await;
-        challenges(&answer.ok()?.0)
+        challenges(&result.ok()?.0)
     }
 
     /// Starts a download. `Content-Encoding` is ignored, because a server may declare a `.gz` file
@@ -221,16 +221,16 @@ impl Web {
         address: &WebAddress,
         has_checksum: bool,
     ) -> Result<Download, WebError> {
-        let (answer, paths) = self.insist(address, &HeaderMap::new()).await?;
-        let status = answer.response.status();
+        let (http, paths) = self.get_with_retries(address, &HeaderMap::new()).await?;
+        let status = http.response.status();
         if status != StatusCode::OK {
             return Err(WebError {
-                challenge: challenges(&answer),
+                challenge: challenges(&http),
                 ..WebError::of_status(address, status)
             });
         }
         let (web, address) = (self.clone(), address.clone());
-        Ok(Download::new(web, address, answer, paths, has_checksum))
+        Ok(Download::new(web, address, http, paths, has_checksum))
     }
 
     /// Downloads a small file into memory.
@@ -242,7 +242,7 @@ impl Web {
         let mut fetches = 1;
         loop {
             match self.read_once(address, bytes_max).await {
-                Err(error) if error.is_cut && fetches < FETCHES_MAX => fetches += 1,
+                Err(error) if error.is_interrupted && fetches < FETCHES_MAX => fetches += 1,
                 read => return read,
             }
         }
@@ -263,42 +263,44 @@ impl Web {
 
     /// Requests a file, following redirects and retrying until `retry_timeout` while the server is
     /// busy.
-    async fn insist(
+    async fn get_with_retries(
         &self,
         address: &WebAddress,
         headers: &HeaderMap,
-    ) -> Result<(HttpAnswer, Vec<String>), WebError> {
-        let (answer, paths) = self
+    ) -> Result<(HttpResponse, Vec<String>), WebError> {
+        let (http, paths) = self
             .retry(address, || self.follow(address, headers))
             .await?;
-        match answer.response.status() {
+        match http.response.status() {
             status if is_busy(status) => Err(WebError::of_status(address, status)),
-            _ => Ok((answer, paths)),
+            _ => Ok((http, paths)),
         }
     }
 
     /// Retries `attempt` with backoff while the server is busy or unreachable, and returns the last
     /// result.
-    async fn retry<T, F: Future<Output = Result<(HttpAnswer, T), Miss>>>(
+    async fn retry<T, F: Future<Output = Result<(HttpResponse, T), AttemptError>>>(
         &self,
         address: &WebAddress,
         attempt: impl Fn() -> F,
-    ) -> Result<(HttpAnswer, T), WebError> {
+    ) -> Result<(HttpResponse, T), WebError> {
         let begun = Instant::now();
         let mut backoff = PAUSE_MIN;
         loop {
             let result = attempt().await;
             let (error, pause) = match &result {
-                Ok((answer, _)) if is_busy(answer.response.status()) => (
-                    WebError::of_status(address, answer.response.status()),
+                Ok((http, _)) if is_busy(http.response.status()) => (
+                    WebError::of_status(address, http.response.status()),
                     // `Retry-After` can lengthen the backoff, but not shorten it.
-                    backoff.max(retry_after(answer)),
+                    backoff.max(retry_after(http)),
                 ),
-                Err(Miss::Passing(error)) => (error.clone(), backoff),
-                Ok(_) | Err(Miss::Final(_)) => return result.map_err(Miss::into_error),
+                Err(AttemptError::Transient(error)) => (error.clone(), backoff),
+                Ok(_) | Err(AttemptError::Final(_)) => {
+                    return result.map_err(AttemptError::into_error);
+                }
             };
-            if begun.elapsed() + pause > self.options.patience {
-                return result.map_err(Miss::into_error);
+            if begun.elapsed() + pause > self.options.retry_timeout {
+                return result.map_err(AttemptError::into_error);
             }
             drop(result);
             tracing::info!(%error, seconds = pause.as_secs(), "retrying a request to a server");
@@ -312,27 +314,24 @@ impl Web {
         &self,
         address: &WebAddress,
         headers: &HeaderMap,
-    ) -> Result<(HttpAnswer, Vec<String>), Miss> {
-        let wrong = |reason: &str| Miss::Final(WebError::new(address, reason));
+    ) -> Result<(HttpResponse, Vec<String>), AttemptError> {
+        let wrong = |reason: &str| AttemptError::Final(WebError::new(address, reason));
         let mut at = address.clone();
         let mut paths = vec![at.path()];
         for _ in 0..=self.options.redirects_max {
             let mut request = Request::default();
             request.headers_mut().clone_from(headers);
-            let mut answer = Box::pin(self.ask(address, &at, request)).await?;
-            let status = answer.response.status();
-            let location = answer.response.headers().get(header::LOCATION);
+            let mut http = Box::pin(self.send_to(address, &at, request)).await?;
+            let status = http.response.status();
+            let location = http.response.headers().get(header::LOCATION);
             let location = location.filter(|_| status.is_redirection());
             let Some(location) = location else {
                 if endpoint(&at.uri()) != endpoint(&address.uri()) {
                     // Drop the challenge of another server, which could divert the credentials for
                     // the original one.
-                    answer
-                        .response
-                        .headers_mut()
-                        .remove(header::WWW_AUTHENTICATE);
+                    http.response.headers_mut().remove(header::WWW_AUTHENTICATE);
                 }
-                return Ok((answer, paths));
+                return Ok((http, paths));
             };
             let next = location
                 .to_str()
@@ -347,12 +346,12 @@ impl Web {
     }
 
     /// Sends one request to `at`, which is `named` or the target of a redirect from it.
-    async fn ask(
+    async fn send_to(
         &self,
         named: &WebAddress,
         at: &WebAddress,
         mut request: Request<Full<Bytes>>,
-    ) -> Result<HttpAnswer, Miss> {
+    ) -> Result<HttpResponse, AttemptError> {
         let (origin, uri) = (endpoint(&named.uri()), at.uri());
         let endpoint = endpoint(&uri);
         let chosen = self.sender.as_ref().unwrap_or(&origin);
@@ -360,7 +359,7 @@ impl Web {
         // service.
         let is_origin = endpoint.host.eq_ignore_ascii_case(&chosen.host)
             && (endpoint.port == chosen.port || matches!(endpoint.port, 80 | 443));
-        let passing = |reason: &str| Miss::Passing(WebError::new(named, reason));
+        let transient = |reason: &str| AttemptError::Transient(WebError::new(named, reason));
 
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         *request.uri_mut() = path.parse().expect("a part of a valid address");
@@ -377,26 +376,28 @@ impl Web {
             request.headers_mut().extend(self.headers.clone());
         }
 
-        let asking = async {
+        let exchange = async {
             let connection = self
                 .connect(&endpoint, !is_origin)
                 .await
                 .map_err(|refused| match refused {
-                    Refused::Forbidden(reason) => {
+                    ConnectFailure::Forbidden(reason) => {
                         let reason = format!("{} is not asked: {reason}", endpoint.host);
-                        Miss::Final(WebError::new(named, &reason))
+                        AttemptError::Final(WebError::new(named, &reason))
                     }
                     // After a redirect, the next attempt may lead to another mirror.
-                    Refused::Tls(reason) if endpoint == origin => Miss::Final(WebError {
-                        is_tls: true,
-                        ..WebError::new(named, &format!("{}: {reason}", endpoint.host))
-                    }),
-                    Refused::Failed(reason) | Refused::Tls(reason) => {
-                        passing(&format!("{}: {reason}", endpoint.host))
+                    ConnectFailure::Tls(reason) if endpoint == origin => {
+                        AttemptError::Final(WebError {
+                            is_tls: true,
+                            ..WebError::new(named, &format!("{}: {reason}", endpoint.host))
+                        })
+                    }
+                    ConnectFailure::Failed(reason) | ConnectFailure::Tls(reason) => {
+                        transient(&format!("{}: {reason}", endpoint.host))
                     }
                 })?;
             net::exchange(connection, request).await.map_err(|error| {
-                passing(&format!(
+                transient(&format!(
                     "{} gave no answer ({})",
                     endpoint.host,
                     with_causes(&error)
@@ -404,11 +405,11 @@ impl Web {
             })
         };
         let silence = self.options.silence_max;
-        tokio::time::timeout(silence, asking)
+        tokio::time::timeout(silence, exchange)
             .await
             .unwrap_or_else(|_| {
                 let seconds = silence.as_secs_f32();
-                Err(passing(&format!(
+                Err(transient(&format!(
                     "{} did not answer within {seconds} s",
                     endpoint.host
                 )))
@@ -421,33 +422,35 @@ impl Web {
         &self,
         endpoint: &Endpoint,
         redirected: bool,
-    ) -> Result<Box<dyn Duplex>, Refused> {
+    ) -> Result<Box<dyn Duplex>, ConnectFailure> {
         let found = tokio::net::lookup_host((&*endpoint.host, endpoint.port)).await;
         let found: Vec<SocketAddr> = found
-            .map_err(|error| Refused::Failed(format!("the name does not resolve ({error})")))?
+            .map_err(|error| {
+                ConnectFailure::Failed(format!("the name does not resolve ({error})"))
+            })?
             .take(ADDRESSES_MAX)
             .collect();
-        let mut last = Refused::Failed("the name resolves to no address".to_owned());
+        let mut last = ConnectFailure::Failed("the name resolves to no address".to_owned());
         for address in found {
             if let Err(reason) = self.options.reach.allows(address.ip(), redirected) {
-                last = Refused::Forbidden(reason);
+                last = ConnectFailure::Forbidden(reason);
                 continue;
             }
             match TcpStream::connect(address).await {
                 Ok(tcp) if endpoint.tls => {
                     let name = ServerName::try_from(endpoint.host.to_string())
-                        .map_err(|error| Refused::Failed(error.to_string()))?;
+                        .map_err(|error| ConnectFailure::Failed(error.to_string()))?;
                     let tls = self.tls.connect(name, tcp).await;
                     return match tls {
                         Ok(tls) => Ok(Box::new(tls)),
                         Err(error) if error.kind() == ErrorKind::InvalidData => {
-                            Err(Refused::Tls(format!("TLS: {error}")))
+                            Err(ConnectFailure::Tls(format!("TLS: {error}")))
                         }
-                        Err(error) => Err(Refused::Failed(format!("TLS: {error}"))),
+                        Err(error) => Err(ConnectFailure::Failed(format!("TLS: {error}"))),
                     };
                 }
                 Ok(tcp) => return Ok(Box::new(tcp)),
-                Err(error) => last = Refused::Failed(format!("{address}: {error}")),
+                Err(error) => last = ConnectFailure::Failed(format!("{address}: {error}")),
             }
         }
         Err(last)
@@ -479,16 +482,16 @@ impl Web {
 }
 
 /// Why one attempt got no response.
-enum Miss {
+enum AttemptError {
     /// A retry may succeed.
-    Passing(WebError),
+    Transient(WebError),
     /// A retry would fail in the same way.
     Final(WebError),
 }
 
-impl Miss {
+impl AttemptError {
     fn into_error(self) -> WebError {
-        let (Self::Passing(error) | Self::Final(error)) = self;
+        let (Self::Transient(error) | Self::Final(error)) = self;
         error
     }
 }
@@ -508,22 +511,22 @@ pub(crate) fn is_busy(status: StatusCode) -> bool {
 }
 
 /// `Retry-After` in seconds (RFC 9110 §10.2.3); zero without it.
-fn retry_after(answer: &HttpAnswer) -> Duration {
-    let after = answer.response.headers().get(header::RETRY_AFTER);
+fn retry_after(http: &HttpResponse) -> Duration {
+    let after = http.response.headers().get(header::RETRY_AFTER);
     let seconds = after.and_then(|after| after.to_str().ok()?.trim().parse::<u32>().ok());
     Duration::from_secs(seconds.unwrap_or(0).into())
 }
 
 /// The `WWW-Authenticate` headers of a refusal, one in each line.
-fn challenges(answer: &HttpAnswer) -> Option<Box<str>> {
-    let headers = answer.response.headers().get_all(header::WWW_AUTHENTICATE);
+fn challenges(http: &HttpResponse) -> Option<Box<str>> {
+    let headers = http.response.headers().get_all(header::WWW_AUTHENTICATE);
     let lines: Vec<_> = headers.iter().filter_map(|one| one.to_str().ok()).collect();
-    let is_refusal = answer.response.status().is_client_error();
+    let is_refusal = http.response.status().is_client_error();
     (is_refusal && !lines.is_empty()).then(|| lines.join("\n").into())
 }
 
 /// Why there is no connection.
-enum Refused {
+enum ConnectFailure {
     /// The address is not permitted.
     Forbidden(&'static str),
     /// A DNS or network error.

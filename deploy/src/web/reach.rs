@@ -8,7 +8,7 @@ use std::net::IpAddr;
 
 /// The policy for the targets of URLs and redirects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Reach {
+pub struct HostPolicy {
     /// Whether loopback addresses are allowed. Off by default, because services that trust local
     /// callers listen there.
     pub loopback: bool,
@@ -19,7 +19,7 @@ pub struct Reach {
     pub private_redirects: bool,
 }
 
-impl Reach {
+impl HostPolicy {
     /// Checks that a request may go to `ip`. `redirected` is whether another host supplied the
     /// address.
     pub(super) fn allows(self, ip: IpAddr, redirected: bool) -> Result<(), &'static str> {
@@ -69,8 +69,8 @@ mod tests {
 
     #[test]
     fn addresses_are_sorted_into_those_that_may_be_asked() {
-        let strict = Reach::default();
-        let open = Reach {
+        let strict = HostPolicy::default();
+        let open = HostPolicy {
             loopback: true,
             private_redirects: true,
         };

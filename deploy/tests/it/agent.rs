@@ -1,9 +1,9 @@
 //! Tests the agent's client against recorded exchanges with ironic-python-agent 13.0.0, and against
 //! faulty agents.
 
-use super::fake_agent::{FakeAgent, Reply, TOKEN, says};
+use super::fake_agent::{FakeAgent, Reply, TOKEN, json_reply};
 use baton_deploy::agent::{
-    AgentClient, AgentError, AgentOptions, AgentTrouble, Command, CommandState, NodeDocument,
+    AgentClient, AgentError, AgentErrorKind, AgentOptions, Command, CommandState, NodeDocument,
     WriteImage,
 };
 use baton_model::json::Json;
@@ -17,7 +17,7 @@ fn client() -> AgentClient {
 }
 
 /// Returns a client with a short timeout, so that tests of a hanging agent are quick.
-fn hasty() -> AgentClient {
+fn short_timeout_client() -> AgentClient {
     AgentClient::new(AgentOptions {
         command_timeout: Duration::from_millis(300),
         attempts_max: 2,
@@ -77,18 +77,18 @@ async fn a_deployment_is_led_as_recorded() {
         "deploy_step": { "interface": "deploy", "step": "write_image", "args": {} },
     });
     let agent = FakeAgent::start([
-        says(command("get_deploy_steps", "SUCCEEDED", steps.clone())),
-        says(command("execute_deploy_step", "RUNNING", Value::Null)),
-        says(json!({ "commands": [
+        json_reply(command("get_deploy_steps", "SUCCEEDED", steps.clone())),
+        json_reply(command("execute_deploy_step", "RUNNING", Value::Null)),
+        json_reply(json!({ "commands": [
             command("get_deploy_steps", "SUCCEEDED", steps),
             command("execute_deploy_step", "SUCCEEDED", done),
         ] })),
-        says(command(
+        json_reply(command(
             "get_partition_uuids",
             "SUCCEEDED",
             json!({ "root uuid": "0x2ea4bdf1", "efi": "" }),
         )),
-        says(command(
+        json_reply(command(
             "collect_system_logs",
             "SUCCEEDED",
             json!({ "system_logs": "bG9ncw==" }),
@@ -97,12 +97,12 @@ async fn a_deployment_is_led_as_recorded() {
     .await;
     let (client, target) = (client(), agent.agent());
 
-    let ask = Command::GetSteps {
+    let get_steps = Command::GetSteps {
         kind: Flow::Deploy,
         document: document(),
     };
     let listed = client
-        .run(&target, &ask)
+        .run(&target, &get_steps)
         .await
         .unwrap()
         .steps(Flow::Deploy)
@@ -173,7 +173,7 @@ async fn a_failed_step_is_an_answer_with_the_agents_reason() {
     });
     let mut mismatch = command("execute_clean_step", "CLEAN_VERSION_MISMATCH", Value::Null);
     mismatch["command_error"] = json!({ "type": "VersionMismatch" });
-    let agent = FakeAgent::start([says(json!({ "commands": [mismatch, failed] }))]).await;
+    let agent = FakeAgent::start([json_reply(json!({ "commands": [mismatch, failed] }))]).await;
     let all = client().commands(&agent.agent()).await.unwrap();
     assert_eq!(all[0].state, CommandState::VersionMismatch);
     let CommandState::Failed(failure) = &all[1].state else {
@@ -189,10 +189,10 @@ async fn a_failed_step_is_an_answer_with_the_agents_reason() {
 /// Covers each kind of refusal by an agent, and the content of the resulting error.
 #[tokio::test]
 async fn refusals_are_told_apart_and_never_show_the_token() {
-    let fault = |status, words: &str| {
-        Reply::Says(
+    let fault = |status, message: &str| {
+        Reply::Responds(
             status,
-            json!({ "faultcode": "Client", "faultstring": words }).to_string(),
+            json!({ "faultcode": "Client", "faultstring": message }).to_string(),
         )
     };
     let busy_once =
@@ -201,11 +201,11 @@ async fn refusals_are_told_apart_and_never_show_the_token() {
     old_busy["command_error"] = busy_once;
     let agent = FakeAgent::start([
         fault(409, "Agent is busy: executing command execute_deploy_step"),
-        says(old_busy),
+        json_reply(old_busy),
         fault(401, "401 Unauthorized: Token invalid."),
         fault(404, &format!("Extension with id deploy not found. {TOKEN}")),
-        Reply::Says(200, "<html>".to_owned()),
-        Reply::Says(200, json!({ "commands": 7 }).to_string()),
+        Reply::Responds(200, "<html>".to_owned()),
+        Reply::Responds(200, json!({ "commands": 7 }).to_string()),
     ])
     .await;
     let (client, target) = (client(), agent.agent());
@@ -217,13 +217,13 @@ async fn refusals_are_told_apart_and_never_show_the_token() {
         errors.push(client.commands(&target).await.unwrap_err());
     }
     assert!(errors[0].is_busy() && errors[1].is_busy(), "{errors:?}");
-    assert_eq!(errors[2].trouble, AgentTrouble::TokenRefused);
+    assert_eq!(errors[2].trouble, AgentErrorKind::TokenRefused);
     assert!(matches!(
         errors[3].trouble,
-        AgentTrouble::Refused { status: 404, .. }
+        AgentErrorKind::Refused { status: 404, .. }
     ));
-    assert!(matches!(errors[4].trouble, AgentTrouble::Garbled(_)));
-    assert!(matches!(errors[5].trouble, AgentTrouble::Garbled(_)));
+    assert!(matches!(errors[4].trouble, AgentErrorKind::Garbled(_)));
+    assert!(matches!(errors[5].trouble, AgentErrorKind::Garbled(_)));
     let text = errors[0].to_string();
     assert!(text.starts_with("node 00000000-0000-0000-0000-000000000007: `deploy.execute_deploy_step deploy.write_image` at the agent https://127.0.0.1:"), "{text}");
     for error in &errors {
@@ -238,12 +238,12 @@ async fn refusals_are_told_apart_and_never_show_the_token() {
 async fn what_may_have_arrived_is_sent_again_only_if_that_does_no_harm() {
     let agent = FakeAgent::start([
         Reply::Dies,
-        says(command("sync", "SUCCEEDED", Value::Null)),
+        json_reply(command("sync", "SUCCEEDED", Value::Null)),
         Reply::Dies,
         Reply::Hangs,
     ])
     .await;
-    let (client, target) = (hasty(), agent.agent());
+    let (client, target) = (short_timeout_client(), agent.agent());
     client.run(&target, &Command::Sync).await.unwrap();
     for _ in 0..2 {
         let error = client.run(&target, &write_image()).await.unwrap_err();
@@ -258,24 +258,24 @@ async fn only_the_certificate_of_the_heartbeat_is_believed() {
     let mut target = agent.agent();
     target.certificate = Some(other.certificate.as_str().into());
     let error = client().commands(&target).await.unwrap_err();
-    assert_eq!(error.trouble, AgentTrouble::Stranger);
+    assert_eq!(error.trouble, AgentErrorKind::CertificateMismatch);
     target.certificate = None;
     let error = client().commands(&target).await.unwrap_err();
-    assert_eq!(error.trouble, AgentTrouble::NoCertificate);
+    assert_eq!(error.trouble, AgentErrorKind::NoCertificate);
     assert!(agent.seen().is_empty() && other.seen().is_empty());
     target.url = "/nowhere".into();
     let error = client().commands(&target).await.unwrap_err();
-    assert_eq!(error.trouble, AgentTrouble::Address);
+    assert_eq!(error.trouble, AgentErrorKind::Address);
 }
 
 #[tokio::test]
 async fn an_agent_that_is_gone_is_told_from_a_silent_one() {
     let agent = FakeAgent::start([]).await;
     let target = agent.agent();
-    let error = hasty().commands(&target).await.unwrap_err();
+    let error = short_timeout_client().commands(&target).await.unwrap_err();
     assert!(error.is_unsure() && !error.is_gone(), "{error:?}");
     drop(agent);
-    let error = hasty().commands(&target).await.unwrap_err();
+    let error = short_timeout_client().commands(&target).await.unwrap_err();
     assert!(error.is_gone(), "{error:?}");
     assert!(error.to_string().contains("2 attempts"), "{error}");
 }

@@ -1,7 +1,7 @@
 //! Tests config drives without a working object store. The program's `tests/it/objects.rs` tests
 //! the real stores.
 
-use super::rig::{Noon, node};
+use super::rig::{FixedClock, node};
 use baton_config::Config;
 use baton_deploy::drive_keeper::DriveKeeper;
 use baton_model::port::agent::Drives as _;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 #[tokio::test]
 async fn a_drive_that_no_record_can_hold_is_refused_with_the_remedy() {
-    let keeper = DriveKeeper::new(&Config::default(), Arc::new(Noon), None).unwrap();
+    let keeper = DriveKeeper::new(&Config::default(), Arc::new(FixedClock), None).unwrap();
     let check = |bytes| keeper.check(json!({ "user_data": "x".repeat(bytes) }));
     check(900_000).await.unwrap();
     let error = check(1 << 20).await.unwrap_err();
@@ -27,7 +27,7 @@ async fn a_silent_store_is_given_up_and_addresses_do_not_need_it() {
     config.s3.bucket_url = Some(url.clone());
     config.s3.access_key_id = Some("id".into());
     config.s3.secret_access_key = Some(Secret::new("secret".into()));
-    let keeper = DriveKeeper::new(&config, Arc::new(Noon), None).unwrap();
+    let keeper = DriveKeeper::new(&config, Arc::new(FixedClock), None).unwrap();
     let keep = |drive| keeper.keep(Arc::new(node(&json!({}))), drive);
     let error = keep(json!({ "user_data": "x" })).await.unwrap_err();
     assert!(error.contains("did not answer within 30 s"), "{error}");

@@ -29,7 +29,7 @@ pub(crate) const TOKEN: &str = "Zm9yIHRlc3RzLCA0MyBjaGFyYWN0ZXJzIGxvbmcgLi4";
 #[derive(Clone)]
 pub(crate) enum Reply {
     /// Responds with this status and body.
-    Says(u16, String),
+    Responds(u16, String),
     /// Reads the request and closes the connection.
     Dies,
     /// Reads the request and never responds.
@@ -37,8 +37,8 @@ pub(crate) enum Reply {
 }
 
 /// `200` with JSON.
-pub(crate) fn says(value: Value) -> Reply {
-    Reply::Says(200, value.to_string())
+pub(crate) fn json_reply(value: Value) -> Reply {
+    Reply::Responds(200, value.to_string())
 }
 
 /// A request that arrived.
@@ -84,20 +84,20 @@ impl FakeAgent {
         let replies: Arc<Mutex<VecDeque<Reply>>> =
             Arc::new(Mutex::new(replies.into_iter().collect()));
         let seen = Arc::new(Mutex::new(Vec::new()));
-        let noted = Arc::clone(&seen);
+        let recorded = Arc::clone(&seen);
         let task = tokio::spawn(async move {
             loop {
                 let Ok((tcp, _)) = listener.accept().await else {
                     return;
                 };
                 let (acceptor, replies) = (acceptor.clone(), Arc::clone(&replies));
-                let noted = Arc::clone(&noted);
+                let recorded = Arc::clone(&recorded);
                 tokio::spawn(async move {
                     let Ok(tls) = acceptor.accept(tcp).await else {
                         return;
                     };
                     let serve = service_fn(move |request| {
-                        answer(request, Arc::clone(&replies), Arc::clone(&noted))
+                        respond(request, Arc::clone(&replies), Arc::clone(&recorded))
                     });
                     let server = hyper::server::conn::http1::Builder::new();
                     drop(server.serve_connection(TokioIo::new(tls), serve).await);
@@ -128,21 +128,21 @@ impl FakeAgent {
     }
 }
 
-async fn answer(
+async fn respond(
     request: Request<Incoming>,
     replies: Arc<Mutex<VecDeque<Reply>>>,
-    noted: Arc<Mutex<Vec<Seen>>>,
+    recorded: Arc<Mutex<Vec<Seen>>>,
 ) -> Result<Response<Full<Bytes>>, &'static str> {
     let line = format!("{} {}", request.method(), request.uri());
     let body = request.into_body().collect().await.map_err(|_| "cut")?;
     let body = serde_json::from_slice(&body.to_bytes()).unwrap_or_default();
-    noted
+    recorded
         .lock()
         .expect("no panic inside")
         .push(Seen { line, body });
     let reply = replies.lock().expect("no panic inside").pop_front();
     match reply {
-        Some(Reply::Says(status, text)) => {
+        Some(Reply::Responds(status, text)) => {
             let mut response = Response::new(Full::new(Bytes::from(text)));
             *response.status_mut() = status.try_into().expect("a status");
             Ok(response)

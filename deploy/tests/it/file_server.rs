@@ -44,7 +44,7 @@ pub(crate) enum Page {
 
 /// The parts of a request that the server uses.
 #[derive(Default)]
-struct Asked {
+struct ParsedRequest {
     path: String,
     from: usize,
     if_range: String,
@@ -63,11 +63,11 @@ impl FileServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let seen = Arc::new(Mutex::new(Vec::new()));
-        let noted = Arc::clone(&seen);
+        let recorded = Arc::clone(&seen);
         let task = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (pages, noted) = (Arc::clone(&pages), Arc::clone(&noted));
-                tokio::spawn(async move { drop(answer(stream, &pages, &noted).await) });
+                let (pages, recorded) = (Arc::clone(&pages), Arc::clone(&recorded));
+                tokio::spawn(async move { drop(handle(stream, &pages, &recorded).await) });
             }
         });
         Self {
@@ -87,32 +87,32 @@ impl FileServer {
     }
 }
 
-async fn answer(
+async fn handle(
     stream: TcpStream,
     pages: &BTreeMap<&str, Page>,
-    noted: &Mutex<Vec<String>>,
+    recorded: &Mutex<Vec<String>>,
 ) -> std::io::Result<()> {
     let mut stream = BufReader::new(stream);
     // Refuse a TLS handshake, as a plain HTTP server does.
     if stream.fill_buf().await?.starts_with(b"\x16") {
         return stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
     }
-    let mut asked = Asked::default();
+    let mut request = ParsedRequest::default();
     loop {
         let mut line = String::new();
         stream.read_line(&mut line).await?;
         let line = line.trim_end();
-        if asked.path.is_empty() {
-            asked.path = line.split(' ').nth(1).unwrap_or_default().to_owned();
+        if request.path.is_empty() {
+            request.path = line.split(' ').nth(1).unwrap_or_default().to_owned();
         }
         let (name, value) = line.split_once(": ").unwrap_or_default();
         match name.to_ascii_lowercase().as_str() {
             "range" => {
                 let from = value.trim_start_matches("bytes=").trim_end_matches('-');
-                asked.from = from.parse().unwrap_or_default();
+                request.from = from.parse().unwrap_or_default();
             }
-            "if-range" => asked.if_range = value.to_owned(),
-            "x-auth-token" | "authorization" => asked.token = value.to_owned(),
+            "if-range" => request.if_range = value.to_owned(),
+            "x-auth-token" | "authorization" => request.token = value.to_owned(),
             _ => {}
         }
         if line.is_empty() {
@@ -120,29 +120,35 @@ async fn answer(
         }
     }
     let number = {
-        let mut noted = noted.lock().unwrap();
-        noted.push(asked.path.clone());
-        noted.iter().filter(|path| **path == asked.path).count() - 1
+        let mut paths = recorded.lock().unwrap();
+        paths.push(request.path.clone());
+        paths.iter().filter(|path| **path == request.path).count() - 1
     };
-    let without_query = asked.path.split('?').next().unwrap_or_default();
-    let page = pages.get(&*asked.path).or_else(|| pages.get(without_query));
+    let without_query = request.path.split('?').next().unwrap_or_default();
+    let page = pages
+        .get(&*request.path)
+        .or_else(|| pages.get(without_query));
     let mut page = page.cloned();
     loop {
         page = match page {
             Some(Page::Changing(all)) => all.get(number).or(all.last()).cloned(),
-            Some(Page::Guarded(token, inner)) => Some(if asked.token == token {
+            Some(Page::Guarded(token, inner)) => Some(if request.token == token {
                 *inner
             } else {
                 Page::Busy(401, 0)
             }),
-            Some(Page::Challenging(token, _, inner)) if asked.token == token => Some(*inner),
-            page => break tell(stream.get_mut(), page, &asked).await,
+            Some(Page::Challenging(token, _, inner)) if request.token == token => Some(*inner),
+            page => break write_page(stream.get_mut(), page, &request).await,
         };
     }
 }
 
-async fn tell(stream: &mut TcpStream, page: Option<Page>, asked: &Asked) -> std::io::Result<()> {
-    let from = asked.from;
+async fn write_page(
+    stream: &mut TcpStream,
+    page: Option<Page>,
+    request: &ParsedRequest,
+) -> std::io::Result<()> {
+    let from = request.from;
     let head = |status: &str, headers: &str| format!("HTTP/1.1 {status}\r\n{headers}\r\n");
     match page {
         None => {
@@ -169,7 +175,7 @@ async fn tell(stream: &mut TcpStream, page: Option<Page>, asked: &Asked) -> std:
             .await
         }
         Some(Page::Version(file, version, after)) => {
-            let is_other = !asked.if_range.is_empty() && asked.if_range != version;
+            let is_other = !request.if_range.is_empty() && request.if_range != version;
             let from = if is_other { 0 } else { from };
             send(stream, &file, from, after, &format!("ETag: {version}\r\n")).await
         }

@@ -2,7 +2,7 @@
 
 use super::file_server::{FileServer, Page};
 use super::images::disk;
-use super::rig::{Rig, hasty, hex, node, refused, sha256};
+use super::rig::{Fixture, hex, node, refused, sha256, short_timeouts};
 use super::served;
 use baton_deploy::boot::{BootFile, RamdiskFiles};
 use baton_deploy::image::{Glance, ImageError};
@@ -39,7 +39,7 @@ impl Service for Login {
     }
 }
 
-async fn with(record: Value) -> (FileServer, Rig) {
+async fn with(record: Value) -> (FileServer, Fixture) {
     with_pages(record, []).await
 }
 
@@ -47,7 +47,7 @@ async fn with(record: Value) -> (FileServer, Rig) {
 async fn with_pages<const N: usize>(
     record: Value,
     more: [(&'static str, Page); N],
-) -> (FileServer, Rig) {
+) -> (FileServer, Fixture) {
     let guarded = |page| Page::Guarded("new", Box::new(page));
     let text = |value: &Value| guarded(Page::File(value.to_string().into()));
     let members = json!({ "members": [
@@ -68,8 +68,8 @@ async fn with_pages<const N: usize>(
         ),
     ];
     let server = FileServer::start(pages.into_iter().chain(more)).await;
-    let glance = Glance::new(Arc::new(Login(server.url("/").into())), hasty());
-    (server, Rig::with(hasty(), Some(glance)))
+    let glance = Glance::new(Arc::new(Login(server.url("/").into())), short_timeouts());
+    (server, Fixture::with(short_timeouts(), Some(glance)))
 }
 
 /// Returns image metadata in the format of Glance 33.
@@ -88,7 +88,7 @@ async fn an_image_of_glance_is_fetched_and_checked_by_what_glance_says_of_it() {
     let image = rig.prepare(json!({ "image_source": IMAGE })).await.unwrap();
     assert_eq!(image.sha256(), sha256(&disk()));
 
-    for (key, value, words) in [
+    for (key, value, expected) in [
         ("status", json!("queued"), "its status is queued"),
         (
             "os_hash_value",
@@ -105,9 +105,9 @@ async fn an_image_of_glance_is_fetched_and_checked_by_what_glance_says_of_it() {
         let (_server, rig) = with(record).await;
         let error = rig.prepare(json!({ "image_source": IMAGE })).await;
         let error = error.unwrap_err().to_string();
-        assert!(error.contains(words), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
-    let without = Rig::new(hasty());
+    let without = Fixture::new(short_timeouts());
     let error = without.prepare(json!({ "image_source": IMAGE })).await;
     let error = error.unwrap_err().to_string();
     assert!(error.contains("set [glance]"), "{error}");
@@ -194,7 +194,7 @@ async fn a_name_means_the_one_image_that_is_no_strangers() {
         let image = rig.images.prepare(&node).await;
         match refusal {
             None => assert_eq!(image.unwrap().sha256(), sha256(&disk())),
-            Some(words) => refused(image, words),
+            Some(expected) => refused(image, expected),
         }
         assert!(server.seen()[0].contains("?name=eq:os%3A%20a%26b&"));
     }
@@ -226,7 +226,7 @@ async fn kernels_and_ramdisks_may_be_images_of_glance() {
         };
         let path = Files::path(&attempt, Item::Kernel, None);
         let serving = rig.serve("127.0.0.1:0", attempt).await;
-        let kernel = served::ask(&serving, &path, &[]).await;
+        let kernel = served::download(&serving, &path, &[]).await;
         assert_eq!(kernel == disk(), visibility == "public", "{visibility}");
     }
 }

@@ -2,7 +2,7 @@
 //! against correct and faulty servers.
 
 use super::file_server::{FileServer, Page};
-use super::rig::{Rig, hasty, hex, node, refused, sha256};
+use super::rig::{Fixture, hex, node, refused, sha256, short_timeouts};
 use baton_config::sections::OciSection;
 use baton_deploy::web::WebOptions;
 use bytes::Bytes;
@@ -30,8 +30,8 @@ async fn an_image_is_fetched_once_however_many_machines_and_mirrors_there_are() 
         ("/mirror/a.raw", Page::File(disk.clone())),
     ])
     .await;
-    let rig = Rig::new(hasty());
-    let ask = |n: u32| {
+    let rig = Fixture::new(short_timeouts());
+    let prepare = |n: u32| {
         let path = if n.is_multiple_of(2) {
             "/a.raw"
         } else {
@@ -40,7 +40,7 @@ async fn an_image_is_fetched_once_however_many_machines_and_mirrors_there_are() 
         let url = server.url(&format!("{path}?signature={n}"));
         rig.prepare(json!({ "image_source": url, "image_checksum": sha256(&disk).to_uppercase() }))
     };
-    let images = join_all((0..100).map(ask)).await;
+    let images = join_all((0..100).map(prepare)).await;
     for image in images {
         let image = image.unwrap();
         assert_eq!(
@@ -50,7 +50,7 @@ async fn an_image_is_fetched_once_however_many_machines_and_mirrors_there_are() 
         assert_eq!(image.disk_format(), "raw");
     }
     assert_eq!(server.seen().len(), 1);
-    ask(7).await.unwrap();
+    prepare(7).await.unwrap();
     assert_eq!(server.seen().len(), 1);
     assert!(rig.store.used() < 100_000, "zeros are not stored");
 }
@@ -64,7 +64,7 @@ async fn the_source_of_one_project_never_stands_in_for_that_of_another() {
         ("/silence", Page::Silence),
     ])
     .await;
-    let rig = Rig::new(hasty());
+    let rig = Fixture::new(short_timeouts());
     let prepare = async |project: Option<&str>, url: String| {
         let mut node = node(&json!({ "image_source": url, "image_checksum": sha256(&disk) }));
         node.lessee = project.map(Into::into);
@@ -98,7 +98,7 @@ async fn what_a_released_version_has_stored_serves_the_operator_only() {
     let name = format!("sha256-{sum}.{sum}.{}.raw.gz", disk().len());
     std::fs::create_dir(dir.path().join("store")).unwrap();
     std::fs::write(dir.path().join("store").join(name), "packed").unwrap();
-    let rig = Rig::in_directory(dir, hasty(), None, &OciSection::default());
+    let rig = Fixture::in_directory(dir, short_timeouts(), None, &OciSection::default());
     let server = FileServer::start([]).await;
     let mut node = node(&json!({ "image_source": server.url("/gone"), "image_checksum": sum }));
     assert_eq!(rig.images.prepare(&node).await.unwrap().sha256(), sum);
@@ -110,9 +110,9 @@ async fn what_a_released_version_has_stored_serves_the_operator_only() {
 async fn a_transfer_that_breaks_goes_on_where_it_stopped() {
     let disk = disk();
     let server = FileServer::start([("/a.raw", Page::Breaking(disk.clone(), 1_500_000))]).await;
-    let rig = Rig::new(WebOptions {
+    let rig = Fixture::new(WebOptions {
         duration_max: Duration::from_secs(30),
-        ..hasty()
+        ..short_timeouts()
     });
     let image = rig
         .prepare(json!({ "image_source": server.url("/a.raw"), "image_checksum": sha256(&disk) }));
@@ -134,7 +134,7 @@ async fn checksum_files_help_even_where_a_redirect_has_the_right_name() {
         ("/SHA512SUMS", Page::File(sums.into())),
     ])
     .await;
-    let rig = Rig::new(hasty());
+    let rig = Fixture::new(short_timeouts());
     let info = json!({ "image_source": server.url("/latest"), "image_checksum": server.url("/SHA512SUMS") });
     assert_eq!(rig.prepare(info).await.unwrap().sha256(), sha256(&disk));
     let wrong = json!({ "image_source": server.url("/SHA512SUMS"), "image_checksum": server.url("/SHA512SUMS") });
@@ -166,15 +166,15 @@ async fn a_server_that_has_no_time_is_asked_again() {
     .await;
     let options = || WebOptions {
         duration_max: Duration::from_secs(30),
-        patience: Duration::from_secs(20),
-        ..hasty()
+        retry_timeout: Duration::from_secs(20),
+        ..short_timeouts()
     };
     let info = |path| json!({ "image_source": server.url(path), "image_checksum": sha256(&disk) });
     for path in ["/busy", "/often", "/restarts"] {
-        let image = Rig::new(options()).prepare(info(path)).await;
+        let image = Fixture::new(options()).prepare(info(path)).await;
         assert_eq!(image.unwrap().sha256(), sha256(&disk), "{path}");
     }
-    let error = Rig::new(options()).prepare(info("/holiday")).await;
+    let error = Fixture::new(options()).prepare(info("/holiday")).await;
     assert!(error.unwrap_err().to_string().contains("HTTP 503"));
     assert_eq!(server.seen().len(), 2 + 2 + 3 + 1);
 }
@@ -184,10 +184,10 @@ async fn an_operator_can_let_image_servers_redirect_to_their_storage() {
     let disk = disk();
     let storage = FileServer::start([("/a.raw", Page::File(disk.clone()))]).await;
     let server = FileServer::start([("/a", Page::Redirect(storage.url("/a.raw")))]).await;
-    let mut options = hasty();
+    let mut options = short_timeouts();
     options.reach.private_redirects = true;
     let info = json!({ "image_source": server.url("/a"), "image_checksum": sha256(&disk) });
-    let image = Rig::new(options).prepare(info).await.unwrap();
+    let image = Fixture::new(options).prepare(info).await.unwrap();
     assert_eq!(image.sha256(), sha256(&disk));
 }
 
@@ -210,9 +210,9 @@ async fn bad_servers_and_lies_are_refused() {
         ("/a.raw", Page::File(disk.clone())),
     ])
     .await;
-    let rig = Rig::new(hasty());
+    let rig = Fixture::new(short_timeouts());
     let any = "0".repeat(64);
-    for (path, checksum, format, words) in [
+    for (path, checksum, format, expected) in [
         ("/missing", &any, "raw", "404"),
         ("/trickle", &any, "raw", "too slow"),
         ("/endless", &any, "raw", "larger than 16 MiB"),
@@ -238,13 +238,13 @@ async fn bad_servers_and_lies_are_refused() {
         let info = json!({
             "image_source": server.url(path), "image_checksum": checksum, "image_disk_format": format,
         });
-        let asked = tokio::time::timeout(Duration::from_secs(20), rig.prepare(info));
-        let error = asked
+        let preparation = tokio::time::timeout(Duration::from_secs(20), rig.prepare(info));
+        let error = preparation
             .await
             .expect("within the limits")
             .unwrap_err()
             .to_string();
-        assert!(error.contains(words), "{path}: {error}");
+        assert!(error.contains(expected), "{path}: {error}");
     }
     assert!(inside.seen().is_empty());
     assert_eq!(rig.store.used(), 0);
@@ -253,7 +253,7 @@ async fn bad_servers_and_lies_are_refused() {
 #[tokio::test]
 async fn this_machine_is_no_image_server_unless_the_operator_says_so() {
     let server = FileServer::start([]).await;
-    let rig = Rig::new(WebOptions::default());
+    let rig = Fixture::new(WebOptions::default());
     let info = json!({ "image_source": server.url("/a"), "image_checksum": "0".repeat(64) });
     let error = rig.prepare(info).await.unwrap_err();
     assert!(
@@ -266,9 +266,9 @@ async fn this_machine_is_no_image_server_unless_the_operator_says_so() {
 #[tokio::test]
 async fn a_call_that_is_given_up_leaves_nothing_behind() {
     let server = FileServer::start([("/a", Page::Promise(1 << 20))]).await;
-    let rig = Rig::new(WebOptions {
+    let rig = Fixture::new(WebOptions {
         silence_max: Duration::from_secs(60),
-        ..hasty()
+        ..short_timeouts()
     });
     let info = json!({ "image_source": server.url("/a"), "image_checksum": "0".repeat(64) });
     drop(tokio::time::timeout(Duration::from_millis(300), rig.prepare(info)).await);
@@ -284,7 +284,7 @@ async fn a_call_that_is_given_up_leaves_nothing_behind() {
 
 #[tokio::test]
 async fn local_files_are_read_again_after_a_change_only() {
-    let rig = Rig::new(hasty());
+    let rig = Fixture::new(short_timeouts());
     let path = rig.dir.path().join("a.raw");
     std::fs::write(&path, disk()).unwrap();
     let info = json!({ "image_source": format!("file://{}", path.display()) });
@@ -310,7 +310,7 @@ async fn local_files_are_read_again_after_a_change_only() {
 
 #[tokio::test]
 async fn a_qcow2_image_becomes_the_disk_that_is_in_it() {
-    let rig = Rig::new(hasty());
+    let rig = Fixture::new(short_timeouts());
     let (raw, qcow2) = (rig.dir.path().join("a.raw"), rig.dir.path().join("a.qcow2"));
     std::fs::write(&raw, disk()).unwrap();
     let convert = |extra: &[&str]| {

@@ -1,12 +1,12 @@
 //! Compressed images and partition images, as the real tools make them.
 
 use super::images::disk;
-use super::rig::{Rig, hasty, refused, sh, sha256};
+use super::rig::{Fixture, refused, sh, sha256, short_timeouts};
 use serde_json::{Value, json};
 
 /// Returns `instance_info` for an image that is the output of `command`. The command can read a
 /// disk image from the file `disk`.
-fn made_by(rig: &Rig, command: &str) -> Value {
+fn made_by(rig: &Fixture, command: &str) -> Value {
     let dir = rig.dir.path();
     std::fs::write(dir.join("disk"), disk()).unwrap();
     let file = sh(dir, &format!("({command}) >image && cat image"));
@@ -15,7 +15,7 @@ fn made_by(rig: &Rig, command: &str) -> Value {
 
 #[tokio::test]
 async fn compressed_images_are_unpacked_to_their_end() {
-    let rig = Rig::new(hasty());
+    let rig = Fixture::new(short_timeouts());
     for tool in ["gzip", "xz", "zstd", "pzstd"] {
         let halves = format!("head -c 1M disk | {tool} -c; tail -c 2M disk | {tool} -c");
         let qcow2 = format!("qemu-img convert -O qcow2 disk q && {tool} -c q");
@@ -28,7 +28,7 @@ async fn compressed_images_are_unpacked_to_their_end() {
         cut["image_checksum"] = sha256(b"other").into();
         refused(rig.prepare(cut).await, "does not match");
     }
-    for (command, words) in [
+    for (command, expected) in [
         (
             "cat disk /dev/zero | head -c 20M | gzip",
             "larger than 16 MiB",
@@ -37,13 +37,13 @@ async fn compressed_images_are_unpacked_to_their_end() {
         ("gzip <disk | gzip", "compressed twice"),
         ("tar cz disk", "a tar archive"),
     ] {
-        refused(rig.prepare(made_by(&rig, command)).await, words);
+        refused(rig.prepare(made_by(&rig, command)).await, expected);
     }
 }
 
 #[tokio::test]
 async fn a_file_system_is_written_to_a_partition_only_and_a_disk_never() {
-    let rig = Rig::new(hasty());
+    let rig = Fixture::new(short_timeouts());
     sh(rig.dir.path(), "mkfs.ext4 -q root 4M");
     for format in ["raw", "qcow2"] {
         let convert = |file| {

@@ -6,9 +6,9 @@
 //! needs root. It is skipped for other users, except in CI.
 
 use super::images::disk;
-use super::rig::{Ended, NODE, Rig, hasty, object, sh};
+use super::rig::{ChildGuard, Fixture, NODE, object, sh, short_timeouts};
 use baton_deploy::agent::{
-    Agent, AgentClient, AgentOptions, AgentTrouble, Command as Ask, CommandReport, CommandState,
+    Agent, AgentClient, AgentErrorKind, AgentOptions, Command as Ask, CommandReport, CommandState,
     NodeDocument, WriteImage,
 };
 use baton_deploy::boot::{BootFile, Parameters, RamdiskFiles};
@@ -72,7 +72,7 @@ fn a_real_agent_writes_what_is_served() {
 }
 
 /// Starts the agent with `disk` as its only disk.
-fn start_agent(dir: &Path, disk: &str) -> Ended {
+fn start_agent(dir: &Path, disk: &str) -> ChildGuard {
     let info = dir.join("one_disk-1.dist-info");
     std::fs::create_dir(&info).unwrap();
     std::fs::write(
@@ -103,7 +103,7 @@ fn start_agent(dir: &Path, disk: &str) -> Ended {
         .stdout(Stdio::null())
         .stderr(std::fs::File::create(dir.join("agent.log")).unwrap())
         .spawn();
-    Ended(agent.unwrap())
+    ChildGuard(agent.unwrap())
 }
 
 /// Serves the part of the API that an agent calls, and returns a channel with its heartbeats.
@@ -114,22 +114,22 @@ async fn api() -> mpsc::UnboundedReceiver<Value> {
         while let Ok((stream, _)) = listener.accept().await {
             let sender = sender.clone();
             tokio::spawn(async move {
-                let answer = service_fn(|request| api_answer(request, sender.clone()));
+                let service = service_fn(|request| handle_api_request(request, sender.clone()));
                 let server = hyper::server::conn::http1::Builder::new();
-                drop(server.serve_connection(TokioIo::new(stream), answer).await);
+                drop(server.serve_connection(TokioIo::new(stream), service).await);
             });
         }
     });
     heartbeats
 }
 
-async fn api_answer(
+async fn handle_api_request(
     request: Request<Incoming>,
     heartbeats: mpsc::UnboundedSender<Value>,
 ) -> Result<Response<Full<Bytes>>, hyper::Error> {
     let path = request.uri().path().to_owned();
     let body = request.into_body().collect().await?.to_bytes();
-    let (status, answer) = if path == "/" {
+    let (status, reply) = if path == "/" {
         (
             200,
             json!({ "default_version": { "id": "v1", "min_version": "1.1", "version": "1.115" } }),
@@ -146,7 +146,7 @@ async fn api_answer(
         drop(heartbeats.send(serde_json::from_slice(&body).unwrap_or_default()));
         (202, Value::Null)
     };
-    let mut response = Response::new(Full::new(Bytes::from(answer.to_string())));
+    let mut response = Response::new(Full::new(Bytes::from(reply.to_string())));
     *response.status_mut() = status.try_into().unwrap();
     Ok(response)
 }
@@ -164,25 +164,30 @@ fn expected(flow: Flow) -> BTreeSet<(String, String, u64, Option<bool>)> {
             Flow::Service => 5,
         };
         let priority = row[column].parse().ok()?;
-        let says = (row[3] != "-" && flow != Flow::Deploy).then_some(true);
-        Some((row[0].to_owned(), row[1].to_owned(), priority, says))
+        let abortable = (row[3] != "-" && flow != Flow::Deploy).then_some(true);
+        Some((row[0].to_owned(), row[1].to_owned(), priority, abortable))
     });
     steps.collect()
 }
 
 async fn check_lists(client: &AgentClient, agent: &Agent, document: &NodeDocument) {
     for flow in Flow::ALL {
-        let ask = Ask::GetSteps {
+        let get_steps = Ask::GetSteps {
             kind: flow,
             document: document.clone(),
         };
-        let listed = client.run(agent, &ask).await.unwrap().steps(flow).unwrap();
+        let listed = client
+            .run(agent, &get_steps)
+            .await
+            .unwrap()
+            .steps(flow)
+            .unwrap();
         let steps = listed.steps.iter().map(|step| {
             let step = step.to_map();
             let text = |key: &str| step[key].as_str().unwrap().to_owned();
-            let says = step.get("abortable").and_then(Value::as_bool);
+            let abortable = step.get("abortable").and_then(Value::as_bool);
             let priority = step["priority"].as_u64().unwrap();
-            (text("interface"), text("step"), priority, says)
+            (text("interface"), text("step"), priority, abortable)
         });
         // The agent also lists container steps if it finds podman or docker, which this host may
         // have.
@@ -223,7 +228,7 @@ async fn check_failures(
 /// Deploys a partition image as Nova describes it, rebuilds it while preserving its ephemeral
 /// partition, and makes it bootable.
 async fn check_partition_image(
-    rig: &Rig,
+    rig: &Fixture,
     client: &AgentClient,
     agent: &Agent,
     device: &str,
@@ -310,9 +315,9 @@ async fn inside() {
     if std::env::var_os("BATON_AGENT_NAMESPACE").is_none() {
         return;
     }
-    let rig = Rig::new(WebOptions {
+    let rig = Fixture::new(WebOptions {
         silence_max: Duration::from_secs(10),
-        ..hasty()
+        ..short_timeouts()
     });
     let file = rig.dir.path().join("disk");
     std::fs::File::create(&file)
@@ -334,7 +339,7 @@ async fn inside() {
     result.unwrap();
 }
 
-async fn deploy(rig: Rig, device: String) {
+async fn deploy(rig: Fixture, device: String) {
     let source = rig.dir.path().join("a.raw");
     std::fs::write(&source, disk()).unwrap();
     let image = rig
@@ -389,12 +394,12 @@ async fn deploy(rig: Rig, device: String) {
         ),
         ports: Vec::new(),
     };
-    let ask = Ask::GetSteps {
+    let get_steps = Ask::GetSteps {
         kind: Flow::Deploy,
         document: document.clone(),
     };
     let listed = client
-        .run(&agent, &ask)
+        .run(&agent, &get_steps)
         .await
         .unwrap()
         .steps(Flow::Deploy)
@@ -423,7 +428,7 @@ async fn deploy(rig: Rig, device: String) {
         document: document.clone(),
     };
     check_lists(&client, &agent, &document).await;
-    let ask = |url: &str, version: Json| {
+    let write_command = |url: &str, version: Json| {
         let write = WriteImage {
             id: "b.raw".into(),
             layout: None,
@@ -445,7 +450,7 @@ async fn deploy(rig: Rig, device: String) {
             document: document.clone(),
         }
     };
-    check_failures(&client, &agent, &ask).await;
+    check_failures(&client, &agent, &write_command).await;
     let started = client.run(&agent, &write).await.unwrap();
     assert_eq!(started.state, CommandState::Running);
     let second = client.run(&agent, &write).await.unwrap_err();
@@ -510,7 +515,7 @@ async fn deploy(rig: Rig, device: String) {
         ..agent.clone()
     };
     let refused = client.commands(&stranger).await.unwrap_err();
-    assert_eq!(refused.trouble, AgentTrouble::TokenRefused);
+    assert_eq!(refused.trouble, AgentErrorKind::TokenRefused);
 
     client.run(&agent, &Ask::Lockdown).await.unwrap();
     let impatient = AgentClient::new(AgentOptions {

@@ -2,7 +2,7 @@
 
 use super::file_server::{FileServer, Page};
 use super::images::disk;
-use super::rig::{Ended, Rig, hasty, node, object, refused, sh, sha256};
+use super::rig::{ChildGuard, Fixture, node, object, refused, sh, sha256, short_timeouts};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use baton_config::sections::OciSection;
@@ -33,7 +33,7 @@ fn folder() -> TempDir {
 
 /// A registry with the repository `os/debian`.
 struct Registry<'a> {
-    _process: Ended,
+    _process: ChildGuard,
     dir: &'a Path,
     host: String,
     url: String,
@@ -53,7 +53,8 @@ impl<'a> Registry<'a> {
             .current_dir(dir)
             .stderr(log)
             .spawn();
-        let mut process = Ended(process.expect("docker-registry is missing: run scripts/setup"));
+        let mut process =
+            ChildGuard(process.expect("docker-registry is missing: run scripts/setup"));
         let host = loop {
             let log = std::fs::read_to_string(dir.join("log")).unwrap();
             if let Some((_, rest)) = log.split_once("listening on ") {
@@ -127,13 +128,13 @@ async fn with_password(dir: &Path) -> (Registry<'_>, OciSection) {
     (Registry::start(dir, "https", auth, BASIC).await, options)
 }
 
-fn rig(options: &OciSection, private_redirects: bool) -> Rig {
+fn rig(options: &OciSection, private_redirects: bool) -> Fixture {
     let mut web = WebOptions {
-        reach: hasty().reach,
+        reach: short_timeouts().reach,
         ..WebOptions::default()
     };
     web.reach.private_redirects = private_redirects;
-    Rig::with_registries(web, None, options)
+    Fixture::with_registries(web, None, options)
 }
 
 #[tokio::test]
@@ -172,7 +173,7 @@ async fn a_tag_or_digest_leads_to_the_disk_for_the_machine() {
         let image = rig.images.prepare(&node).await;
         match expected {
             Ok(file) => assert_eq!(image.unwrap().sha256(), sha256(file), "{version}"),
-            Err(words) => refused(image, words),
+            Err(message) => refused(image, message),
         }
     }
 }
@@ -226,8 +227,8 @@ fn token(dir: &Path) -> String {
 async fn a_token_is_fetched_where_the_registry_says_if_that_is_safe() {
     let dir = folder();
     let token = token(dir.path());
-    let answer = Page::File(json!({ "token": token }).to_string().into());
-    let service = FileServer::start([("/token", Page::Guarded(BASIC, Box::new(answer)))]).await;
+    let response = Page::File(json!({ "token": token }).to_string().into());
+    let service = FileServer::start([("/token", Page::Guarded(BASIC, Box::new(response)))]).await;
     let auth = json!({ "token": { "realm": service.url("/token"), "service": "images", "issuer": "test", "rootcertbundle": "cert" } });
     let mut options = OciSection {
         verify_ca: "False".into(),
@@ -296,11 +297,14 @@ async fn a_registry_that_sends_nonsense_is_named() {
         ..OciSection::default()
     };
     let rig = rig(&options, false);
-    for (path, _, words) in cases {
+    for (path, _, expected) in cases {
         let version = path.rsplit('/').next().unwrap();
         let sign = if version.contains(':') { '@' } else { ':' };
         let source = format!("oci://{}/a{sign}{version}", server.address);
-        refused(rig.prepare(json!({ "image_source": source })).await, words);
+        refused(
+            rig.prepare(json!({ "image_source": source })).await,
+            expected,
+        );
     }
 }
 

@@ -1,7 +1,7 @@
 //! Which refusals of image servers and object stores are retried, and how often.
 
 use super::file_server::{FileServer, Page};
-use super::rig::{Noon, Rig, hasty, node, refused};
+use super::rig::{FixedClock, Fixture, node, refused, short_timeouts};
 use baton_config::Config;
 use baton_deploy::drive_keeper::DriveKeeper;
 use baton_deploy::web::WebOptions;
@@ -18,9 +18,9 @@ async fn retry_after_cannot_shorten_the_pause_and_a_permanent_refusal_is_not_ret
     // With backoffs of 1 s and 2 s, only one retry fits into the timeout.
     for (status, requests_max) in [(503, 2), (501, 1)] {
         let server = FileServer::start([("/disk", Page::Busy(status, 0))]).await;
-        let rig = Rig::new(WebOptions {
-            patience: Duration::from_secs(2),
-            ..hasty()
+        let rig = Fixture::new(WebOptions {
+            retry_timeout: Duration::from_secs(2),
+            ..short_timeouts()
         });
         let info = json!({"image_source": server.url("/disk"), "image_checksum": "0".repeat(64)});
         refused(rig.prepare(info).await, &format!("HTTP {status}"));
@@ -56,7 +56,7 @@ async fn an_upload_is_repeated_after_slow_down_but_not_after_access_denied() {
     config.s3.bucket_url = Some(format!("http://{}/a", store.local_addr().unwrap()));
     config.s3.access_key_id = Some("id".into());
     config.s3.secret_access_key = Some(Secret::new("secret".into()));
-    let keeper = DriveKeeper::new(&config, Arc::new(Noon), None).unwrap();
+    let keeper = DriveKeeper::new(&config, Arc::new(FixedClock), None).unwrap();
     let keep = || keeper.keep(Arc::new(node(&json!({}))), json!({"user_data": "x"}));
 
     let (kept, _) = tokio::join!(keep(), respond(&store, 403, "AccessDenied"));

@@ -2,11 +2,11 @@
 //! temporary folder and attempts that the tests define.
 
 use baton_config::sections::OciSection;
-use baton_deploy::boot::{Boots, LoaderPaths, Loaders};
+use baton_deploy::boot::{BootPreparer, LoaderPaths, Loaders};
 use baton_deploy::image::{Glance, Image, ImageError, ImageRules, Images, Registries};
 use baton_deploy::serve::{Attempt, Attempts, Fetch, Files};
 use baton_deploy::store::{Store, StoreOptions};
-use baton_deploy::web::{Reach, Web, WebOptions};
+use baton_deploy::web::{HostPolicy, Web, WebOptions};
 use baton_model::env::{Clock, Mono};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
@@ -31,9 +31,9 @@ use uuid::Uuid;
 pub(crate) const NODE: NodeId = NodeId(Uuid::from_u128(7));
 
 /// A clock that does not advance.
-pub(crate) struct Noon;
+pub(crate) struct FixedClock;
 
-impl Clock for Noon {
+impl Clock for FixedClock {
     fn now(&self) -> Mono {
         Mono(0)
     }
@@ -43,7 +43,7 @@ impl Clock for Noon {
     }
 }
 
-pub(crate) struct Rig {
+pub(crate) struct Fixture {
     pub(crate) web: Web,
     pub(crate) images: Images,
     pub(crate) store: Arc<Store>,
@@ -53,12 +53,12 @@ pub(crate) struct Rig {
 }
 
 /// Returns options with short timeouts and no retries, which allow servers on loopback.
-pub(crate) fn hasty() -> WebOptions {
+pub(crate) fn short_timeouts() -> WebOptions {
     WebOptions {
         silence_max: Duration::from_millis(500),
         duration_max: Duration::from_secs(3),
-        patience: Duration::ZERO,
-        reach: Reach {
+        retry_timeout: Duration::ZERO,
+        reach: HostPolicy {
             loopback: true,
             private_redirects: false,
         },
@@ -66,7 +66,7 @@ pub(crate) fn hasty() -> WebOptions {
     }
 }
 
-impl Rig {
+impl Fixture {
     pub(crate) fn new(web: WebOptions) -> Self {
         Self::with(web, None)
     }
@@ -95,7 +95,7 @@ impl Rig {
             reserve: 0,
             ..StoreOptions::new(dir.path().join("store"))
         };
-        let store = Store::open(options, Arc::new(Noon)).unwrap();
+        let store = Store::open(options, Arc::new(FixedClock)).unwrap();
         let rules = ImageRules {
             allowed_paths: vec![dir.path().to_owned()],
             bytes_max: 16 << 20,
@@ -122,7 +122,7 @@ impl Rig {
     pub(crate) async fn serve(&self, address: &str, attempt: Attempt) -> Serving {
         let loaders = Loaders::read(&LoaderPaths::default()).unwrap();
         let allowed = vec![self.dir.path().to_owned()];
-        let boots = Boots::new(
+        let boots = BootPreparer::new(
             self.web.clone(),
             self.images.clone(),
             Arc::clone(&self.store),
@@ -130,13 +130,13 @@ impl Rig {
             allowed,
         );
         let fetches: Arc<Mutex<Vec<Fetch>>> = Arc::default();
-        let noted = Arc::clone(&fetches);
+        let recorded = Arc::clone(&fetches);
         let files = Arc::new(Files::new(
             self.web.clone(),
             boots,
             self.images.clone(),
-            Arc::new(One(attempt, Arc::clone(&self.record))),
-            Arc::new(move |fetch: Fetch| noted.lock().unwrap().push(fetch)),
+            Arc::new(SingleNode(attempt, Arc::clone(&self.record))),
+            Arc::new(move |fetch: Fetch| recorded.lock().unwrap().push(fetch)),
         ));
         let listener = TcpListener::bind(address).await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -144,12 +144,12 @@ impl Rig {
             while let Ok((stream, peer)) = listener.accept().await {
                 let files = Arc::clone(&files);
                 tokio::spawn(async move {
-                    let answer = service_fn(|request| {
+                    let service = service_fn(|request| {
                         let files = Arc::clone(&files);
                         async move { Ok::<_, hyper::Error>(files.serve(peer.ip(), &request).await) }
                     });
                     let server = hyper::server::conn::http1::Builder::new();
-                    drop(server.serve_connection(TokioIo::new(stream), answer).await);
+                    drop(server.serve_connection(TokioIo::new(stream), service).await);
                 });
             }
         });
@@ -182,9 +182,9 @@ impl Serving {
 }
 
 /// The records of a cluster with one node, whose port is `52:54:00:00:00:01`.
-struct One(Attempt, Arc<Mutex<Arc<NodeRecord>>>);
+struct SingleNode(Attempt, Arc<Mutex<Arc<NodeRecord>>>);
 
-impl Attempts for One {
+impl Attempts for SingleNode {
     fn volume_script(&self, _: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>> {
         Box::pin(async { None })
     }
@@ -216,9 +216,9 @@ pub(crate) fn node(info: &Value) -> NodeRecord {
 }
 
 #[track_caller]
-pub(crate) fn refused(image: Result<Image, ImageError>, words: &str) {
+pub(crate) fn refused(image: Result<Image, ImageError>, expected: &str) {
     let error = image.unwrap_err().to_string();
-    assert!(error.contains(words), "{words}: {error}");
+    assert!(error.contains(expected), "{expected}: {error}");
 }
 
 /// Runs a script that must succeed, and returns its standard output.
@@ -233,9 +233,9 @@ pub(crate) fn sh(dir: &Path, script: &str) -> Vec<u8> {
 }
 
 /// A child process that is killed on drop.
-pub(crate) struct Ended(pub(crate) Child);
+pub(crate) struct ChildGuard(pub(crate) Child);
 
-impl Drop for Ended {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         drop(self.0.kill());
         drop(self.0.wait());

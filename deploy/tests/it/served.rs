@@ -2,7 +2,7 @@
 
 use super::file_server::{FileServer, Page};
 use super::images::disk;
-use super::rig::{NODE, Rig, Serving, hasty, node, sha256};
+use super::rig::{Fixture, NODE, Serving, node, sha256, short_timeouts};
 use baton_deploy::boot::{BootFile, Parameters, RamdiskFiles};
 use baton_deploy::config_drive::ConfigDrive;
 use baton_deploy::serve::{Attempt, Files, Item};
@@ -63,33 +63,33 @@ fn curl(serving: &Serving, path: &str, args: &[&str]) -> Output {
     output
 }
 
-pub(super) async fn ask(serving: &Serving, path: &str, args: &[&str]) -> Vec<u8> {
+pub(super) async fn download(serving: &Serving, path: &str, args: &[&str]) -> Vec<u8> {
     tokio::task::block_in_place(|| curl(serving, path, args).stdout)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_boot_medium_is_read_in_parts_and_boots_both_kinds_of_firmware() {
     let server = files().await;
-    let rig = Rig::new(hasty());
+    let rig = Fixture::new(short_timeouts());
     let mut attempt = attempt(&server);
     let network = r#"{"links":[],"networks":[],"services":[]}"#;
     attempt.parameters.network_data = Json::parse(network).unwrap();
     let path = Files::path(&attempt, Item::Medium, None);
     let serving = rig.serve("127.0.0.1:0", attempt).await;
 
-    let head = String::from_utf8(ask(&serving, &path, &["-I"]).await)
+    let head = String::from_utf8(download(&serving, &path, &["-I"]).await)
         .unwrap()
         .to_lowercase();
     assert!(
         head.starts_with("http/1.1 200") && head.contains("accept-ranges: bytes"),
         "{head}"
     );
-    let medium = ask(&serving, &path, &[]).await;
+    let medium = download(&serving, &path, &[]).await;
     assert!(
         head.contains(&format!("content-length: {}\r\n", medium.len())),
         "{head}"
     );
-    assert!(ask(&serving, &path, &["-r", "32768-34815"]).await == medium[32_768..34_816]);
+    assert!(download(&serving, &path, &["-r", "32768-34815"]).await == medium[32_768..34_816]);
     let last = serving.last_fetch().await;
     assert_eq!(
         (last.node, last.item, last.start, last.sent),
@@ -160,29 +160,29 @@ async fn a_boot_file_is_never_half_of_an_older_one() {
         ("/ramdisk", Page::Encoded(gzip.clone().into())),
     ])
     .await;
-    let rig = Rig::new(WebOptions {
+    let rig = Fixture::new(WebOptions {
         duration_max: Duration::from_secs(30),
-        ..hasty()
+        ..short_timeouts()
     });
     let attempt = attempt(&server);
     let [kernel, ramdisk] =
         [Item::Kernel, Item::Ramdisk].map(|item| Files::path(&attempt, item, None));
     let serving = rig.serve("127.0.0.1:0", attempt).await;
-    assert!(ask(&serving, &kernel, &[]).await == new);
-    assert!(ask(&serving, &ramdisk, &[]).await == gzip);
+    assert!(download(&serving, &kernel, &[]).await == new);
+    assert!(download(&serving, &ramdisk, &[]).await == gzip);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_machine_that_boots_over_the_network_is_known_by_any_of_its_cards() {
     let server = files().await;
-    let rig = Rig::new(hasty());
+    let rig = Fixture::new(short_timeouts());
     let serving = rig.serve("127.0.0.1:0", attempt(&server)).await;
     let text = |bytes| String::from_utf8(bytes).unwrap();
 
-    let first = text(ask(&serving, "/boot.ipxe", &[]).await);
+    let first = text(download(&serving, "/boot.ipxe", &[]).await);
     assert!(first.starts_with("#!ipxe\n") && first.contains("machine.ipxe?mac=${mac:hexhyp}&"));
     let script = text(
-        ask(
+        download(
             &serving,
             "/machine.ipxe?mac=52-54-00-00-00-99&mac=52-54-00-00-00-01&mac=",
             &[],
@@ -203,18 +203,18 @@ async fn a_machine_that_boots_over_the_network_is_known_by_any_of_its_cards() {
         words.contains(&"BOOTIF=${mac}") && words.contains(&"initrd=ramdisk"),
         "{kernel}"
     );
-    assert!(ask(&serving, &format!("/{}", words[3]), &[]).await == vec![1; 3_000_001]);
+    assert!(download(&serving, &format!("/{}", words[3]), &[]).await == vec![1; 3_000_001]);
     let last = serving.last_fetch().await;
     assert_eq!((last.item, last.sent), (Item::Kernel, 3_000_001));
 
-    let nothing = text(ask(&serving, "/machine.ipxe?mac=52-54-00-00-00-99", &[]).await);
+    let nothing = text(download(&serving, "/machine.ipxe?mac=52-54-00-00-00-99", &[]).await);
     assert!(nothing.ends_with("exit\n"), "{nothing}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn images_leave_packed_for_whoever_unpacks_them() {
     let (server, disk) = (files().await, disk());
-    let rig = Rig::new(hasty());
+    let rig = Fixture::new(short_timeouts());
     let file = rig.dir.path().join("a.raw");
     std::fs::write(&file, &disk).unwrap();
     let image = rig
@@ -226,14 +226,14 @@ async fn images_leave_packed_for_whoever_unpacks_them() {
     let drive = Files::path(&attempt, Item::ConfigDrive, None);
     let serving = rig.serve("127.0.0.1:0", attempt).await;
 
-    let packed = ask(&serving, &path, &["-H", "Accept-Encoding: gzip, deflate"]).await;
+    let packed = download(&serving, &path, &["-H", "Accept-Encoding: gzip, deflate"]).await;
     assert!(packed.len() < disk.len() / 10 && packed.starts_with(b"\x1f\x8b"));
     assert_eq!(
-        sha256(&ask(&serving, &path, &["--compressed"]).await),
+        sha256(&download(&serving, &path, &["--compressed"]).await),
         image.sha256()
     );
-    assert!(ask(&serving, &path, &[]).await == disk);
-    assert!(ask(&serving, &drive, &[]).await.starts_with(b"H4sI"));
+    assert!(download(&serving, &path, &[]).await == disk);
+    assert!(download(&serving, &drive, &[]).await.starts_with(b"H4sI"));
 
     let status = ["-o", "/dev/null", "-w", "%{http_code}"];
     for path in [
@@ -244,17 +244,17 @@ async fn images_leave_packed_for_whoever_unpacks_them() {
         &format!("{path}x"),
         &drive.replace("drive", ""),
     ] {
-        assert_eq!(ask(&serving, path, &status).await, b"404", "{path}");
+        assert_eq!(download(&serving, path, &status).await, b"404", "{path}");
     }
     assert_eq!(
-        ask(&serving, &path, &[&status[..], &["-X", "POST"]].concat()).await,
+        download(&serving, &path, &[&status[..], &["-X", "POST"]].concat()).await,
         b"405"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_opens_only_the_files_that_it_was_given_for() {
-    let (server, rig) = (files().await, Rig::new(hasty()));
+    let (server, rig) = (files().await, Fixture::new(short_timeouts()));
     let mut images = Vec::new();
     for mark in [1, 2] {
         let (mut disk, file) = (disk().to_vec(), rig.dir.path().join(format!("{mark}.raw")));
@@ -277,7 +277,7 @@ async fn a_key_opens_only_the_files_that_it_was_given_for() {
         (own, b"200"),
         (foreign, b"404"),
     ] {
-        let status = ask(&serving, &path, &["-o", "/dev/null", "-w", "%{http_code}"]).await;
+        let status = download(&serving, &path, &["-o", "/dev/null", "-w", "%{http_code}"]).await;
         assert_eq!(status, expected, "{path}");
     }
 }
@@ -286,26 +286,29 @@ async fn a_key_opens_only_the_files_that_it_was_given_for() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conductor_serves_the_image_that_another_one_has_prepared() {
     let server = FileServer::start([("/a.raw", Page::File(disk()))]).await;
-    let (owner, other) = (Rig::new(hasty()), Rig::new(hasty()));
+    let (owner, other) = (
+        Fixture::new(short_timeouts()),
+        Fixture::new(short_timeouts()),
+    );
     let info = json!({ "image_source": server.url("/a.raw"), "image_checksum": sha256(&disk()) });
     *other.record.lock().unwrap() = Arc::new(node(&info));
     let image = owner.prepare(info).await.unwrap();
     let attempt = attempt(&server);
     let path = Files::path(&attempt, Item::Image, Some(&image));
     let serving = other.serve("127.0.0.1:0", attempt).await;
-    assert!(ask(&serving, &path, &[]).await == disk());
+    assert!(download(&serving, &path, &[]).await == disk());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_kernel_that_cannot_be_had_is_named_in_the_answer() {
     let server = FileServer::start([("/kernel", Page::File(vec![1].into()))]).await;
-    let rig = Rig::new(hasty());
+    let rig = Fixture::new(short_timeouts());
     let attempt = attempt(&server);
     let path = Files::path(&attempt, Item::Medium, None);
     let serving = rig.serve("127.0.0.1:0", attempt).await;
-    let words = String::from_utf8(ask(&serving, &path, &[]).await).unwrap();
+    let message = String::from_utf8(download(&serving, &path, &[]).await).unwrap();
     assert!(
-        words.contains("/ramdisk: the server answers HTTP 404"),
-        "{words}"
+        message.contains("/ramdisk: the server answers HTTP 404"),
+        "{message}"
     );
 }

@@ -40,19 +40,19 @@ fn machine(numbers: &[u8]) -> Machine {
 }
 
 #[track_caller]
-fn fails(result: Result<(), AgentFailure>, words: &str) {
+fn fails(result: Result<(), AgentFailure>, expected: &str) {
     let failure = result.unwrap_err();
     assert!(
-        failure.is_final && failure.text.contains(words),
+        failure.is_final && failure.text.contains(expected),
         "{failure:?}"
     );
 }
 
 #[track_caller]
-fn waits(result: Result<(), AgentFailure>, words: &str) {
+fn waits(result: Result<(), AgentFailure>, expected: &str) {
     let failure = result.unwrap_err();
     assert!(
-        !failure.is_final && failure.text.contains(words),
+        !failure.is_final && failure.text.contains(expected),
         "{failure:?}"
     );
 }
@@ -170,7 +170,7 @@ async fn wrong_records_are_refused_before_the_switch_is_asked() {
     let mut peer = Peer::start();
     let switches = open(&peer, "");
     let own = "/extra/switchport";
-    for (place, value, words) in [
+    for (place, value, expected) in [
         (own, tenant(200), "VLAN 200 is not in allowed_vlans"),
         (
             own,
@@ -194,7 +194,7 @@ async fn wrong_records_are_refused_before_the_switch_is_asked() {
     ] {
         let mut machine = machine(&[1, 2]);
         *machine.ports[1].pointer_mut(place).unwrap() = value;
-        fails(switches.connect(&machine, Ramdisk).await, words);
+        fails(switches.connect(&machine, Ramdisk).await, expected);
     }
     let mut machine = machine(&[1]);
     for list in ["allowed_vlans = 10", "allowed_vlans ="] {
@@ -215,8 +215,8 @@ async fn unknown_ports_keep_no_other_port_in_its_network() {
     let mut peer = Peer::start();
     let mut machine = machine(&[1, 42, 2]);
     machine.ports[0]["local_link_connection"]["switch_id"] = "00:53:00:00:00:01".into();
-    let words = "port Eth1/42 of switch leaf1: the switch has no such";
-    fails(open(&peer, "").connect(&machine, Nothing).await, words);
+    let expected = "port Eth1/42 of switch leaf1: the switch has no such";
+    fails(open(&peer, "").connect(&machine, Nothing).await, expected);
     assert_eq!(peer.report()["Eth1/2"], access(999));
 }
 
@@ -280,7 +280,7 @@ async fn a_silent_switch_gets_one_connection_and_is_tried_again() {
 #[test]
 fn a_wrong_file_is_refused_with_the_cause() {
     let peer = Peer::start();
-    for (line, words) in [
+    for (line, expected) in [
         ("device_type = netmiko_cisco_ios", "enable RESTCONF"),
         ("pasword = s3cr$t", "[switch:leaf1] pasword is unknown"),
         ("s3cr$t", "expected `option = value`"),
@@ -296,6 +296,9 @@ fn a_wrong_file_is_refused_with_the_cause() {
         ),
     ] {
         let error = Switches::open(&options(&peer, line)).err().expect(line);
-        assert!(error.contains(words) && !error.contains("s3cr"), "{error}");
+        assert!(
+            error.contains(expected) && !error.contains("s3cr"),
+            "{error}"
+        );
     }
 }

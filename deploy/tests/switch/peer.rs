@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 pub(crate) struct Peer {
     child: Child,
-    said: Lines<BufReader<ChildStdout>>,
+    output: Lines<BufReader<ChildStdout>>,
     port: String,
     folder: TempDir,
 }
@@ -25,12 +25,12 @@ impl Peer {
             .stdout(Stdio::piped())
             .spawn()
             .expect("Python starts");
-        let mut said = BufReader::new(child.stdout.take().expect("it is piped")).lines();
-        let port = said.next().and_then(Result::ok);
+        let mut output = BufReader::new(child.stdout.take().expect("it is piped")).lines();
+        let port = output.next().and_then(Result::ok);
         let port = port.expect("JetConf is missing: run scripts/setup");
         Self {
             child,
-            said,
+            output,
             port,
             folder,
         }
@@ -52,7 +52,7 @@ impl Peer {
     /// Injects a fault into the switch; `none` removes it. Returns the same as [`Self::report`].
     pub(crate) fn inject(&mut self, fault: &str) -> Value {
         writeln!(self.child.stdin.as_ref().expect("it is piped"), "{fault}").expect("it runs");
-        let line = self.said.next().and_then(Result::ok).expect("it answers");
+        let line = self.output.next().and_then(Result::ok).expect("it answers");
         serde_json::from_str(&line).expect("JSON")
     }
 

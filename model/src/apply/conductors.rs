@@ -13,9 +13,9 @@ impl Entry<'_> {
     pub(super) fn conductor_up(&mut self, up: ConductorUp) -> Result<Reply, Refusal> {
         let id = up.session.conductor;
         let known = self.state.conductor(id);
-        let same_life = known.filter(|record| record.incarnation == up.session.incarnation);
+        let same_incarnation = known.filter(|record| record.incarnation == up.session.incarnation);
         let is_over = known.is_some_and(|record| record.incarnation > up.session.incarnation)
-            || same_life.is_some_and(|record| record.status == ConductorStatus::Down);
+            || same_incarnation.is_some_and(|record| record.status == ConductorStatus::Down);
         if is_over {
             return Err(Refusal::SessionOver);
         }
@@ -26,7 +26,8 @@ impl Entry<'_> {
             return Err(Refusal::HostTaken);
         }
         // A conductor that is shutting down stays draining, even if it registers again.
-        let stops = same_life.is_some_and(|record| record.status == ConductorStatus::Draining);
+        let stops =
+            same_incarnation.is_some_and(|record| record.status == ConductorStatus::Draining);
         let record = ConductorRecord {
             incarnation: up.session.incarnation,
             status: if stops || self.state.is_drained(&up.host) {

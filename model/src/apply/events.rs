@@ -7,17 +7,17 @@ use crate::command::{
 };
 use crate::ids::NodeId;
 use crate::node::record::NodeRecord;
-use crate::outbox::{DeadReason, EventStatus, OutboxEvent, WAITING_MAX, believed};
+use crate::outbox::{DeadReason, EventStatus, OutboxEvent, WAITING_MAX, state_shown_to_nova};
 use crate::state::Change;
 use uuid::Uuid;
 
 impl Entry<'_> {
     /// Stores a new event for the instance, replacing the previous one. `record` is the node after
     /// the change.
-    pub(super) fn announce(&mut self, mut event: OutboxEvent, record: &NodeRecord) {
+    pub(super) fn enqueue_event(&mut self, mut event: OutboxEvent, record: &NodeRecord) {
         let former = self.state.event_of(event.instance);
         // Changes that Nova has not been notified of are merged into one.
-        if let Some(unheard) = former.and_then(|former| believed(self.state, former)) {
+        if let Some(unheard) = former.and_then(|former| state_shown_to_nova(self.state, former)) {
             event.before = Some(unheard);
         }
         if self.state.level() < 2 {
@@ -116,12 +116,12 @@ impl Entry<'_> {
         self.done()
     }
 
-    pub(super) fn decide_dead_letters(&mut self, wish: &DecideDeadLetters) -> Reply {
-        for instance in &wish.instances {
+    pub(super) fn decide_dead_letters(&mut self, command: &DecideDeadLetters) -> Reply {
+        for instance in &command.instances {
             let Some(event) = self.state.event_of(*instance).filter(|one| one.is_dead()) else {
                 continue;
             };
-            match wish.decision {
+            match command.decision {
                 Decision::Drop => self.remove_event(*instance),
                 Decision::Resend => {
                     let owner = self

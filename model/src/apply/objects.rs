@@ -67,7 +67,7 @@ impl Entry<'_> {
             }
             ObjectCommand::Replace { object, expect } => self.replace(*object, expect),
             ObjectCommand::Delete { kind, id } => self.delete_object(kind, id),
-            ObjectCommand::Allocate(wish) => self.allocate(*wish),
+            ObjectCommand::Allocate(request) => self.allocate(*request),
         }
     }
 
@@ -104,14 +104,14 @@ impl Entry<'_> {
         Ok(self.object_reply(object.revision.next()))
     }
 
-    fn allocate(&mut self, wish: Allocate) -> Result<Reply, Refusal> {
+    fn allocate(&mut self, request: Allocate) -> Result<Reply, Refusal> {
         // `allocation::decide` checks the node.
         let unbound = Object {
             node: None,
-            ..wish.object.clone()
+            ..request.object.clone()
         };
         check_create(self.state, &unbound)?;
-        let decided = allocation::decide(self.state, wish, self.at)?;
+        let decided = allocation::decide(self.state, request, self.at)?;
         if let Some(node) = decided.node {
             self.check_unique(&node)?;
             self.put(node);
@@ -203,13 +203,13 @@ impl Entry<'_> {
             let link = Value::Object(link.to_map());
             if let Some(known) = self.state.objects().by_address(Kind::Port, mac) {
                 if known.node == Some(node) {
-                    self.note_link(known.clone(), link);
+                    self.store_link(known.clone(), link);
                 }
                 continue;
             }
             let mut port = Object::new(
                 Kind::Port,
-                object::made_id(node, self.next_serial()),
+                object::derived_id(node, self.next_serial()),
                 self.at,
             );
             port.node = Some(node);
@@ -227,7 +227,7 @@ impl Entry<'_> {
     }
 
     /// Stores the `local_link_connection` of a port, unless it has one already.
-    fn note_link(&mut self, known: Arc<Object>, link: Value) {
+    fn store_link(&mut self, known: Arc<Object>, link: Value) {
         let mut body = known.body.to_map();
         let is_known = |link: &Value| link.as_object().is_some_and(|link| !link.is_empty());
         if !is_known(&link) || body.get(LINK).is_some_and(is_known) {
@@ -287,7 +287,7 @@ impl Entry<'_> {
     /// Detaches the VIFs from the ports of a node whose instance is gone (Ironic
     /// `common/network.py`, `remove_vifs_from_node`).
     pub(super) fn forget_vifs(&mut self, node: NodeId) {
-        let used: Vec<Object> = vif::places(self.state, node)
+        let used: Vec<Object> = vif::ports_and_groups(self.state, node)
             .filter(|port| vif::vif_of(port).is_some())
             .map(|port| vif::with_vif(port, None))
             .collect();

@@ -12,7 +12,7 @@ use crate::machine::FoundPort;
 use crate::node::intent::{Intent, IntentKind};
 use crate::node::power::{PowerCause, PowerRequest};
 use crate::node::record::Fault;
-use crate::outbox::Told;
+use crate::outbox::Delivery;
 use serde_json::Value;
 use uuid::Uuid;
 
@@ -195,7 +195,7 @@ fn proposals_of_one_entry_have_serials_of_their_own() {
 }
 
 #[test]
-fn only_the_owner_in_its_present_life_and_tenure_may_act() {
+fn only_the_owner_in_its_current_session_and_epoch_may_act() {
     let mut log = Log::new();
     let node = log.node(|_| {});
     let refused = log.act(node, TWO, vec![intent()]);
@@ -205,10 +205,10 @@ fn only_the_owner_in_its_present_life_and_tenure_may_act() {
         log.act(node, ONE, vec![intent()]),
         Reply::Done { .. }
     ));
-    let tenure = log.get(node).epoch;
+    let epoch = log.get(node).epoch;
     assert_eq!(
         log.get(node).intent.as_ref().map(|i| (i.holder, i.epoch)),
-        Some((ONE.conductor, tenure))
+        Some((ONE.conductor, epoch))
     );
 
     // The first owner dies and the second takes over. Any later proposal with the old epoch is
@@ -217,13 +217,13 @@ fn only_the_owner_in_its_present_life_and_tenure_may_act() {
     log.run(Command::ConductorDown(ONE));
     let taken = log.act(node, TWO, vec![NodeChange::TargetPower(None)]);
     assert!(matches!(taken, Reply::Done { .. }));
-    assert!(log.get(node).epoch > tenure);
+    assert!(log.get(node).epoch > epoch);
     let reborn = Session {
         incarnation: Incarnation(2),
         ..ONE
     };
     log.up(reborn, "one");
-    let late = log.act_at(node, reborn, tenure, vec![power(PowerState::On)]);
+    let late = log.act_at(node, reborn, epoch, vec![power(PowerState::On)]);
     assert!(
         matches!(late, Reply::Refused(Refusal::Fenced { .. })),
         "{late:?}"
@@ -305,7 +305,7 @@ fn a_power_change_of_an_instance_puts_its_event_in_the_same_entry_and_the_newest
     log.run(Command::EventsDone(vec![EventDone {
         instance,
         seq: first,
-        outcome: EventOutcome::Told(Told::Accepted),
+        outcome: EventOutcome::Told(Delivery::Accepted),
         in_doubt: false,
     }]));
     assert!(
@@ -315,7 +315,7 @@ fn a_power_change_of_an_instance_puts_its_event_in_the_same_entry_and_the_newest
     log.run(Command::EventsDone(vec![EventDone {
         instance,
         seq: second.seq,
-        outcome: EventOutcome::Told(Told::Accepted),
+        outcome: EventOutcome::Told(Delivery::Accepted),
         in_doubt: false,
     }]));
     assert!(log.state.outbox_of(instance).is_none());

@@ -249,7 +249,7 @@ pub fn may_send_pull_secret(node: &NodeRecord, field: &str) -> bool {
 /// Returns the edit that stores whether a project starts the next inspection, or `None` if the
 /// record is up to date.
 #[must_use]
-pub fn note_inspection(node: &NodeRecord, is_by_project: bool) -> Option<NodeEdit> {
+pub fn record_inspection_author(node: &NodeRecord, is_by_project: bool) -> Option<NodeEdit> {
     let value = json!(is_by_project.then_some(true));
     (node.kept.get(INSPECTED_BY_PROJECT).is_some() != is_by_project)
         .then(|| NodeEdit::Keep(Kept::field(INSPECTED_BY_PROJECT, &value)))

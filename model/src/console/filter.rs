@@ -16,13 +16,13 @@ const MODES: [&[u8]; 3] = [b"?1", b"?7", b"?25"];
 /// it is output whole.
 #[derive(Debug, Default)]
 pub struct Filter {
-    place: Place,
+    state: ParserState,
     /// The parameters of a sequence, or the first bytes of a character.
     held: Vec<u8>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Place {
+enum ParserState {
     #[default]
     Text,
     Escape,
@@ -41,37 +41,42 @@ impl Filter {
         let mut out = String::new();
         for &byte in bytes {
             let next = self.take(byte, &mut out);
-            if next != self.place || byte.is_ascii_control() {
+            if next != self.state || byte.is_ascii_control() {
                 self.held.clear();
             }
-            self.place = next;
+            self.state = next;
         }
         out
     }
 
-    fn take(&mut self, byte: u8, out: &mut String) -> Place {
-        match (self.place, byte) {
-            (_, 0x1B) => return Place::Escape,
+    fn take(&mut self, byte: u8, out: &mut String) -> ParserState {
+        match (self.state, byte) {
+            (_, 0x1B) => return ParserState::Escape,
             (_, b'\n' | b'\r' | b'\t' | 0x08) => out.push(byte.into()),
             (_, ..b' ') => {}
-            (Place::Text, _) => self.character(byte, out),
-            (Place::Escape, b'[') => return Place::Sequence,
-            (Place::Escape, b']' | b'P' | b'X' | b'^' | b'_' | b'k') | (Place::String, _) => {
-                return Place::String;
+            (ParserState::Text, _) => self.character(byte, out),
+            (ParserState::Escape, b'[') => return ParserState::Sequence,
+            (ParserState::Escape, b']' | b'P' | b'X' | b'^' | b'_' | b'k')
+            | (ParserState::String, _) => {
+                return ParserState::String;
             }
-            (Place::Escape, b'7' | b'8' | b'D' | b'E' | b'M') => out.extend(['\x1b', byte.into()]),
-            (Place::Escape | Place::Charset, b' '..=b'/') => return Place::Charset,
-            (Place::Sequence, b' '..=b'?') if self.held.len() < SEQUENCE_MAX => {
+            (ParserState::Escape, b'7' | b'8' | b'D' | b'E' | b'M') => {
+                out.extend(['\x1b', byte.into()])
+            }
+            (ParserState::Escape | ParserState::Charset, b' '..=b'/') => {
+                return ParserState::Charset;
+            }
+            (ParserState::Sequence, b' '..=b'?') if self.held.len() < SEQUENCE_MAX => {
                 self.held.push(byte);
-                return Place::Sequence;
+                return ParserState::Sequence;
             }
-            (Place::Sequence, _) if self.draws(byte) => {
+            (ParserState::Sequence, _) if self.draws(byte) => {
                 out.push_str("\x1b[");
                 out.extend(self.held.drain(..).chain([byte]).map(char::from));
             }
-            (Place::Escape | Place::Charset | Place::Sequence, _) => {}
+            (ParserState::Escape | ParserState::Charset | ParserState::Sequence, _) => {}
         }
-        Place::Text
+        ParserState::Text
     }
 
     fn draws(&self, last: u8) -> bool {

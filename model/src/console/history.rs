@@ -159,14 +159,14 @@ impl History {
     /// Returns the lines that contain `query`, ignoring case, as plain text with the minute in
     /// which each ended.
     #[must_use]
-    pub fn search(&self, words: &str) -> Vec<(WallMs, String)> {
-        let (words, mut end) = (words.to_lowercase(), self.end());
+    pub fn search(&self, query: &str) -> Vec<(WallMs, String)> {
+        let (query, mut end) = (query.to_lowercase(), self.end());
         let lines = self.text.split_inclusive('\n').rev().filter_map(|line| {
             let after = self.marks.partition_point(|mark| mark.0 < end);
             end -= line.len() as u64;
             let (at, line) = (self.marks.get(after.checked_sub(1)?)?.1, plain(line));
             let minute = WallMs(at.0 - at.0 % MARK_EVERY_MS);
-            (!line.is_empty() && line.to_lowercase().contains(&words)).then_some((minute, line))
+            (!line.is_empty() && line.to_lowercase().contains(&query)).then_some((minute, line))
         });
         let mut found: Vec<_> = lines.take(FOUND_MAX).collect();
         found.reverse();

@@ -16,13 +16,13 @@ const SECRET_DIGITS: usize = 16;
 pub struct Screen {
     lines: VecDeque<String>,
     line: Vec<u8>,
-    place: Place,
+    state: ParserState,
     is_new: bool,
 }
 
 /// The state of the escape sequence parser.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Place {
+enum ParserState {
     #[default]
     Text,
     /// After ESC.
@@ -35,24 +35,28 @@ impl Screen {
     /// Appends console output.
     pub fn print(&mut self, text: &[u8]) {
         for &byte in text {
-            match (self.place, byte) {
-                (_, 0x1B) => self.place = Place::Escape,
-                (Place::Escape, b'[') => self.place = Place::Sequence,
-                (Place::Escape, _) => self.place = Place::Text,
-                (Place::Sequence, b'@'..=b'~') => {
-                    self.place = Place::Text;
+            match (self.state, byte) {
+                (_, 0x1B) => self.state = ParserState::Escape,
+                (ParserState::Escape, b'[') => self.state = ParserState::Sequence,
+                (ParserState::Escape, _) => self.state = ParserState::Text,
+                (ParserState::Sequence, b'@'..=b'~') => {
+                    self.state = ParserState::Text;
                     // The cursor moves elsewhere: what follows does not belong to this line.
                     if matches!(byte, b'A' | b'B' | b'H' | b'f' | b'J') {
                         self.end_line();
                     }
                 }
-                (Place::Sequence, _) => {}
-                (Place::Text, b'\n' | b'\r') => self.end_line(),
-                (Place::Text, b'\t') if self.line.last() != Some(&b' ') => self.line.push(b' '),
-                (Place::Text, byte) if byte >= b' ' && self.line.len() < CHARACTERS_MAX * 8 => {
+                (ParserState::Sequence, _) => {}
+                (ParserState::Text, b'\n' | b'\r') => self.end_line(),
+                (ParserState::Text, b'\t') if self.line.last() != Some(&b' ') => {
+                    self.line.push(b' ')
+                }
+                (ParserState::Text, byte)
+                    if byte >= b' ' && self.line.len() < CHARACTERS_MAX * 8 =>
+                {
                     self.line.push(byte);
                 }
-                (Place::Text, _) => {}
+                (ParserState::Text, _) => {}
             }
         }
     }

@@ -13,18 +13,19 @@ pub const FAILURES: &str = "fake_failures";
 
 /// Returns the error message if `operation` is configured to fail on this fake interface.
 #[must_use]
-pub fn failure(node: &NodeRecord, interface: &str, what: &str) -> Option<String> {
+pub fn failure(node: &NodeRecord, interface: &str, operation: &str) -> Option<String> {
     // Most nodes have no such key, and finding that out should not cost a parsed document.
     if interface != "fake" || !node.driver_info.as_str().contains(FAILURES) {
         return None;
     }
     let info = node.driver_info.to_map();
-    let told = match info.get(FAILURES)? {
-        Value::Array(words) => words.iter().any(|word| word.as_str() == Some(what)),
-        Value::String(words) => words.split(',').any(|word| word.trim() == what),
+    let is_listed = match info.get(FAILURES)? {
+        Value::Array(entries) => entries.iter().any(|word| word.as_str() == Some(operation)),
+        Value::String(entries) => entries.split(',').any(|word| word.trim() == operation),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::Object(_) => false,
     };
-    told.then(|| format!("the fake interface fails at {what}, as driver_info/{FAILURES} says"))
+    is_listed
+        .then(|| format!("the fake interface fails at {operation}, as driver_info/{FAILURES} says"))
 }
 
 #[cfg(test)]

@@ -93,16 +93,19 @@ fn refuses_with_ironics_texts() {
 }
 
 #[test]
-fn each_name_of_a_maker_is_told_with_what_serves_the_same_machines() {
+fn an_error_for_a_vendor_name_suggests_the_generic_one() {
     let mut enabled = Enabled::default();
     enabled.types.extend(["ilo5", "tape"].map(Box::from));
     let boot = enabled.interfaces.entry(Slot::Boot).or_default();
     boot.push("ilo-virtual-media".into());
-    let told = enabled.mistakes();
-    let told: Vec<_> = told.iter().map(|(key, text)| (&**key, &**text)).collect();
+    let mistakes = enabled.mistakes();
+    let mistakes: Vec<_> = mistakes
+        .iter()
+        .map(|(key, text)| (&**key, &**text))
+        .collect();
     let types = "there are fake-hardware, idrac, intel-ipmi, ipmi, manual-management, redfish";
     assert_eq!(
-        told,
+        mistakes,
         [
             (
                 "enabled_hardware_types",
@@ -242,8 +245,8 @@ fn a_blade_has_no_console() {
     let info = r#"{"ipmi_address": "192.0.2.1", "ipmi_bridging": "single", "ipmi_target_channel": 0, "ipmi_target_address": "0x82"}"#;
     let mut blade = node("ipmi", info);
     blade.interfaces.console = "ipmitool-socat".into();
-    let told = crate::driver::console::ConsoleTarget::parse(&blade, &blade.interfaces.console);
-    let reason = told.expect_err("a blade").to_string();
+    let parsed = crate::driver::console::ConsoleTarget::parse(&blade, &blade.interfaces.console);
+    let reason = parsed.expect_err("a blade").to_string();
     assert!(reason.contains("cannot be bridged"), "{reason}");
     assert_eq!(
         validate(&blade, Slot::Console, Provided::default()),
@@ -261,7 +264,7 @@ fn an_inspection_from_the_servers_of_the_site_needs_no_kernel() {
         ("redfish-virtual-media", true, false),
     ] {
         node.interfaces.boot = boot.into();
-        let told = validate(
+        let validation = validate(
             &node,
             Slot::Inspect,
             Provided {
@@ -269,6 +272,10 @@ fn an_inspection_from_the_servers_of_the_site_needs_no_kernel() {
                 ..Provided::default()
             },
         );
-        assert_eq!(told == Validation::Good, is_good, "{boot}: {told:?}");
+        assert_eq!(
+            validation == Validation::Good,
+            is_good,
+            "{boot}: {validation:?}"
+        );
     }
 }

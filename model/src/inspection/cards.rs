@@ -63,15 +63,15 @@ impl<'a> Cards<'a> {
             // Prefer the LLDP data in the inventory, which came with the agent's token; the
             // collector's data did not.
             let collected = collected.filter(|_| sent["lldp"].get(0).is_none());
-            let heard = |hook| {
+            let lldp_for = |hook| {
                 let is_on = options.hooks.contains(&hook);
                 is_on.then(|| collected.unwrap_or(&sent["lldp"]))
             };
-            let switch = heard(Hook::ParseLldp).map(lldp::parse);
+            let switch = lldp_for(Hook::ParseLldp).map(lldp::parse);
             if let Some(switch) = switch.filter(|switch| !switch.is_empty()) {
                 parsed.insert(name.to_owned(), switch.into());
             }
-            let link = heard(Hook::LocalLinkConnection).unwrap_or(&sent["lldp"]);
+            let link = lldp_for(Hook::LocalLinkConnection).unwrap_or(&sent["lldp"]);
             let Some(port) = FoundPort::of_card(sent, link) else {
                 continue;
             };

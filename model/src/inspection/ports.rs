@@ -57,7 +57,7 @@ impl Ports {
                     mac: mac.as_str().into(),
                     fields: fields
                         .transpose()
-                        .map_err(|why| format!("port {mac}: {why}"))?,
+                        .map_err(|reason| format!("port {mac}: {reason}"))?,
                 })
             })
             .collect()

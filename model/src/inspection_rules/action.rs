@@ -48,7 +48,7 @@ pub fn check(action: &Value) -> Result<(), String> {
     let path = arguments.get("path").and_then(Value::as_str);
     match path.filter(|path| op.ends_with("-attribute") && !path.contains('{')) {
         Some(path) => {
-            let field = steps(path).first().copied().unwrap_or_default();
+            let field = path_segments(path).first().copied().unwrap_or_default();
             if op.ends_with("-port-attribute") {
                 return check_field(field, &Value::Null);
             }
@@ -71,7 +71,7 @@ pub fn check(action: &Value) -> Result<(), String> {
 }
 
 /// Splits a path into segments. `/properties/rack` and `properties.rack` are equivalent.
-fn steps(path: &str) -> Vec<&str> {
+fn path_segments(path: &str) -> Vec<&str> {
     path.split(['/', '.'])
         .filter(|step| !step.is_empty())
         .collect()
@@ -81,15 +81,15 @@ fn steps(path: &str) -> Vec<&str> {
 ///
 /// # Errors
 /// The reason why the action failed, or the message of a `fail` action.
-pub(super) fn take(action: &Value, subject: &mut Subject) -> Result<(), String> {
+pub(super) fn execute(action: &Value, subject: &mut Subject) -> Result<(), String> {
     let Some(items) = items(action, &subject.view(), &subject.left)? else {
-        return take_once(action, subject, None);
+        return execute_once(action, subject, None);
     };
     let mut items = items.into_iter();
-    items.try_for_each(|item| take_once(action, subject, Some(item)))
+    items.try_for_each(|item| execute_once(action, subject, Some(item)))
 }
 
-fn take_once(action: &Value, subject: &mut Subject, item: Option<Value>) -> Result<(), String> {
+fn execute_once(action: &Value, subject: &mut Subject, item: Option<Value>) -> Result<(), String> {
     let (op, arguments) = arguments(action, ACTIONS, optional(action))?;
     let mut view = subject.view();
     if let Some(item) = item {
@@ -172,8 +172,8 @@ fn holder<'a, 'p>(
     map: &'a mut Map<String, Value>,
     path: &'p str,
 ) -> Result<(&'a mut Map<String, Value>, &'p str), String> {
-    let steps = steps(path);
-    let (last, before) = steps.split_last().ok_or("a path is empty")?;
+    let segments = path_segments(path);
+    let (last, before) = segments.split_last().ok_or("a path is empty")?;
     let mut holder = map;
     for step in before {
         let next = holder.entry(*step).or_insert_with(object);
@@ -214,7 +214,7 @@ fn extend(
 
 fn remove(map: &mut Map<String, Value>, path: &str) -> Result<(), String> {
     let (holder, last) = holder(map, path)?;
-    match steps(path)[..] {
+    match path_segments(path)[..] {
         // A top-level field of the node is set to null instead of being removed.
         [field] if holder.contains_key("uuid") => holder.insert(field.to_owned(), Value::Null),
         _ => holder.remove(last),

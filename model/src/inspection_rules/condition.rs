@@ -113,7 +113,7 @@ pub(super) fn items(
 
 fn holds_once(condition: &Value, view: &Map<String, Value>) -> Result<bool, String> {
     let (op, mut arguments) = arguments(condition, OPERATORS, &["force_strings"])?;
-    let is_turned = condition["op"]
+    let is_negated = condition["op"]
         .as_str()
         .is_some_and(|op| op.starts_with('!'));
     let is_about_absence = matches!(&*op, "is-empty" | "is-none" | "is-true" | "is-false");
@@ -124,10 +124,10 @@ fn holds_once(condition: &Value, view: &Map<String, Value>) -> Result<bool, Stri
             // A missing value counts as null.
             Err(_) if is_about_absence => Value::Null,
             // Any other operator is false for a missing value.
-            Err(_) => return Ok(is_turned),
+            Err(_) => return Ok(is_negated),
         };
     }
-    let text = |name: &str| words(&arguments[name]);
+    let text = |name: &str| as_text(&arguments[name]);
     let pairs = |fits: fn(Ordering) -> bool| -> Result<bool, String> {
         let values = arguments["values"].as_array();
         let values = values.ok_or("'values' is no list")?;
@@ -156,7 +156,7 @@ fn holds_once(condition: &Value, view: &Map<String, Value>) -> Result<bool, Stri
         "matches" => regex(&format!("^(?:{})$", text("regex")))?.is_match(&text("value")),
         _ => regex(&text("regex"))?.is_match(&text("value")),
     };
-    Ok(result != is_turned)
+    Ok(result != is_negated)
 }
 
 /// Compares numerically if both values are numbers or numeric strings, and otherwise as text.
@@ -168,11 +168,11 @@ fn compare(one: &Value, other: &Value) -> Ordering {
     };
     match (number(one), number(other)) {
         (Some(one), Some(other)) => one.total_cmp(&other),
-        _ => words(one).cmp(&words(other)),
+        _ => as_text(one).cmp(&as_text(other)),
     }
 }
 
-fn words(value: &Value) -> String {
+fn as_text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         other => other.to_string(),

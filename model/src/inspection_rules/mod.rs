@@ -200,7 +200,7 @@ pub(crate) fn apply(
             continue;
         }
         for action in list("actions") {
-            action::take(action, &mut subject).map_err(failed)?;
+            action::execute(action, &mut subject).map_err(failed)?;
         }
         let log = std::mem::take(&mut subject.log);
         applied.push(json!({"uuid": id, "description": rule["description"], "log": log}));

@@ -39,7 +39,7 @@ fn applied(rules: &[Value]) -> Result<Outcome, String> {
 }
 
 /// Evaluates one condition.
-fn says(condition: Value) -> Result<bool, String> {
+fn evaluate(condition: Value) -> Result<bool, String> {
     let rule = json!({"conditions": [condition], "actions": [{"op": "fail", "args": {"msg": "it holds"}}]});
     match applied(&[rule]) {
         Ok(_) => Ok(false),
@@ -180,7 +180,7 @@ fn each_operator_says_what_it_does_in_ironic() {
     ];
     for (condition, expected) in cases {
         assert_eq!(check_condition(&condition), Ok(()));
-        assert_eq!(says(condition.clone()), Ok(expected), "{condition}");
+        assert_eq!(evaluate(condition.clone()), Ok(expected), "{condition}");
     }
 }
 

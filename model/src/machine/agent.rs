@@ -149,13 +149,13 @@ pub struct AgentFailure {
 
 impl AgentFailure {
     /// Creates a transient failure: a retry may succeed.
-    pub fn later(text: impl Into<Box<str>>) -> Self {
+    pub fn transient(text: impl Into<Box<str>>) -> Self {
         let (text, is_final) = (text.into(), false);
         Self { text, is_final }
     }
 
     /// Creates a permanent failure: a retry would fail the same way.
-    pub fn never(text: impl Into<Box<str>>) -> Self {
+    pub fn permanent(text: impl Into<Box<str>>) -> Self {
         let (text, is_final) = (text.into(), true);
         Self { text, is_final }
     }

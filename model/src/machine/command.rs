@@ -59,7 +59,7 @@ impl BmcCommand {
     pub(crate) fn boot_order(&self) -> Option<BootOrder> {
         match self {
             Self::SetBootDevice(order) => Some(*order),
-            Self::SetHttpBoot(wish) => Some(wish.0),
+            Self::SetHttpBoot(http_boot) => Some(http_boot.0),
             _ => None,
         }
     }

@@ -29,7 +29,7 @@ impl Health {
 
     /// Parses a name, ignoring case.
     #[must_use]
-    pub fn from_word(word: &str) -> Option<Self> {
+    pub fn from_name(word: &str) -> Option<Self> {
         let is_meant = |health: &Self| health.as_str().eq_ignore_ascii_case(word);
         Self::ALL.into_iter().find(is_meant)
     }

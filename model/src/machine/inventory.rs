@@ -52,7 +52,7 @@ impl FoundPort {
     pub(crate) fn of_card(card: &Value, lldp: &Value) -> Option<Self> {
         let mac = card["mac_address"].as_str().filter(|mac| is_mac(mac))?;
         let mac = mac.to_ascii_lowercase();
-        let told = |kind: u64| {
+        let tlv = |kind: u64| {
             // One frame cannot hold more values.
             let values = lldp.as_array()?.iter().take(256);
             let mut values = values.filter(|value| value[0].as_u64() == Some(kind));
@@ -61,12 +61,12 @@ impl FoundPort {
             let hex = hex.filter(|hex| hex.len() <= 512)?;
             HEXLOWER_PERMISSIVE.decode(hex.as_bytes()).ok()
         };
-        let (switch, port) = (told(1).and_then(name), told(2).and_then(name));
+        let (switch, port) = (tlv(1).and_then(name), tlv(2).and_then(name));
         let mut link = Map::new();
         if let (Some(switch), Some(port)) = (switch, port) {
             link.insert("switch_id".to_owned(), switch.into());
             link.insert("port_id".to_owned(), port.into());
-            if let Some(system) = told(5).and_then(|name| String::from_utf8(name).ok()) {
+            if let Some(system) = tlv(5).and_then(|name| String::from_utf8(name).ok()) {
                 link.insert("switch_info".to_owned(), system.into());
             }
         }

@@ -28,7 +28,7 @@ pub fn devices_of(management: &str) -> Option<&'static [BootDevice]> {
 ///
 /// # Errors
 /// 400 if the node has no interface that could perform `operation`.
-pub fn manager(node: &NodeRecord, what: &str) -> Result<PowerDriver, Refused> {
+pub fn manager(node: &NodeRecord, operation: &str) -> Result<PowerDriver, Refused> {
     match (&*node.interfaces.management, PowerDriver::of(node)) {
         ("ipmitool", PowerDriver::Ipmi) => Ok(PowerDriver::Ipmi),
         ("redfish", PowerDriver::Redfish) => Ok(PowerDriver::Redfish),
@@ -39,17 +39,17 @@ pub fn manager(node: &NodeRecord, what: &str) -> Result<PowerDriver, Refused> {
                 node.interfaces.management, node.id, node.interfaces.power
             ),
         )),
-        _ => Err(unsupported(node, what)),
+        _ => Err(unsupported(node, operation)),
     }
 }
 
 /// Ironic's `UnsupportedDriverExtension`.
 #[must_use]
-pub fn unsupported(node: &NodeRecord, what: &str) -> Refused {
+pub fn unsupported(node: &NodeRecord, operation: &str) -> Refused {
     Refused::new(
         400,
         format!(
-            "Driver {} does not support {what} (disabled or not implemented).",
+            "Driver {} does not support {operation} (disabled or not implemented).",
             node.driver
         ),
     )
@@ -76,7 +76,7 @@ pub fn check_device(node: &NodeRecord, device: BootDevice) -> Result<(), Refused
 /// reported, UEFI (Ironic `boot_mode_utils.sync_boot_mode`, `[deploy]default_boot_mode`).
 #[must_use]
 pub fn wanted_mode(node: &NodeRecord) -> BootMode {
-    asked_mode(node)
+    requested_mode(node)
         .or_else(|| known_mode(node))
         .unwrap_or(BootMode::Uefi)
 }
@@ -92,7 +92,7 @@ fn known_mode(node: &NodeRecord) -> Option<BootMode> {
 }
 
 /// Returns the mode that the node or its instance explicitly requests.
-fn asked_mode(node: &NodeRecord) -> Option<BootMode> {
+fn requested_mode(node: &NodeRecord) -> Option<BootMode> {
     let instance = node.instance_info.to_map();
     let deploy_mode = instance.get("deploy_boot_mode").and_then(Value::as_str);
     let word = capability(&node.properties.to_map(), "boot_mode")
@@ -106,7 +106,7 @@ fn asked_mode(node: &NodeRecord) -> Option<BootMode> {
 #[must_use]
 pub fn mode_to_set(node: &NodeRecord) -> Option<BootMode> {
     let known = known_mode(node)?;
-    asked_mode(node).filter(|mode| *mode != known)
+    requested_mode(node).filter(|mode| *mode != known)
 }
 
 /// Whether the instance is to run with secure boot (Ironic
@@ -229,8 +229,8 @@ pub(crate) fn change(node: &NodeRecord, state: BootState) -> Option<NodeChange> 
     let known = known_mode(node);
     let mode = state.mode.or(known);
     let secure = state.secure_boot.or(node.secure_boot);
-    let is_news = mode != known || secure != node.secure_boot;
-    is_news.then_some(NodeChange::Boots { mode, secure })
+    let is_changed = mode != known || secure != node.secure_boot;
+    is_changed.then_some(NodeChange::Boots { mode, secure })
 }
 
 /// `driver_internal_info` once the machine has booted with a device that was chosen for that boot

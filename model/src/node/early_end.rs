@@ -10,7 +10,7 @@ use super::intent::{IntentKind, Rewiring};
 use super::jobs;
 use super::power::PowerCause;
 use super::provision::{ProvisionState, Verb};
-use super::ramdisk::{self, BootWay};
+use super::ramdisk::{self, BootMethod};
 use super::record::{Fault, NodeRecord};
 use super::steps::{self, Flow, Progress};
 use super::unfinished::{self, PowerCleanup, Unfinished};
@@ -133,7 +133,7 @@ fn left_to_do(node: &NodeRecord, cause: Cause, environment: Environment) -> Unfi
     Unfinished {
         suspended: None,
         power: (cause == Cause::Abort && has_ramdisk).then_some(power),
-        eject: (has_ramdisk || has_live_medium) && BootWay::of(node) == Some(BootWay::Media),
+        eject: (has_ramdisk || has_live_medium) && BootMethod::of(node) == Some(BootMethod::Media),
         ramdisk: has_ramdisk && is_service,
         job: node.unfinished.job || cause != Cause::Failure && jobs::may_be_running(node),
         late_requests: node.unfinished.late_requests
@@ -176,7 +176,7 @@ pub(super) fn abort(
 ) -> Result<Vec<NodeChange>, Refused> {
     if node.provision_state != ProvisionState::ServiceFailed {
         return Ok(
-            steps::end_later(node).map_or_else(|| aborted(node, environment), |mark| vec![mark])
+            steps::defer_abort(node).map_or_else(|| aborted(node, environment), |mark| vec![mark])
         );
     }
     if node.maintenance {
@@ -246,10 +246,10 @@ pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Opti
                 Environment { level, provided },
             )
         }
-        IntentKind::Connect(why) => {
+        IntentKind::Connect(reason) => {
             left.late_requests |= provided.connects(node);
             // The administrator decides about the power now.
-            let was_switching = *why == Rewiring::CleanUp && left.power.take().is_some();
+            let was_switching = *reason == Rewiring::CleanUp && left.power.take().is_some();
             let power = was_switching.then_some(POWER_UNKNOWN);
             power.into_iter().chain(left.change(node, level)).collect()
         }

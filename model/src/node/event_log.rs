@@ -1,7 +1,7 @@
 //! Caches the newest entries of one BMC's event log in its conductor, and decides which of them
 //! raise an alarm.
 
-use super::interface::ReadError;
+use super::interface::CallError;
 use crate::env::Mono;
 use crate::ids::WallMs;
 use crate::machine::{
@@ -40,7 +40,7 @@ pub(super) struct EventLog {
 
 impl EventLog {
     /// Creates an empty cache with a read in progress.
-    pub(super) fn anew() -> Self {
+    pub(super) fn new_reading() -> Self {
         Self {
             read: LogSource::Start.into(),
             ..Self::default()
@@ -71,15 +71,15 @@ impl EventLog {
 
     /// Handles the response for [`Self::source`]. At the end of a read, returns the numbers of new
     /// entries by severity.
-    pub(super) fn hear(
+    pub(super) fn handle_response(
         &mut self,
         wall: WallMs,
-        told: Result<LogPart, ReadError>,
+        response: Result<LogPart, CallError>,
         sensors: &[Sensor],
     ) -> [u64; Health::ALL.len()] {
         let mut read = std::mem::take(&mut self.read);
         let calls = std::mem::take(&mut self.calls) + 1;
-        match told {
+        match response {
             Ok(_) if calls > CALLS_MAX => {
                 self.garbled = GARBLED_MAX;
                 self.report.problem = Some("the event log is too long to be read; clear it".into());
@@ -107,7 +107,7 @@ impl EventLog {
                 (self.read, self.calls) = (read, calls);
             }
             Err(error) => {
-                self.garbled += u8::from(matches!(error, ReadError::Bmc(BmcError::Garbled { .. })));
+                self.garbled += u8::from(matches!(error, CallError::Bmc(BmcError::Garbled { .. })));
                 self.report.problem = Some(error.to_string().into());
             }
         }
@@ -166,17 +166,17 @@ impl EventLog {
             .critical
             .iter()
             .rev()
-            .take_while(|(entry, _)| recorded.is_none_or(|told| told.mark != entry.mark));
-        let news = later.find(|(entry, read_at)| {
-            let is_told = recorded.is_some_and(|told| {
-                let is_repeated = told.text == entry.text
-                    && read_at.0 < told.at.0 + RECENT_MS
-                    && !self.has_lost(told.mark);
-                is_repeated || age(told.at) < ALARM_PAUSE_MS
+            .take_while(|(entry, _)| recorded.is_none_or(|alarm| alarm.mark != entry.mark));
+        let unreported = later.find(|(entry, read_at)| {
+            let is_suppressed = recorded.is_some_and(|alarm| {
+                let is_repeated = alarm.text == entry.text
+                    && read_at.0 < alarm.at.0 + RECENT_MS
+                    && !self.has_lost(alarm.mark);
+                is_repeated || age(alarm.at) < ALARM_PAUSE_MS
             });
-            !is_told && !self.has_lost(entry.mark)
+            !is_suppressed && !self.has_lost(entry.mark)
         });
-        if let Some((entry, _)) = news {
+        if let Some((entry, _)) = unreported {
             return Some(LogAlarm {
                 mark: entry.mark,
                 text: entry.text.clone(),
@@ -184,8 +184,8 @@ impl EventLog {
                 is_open: true,
             });
         }
-        let over = recorded.filter(|told| {
-            told.is_open && (age(told.at) >= RECENT_MS || self.has_lost(told.mark))
+        let over = recorded.filter(|alarm| {
+            alarm.is_open && (age(alarm.at) >= RECENT_MS || self.has_lost(alarm.mark))
         })?;
         Some(LogAlarm {
             is_open: false,
@@ -230,7 +230,7 @@ mod tests {
         for (found, mark) in [("/SEL", Some(7)), ("/IML", None)] {
             let mut log = searching(head("/SEL", Some(7)));
             assert_eq!(log.source(), Some(&LogSource::Start));
-            log.hear(WallMs(0), Ok(head(found, None).into()), &[]);
+            log.handle_response(WallMs(0), Ok(head(found, None).into()), &[]);
             assert_eq!(log.source(), Some(&head(found, mark)));
         }
     }

@@ -76,7 +76,7 @@ pub(crate) fn check(state: &ClusterState, node: &NodeRecord) -> Result<(), Refus
             DeployHold | CleanHold | ServiceHold
         );
         let is_busy = relative.is_locked() || relative.provision_state.is_waiting() && !is_held;
-        let why = if flashing(relative).is_some_and(|flow| !is_harmless(node, &flow)) {
+        let reason = if flashing(relative).is_some_and(|flow| !is_harmless(node, &flow)) {
             "has a firmware update. Try again when that is finished."
         } else if is_busy && flashing(node).is_some() {
             "is busy, which could interrupt a firmware update. Try again when its work is finished."
@@ -91,7 +91,7 @@ pub(crate) fn check(state: &ClusterState, node: &NodeRecord) -> Result<(), Refus
             "child"
         };
         let text = format!(
-            "Node {} cannot be locked: its {role} node {} {why}",
+            "Node {} cannot be locked: its {role} node {} {reason}",
             node.id, relative.id
         );
         return Err(Refused::new(409, text));

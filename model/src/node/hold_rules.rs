@@ -101,12 +101,12 @@ pub(super) fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     if !node.is_held_for(HoldReason::Restore) || matches!(verb, Verb::Manage | Verb::Adopt) {
         return Ok(());
     }
-    let why = match node.power_state {
+    let reason = match node.power_state {
         Some(_) => "its power state differs from the backup",
         None => "its power state has not been read since",
     };
     let text = format!(
-        "Node {} may be in use: the cluster was restored from a backup, and {why}. An operator has \
+        "Node {} may be in use: the cluster was restored from a backup, and {reason}. An operator has \
          to check it, and then run `baton corrections accept NAME`.",
         node.id
     );

@@ -28,7 +28,7 @@ const CHANGES_BYTES_MAX: usize = 896 << 10;
 
 /// The inputs of an inspection, besides the node.
 #[derive(Clone, Copy)]
-pub struct Evidence<'a> {
+pub struct InspectionInput<'a> {
     /// `[inspector]`
     pub options: &'a InspectionOptions,
     /// The rules, and the ports and previous inventory of the node.
@@ -63,10 +63,10 @@ impl Inspected {
     /// Why the inspection fails, fit for `last_error`.
     pub fn of(
         node: &NodeRecord,
-        evidence: Evidence<'_>,
+        evidence: InspectionInput<'_>,
         is_discovered: bool,
     ) -> Result<Self, String> {
-        let Evidence {
+        let InspectionInput {
             options,
             objects,
             found,
@@ -164,7 +164,10 @@ pub fn bmc_of(found: &Inventory) -> Option<IpAddr> {
 ///
 /// # Errors
 /// The reason why the machine cannot be enrolled.
-pub fn discovered(mut node: NodeRecord, evidence: Evidence<'_>) -> Result<DiscoveredNode, String> {
+pub fn discovered(
+    mut node: NodeRecord,
+    evidence: InspectionInput<'_>,
+) -> Result<DiscoveredNode, String> {
     let bmc = bmc_of(evidence.found);
     let place = match (PowerDriver::of(&node), bmc) {
         (PowerDriver::Ipmi, Some(bmc)) => Some(("ipmi_address", bmc.to_string())),
@@ -236,7 +239,7 @@ mod tests {
         let sent = json!({"interfaces": [card], "memory": {"physical_mb": 1}});
         let mut found = Inventory::from_agent(&sent).expect("an inventory");
         found.ports[0].link = Json::parse(r#"{"port_id": "Ethernet7"}"#).expect("JSON");
-        let evidence = Evidence {
+        let evidence = InspectionInput {
             options: &InspectionOptions::default(),
             objects: &[],
             found: &found,
@@ -244,7 +247,7 @@ mod tests {
         };
         let mut node = NodeRecord::new(NodeId(Uuid::nil()), "ipmi".into(), WallMs(0));
         for is_by_project in [true, false] {
-            let note = crate::authority::authors::note_inspection(&node, is_by_project);
+            let note = crate::authority::authors::record_inspection_author(&node, is_by_project);
             note.expect("a change").apply(&mut node);
             let all = Inspected::of(&node, evidence, false).expect("findings");
             assert_eq!(all.ports.len(), 1);
@@ -262,7 +265,7 @@ mod tests {
             let card = json!({"name": "eth0", "more": more, "mac_address": "52:54:00:00:00:01"});
             let sent = json!({"interfaces": [card], "memory": {"physical_mb": 1}});
             let found = Inventory::from_agent(&sent).expect("an inventory");
-            let evidence = Evidence {
+            let evidence = InspectionInput {
                 options: &InspectionOptions::default(),
                 objects: &[],
                 found: &found,
@@ -283,7 +286,7 @@ mod tests {
                 "bmc_address": v4, "bmc_v6address": v6,
             });
             let found = Inventory::from_agent(&sent).expect("an inventory");
-            let evidence = Evidence {
+            let evidence = InspectionInput {
                 options: &InspectionOptions::default(),
                 objects: &[],
                 found: &found,

@@ -2,23 +2,25 @@
 
 use super::early_end::Environment;
 use super::held::HoldReason;
-use super::knobs::Knobs;
 use super::power::{PowerCause, PowerRequest, PowerState};
 use super::provision::{ProvisionState, Verb};
-use super::queued::Turn;
-use super::ramdisk::Chance;
+use super::queued::QueueStatus;
+use super::ramdisk::Randomness;
 use super::record::NodeRecord;
 use super::relatives::{Parent, Relatives};
+use super::settings::NodeSettings;
 use crate::command::{NodeChange, Reply};
 use crate::corrections;
 use crate::env::Mono;
 use crate::ids::{Epoch, RequestId, Revision, Ticket, WallMs};
-use crate::machine::{AgentFailure, Answer, BmcError, BmcSession, Call, ErrorClass, SensorCounts};
+use crate::machine::{
+    AgentFailure, BmcError, BmcSession, Call, CallResponse, ErrorClass, SensorCounts,
+};
 use crate::object::Object;
 use crate::planted::planted;
 use crate::pool::Priority;
 use crate::port::cluster::ProposeError;
-use crate::port::node::{NodeAnswer, NodeError, NodeRequest, Reach};
+use crate::port::node::{NodeError, NodeRequest, NodeResponse, ProbeResult};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,7 +41,7 @@ pub struct Context<'a> {
     pub is_owner: bool,
     /// Whether another live conductor holds the node's open intent. That conductor finishes the
     /// work, so the intent must not be claimed.
-    pub other_holds: bool,
+    pub is_locked_by_other: bool,
     /// Whether nodes without a power supply of their own have this one as their parent.
     pub has_children: bool,
     /// Whether the node's parent or one of its children has a firmware update in progress.
@@ -47,19 +49,19 @@ pub struct Context<'a> {
     /// The node that this one takes its power from.
     pub parent: Option<Parent>,
     /// The position of the node's queued power change in its queue.
-    pub turn: Option<Turn>,
+    pub turn: Option<QueueStatus>,
     /// How long similar machines usually take until the first heartbeat of their deploy agent, if
     /// known.
     pub usual_boot: Option<Duration>,
     /// The objects that the current work reads: the [inputs](crate::inspection::report::inputs) of
     /// an inspection, or the runbook of automated cleaning.
-    pub written: &'a [Arc<Object>],
+    pub objects: &'a [Arc<Object>],
     /// The configuration options that affect nodes.
-    pub knobs: &'a Knobs,
+    pub settings: &'a NodeSettings,
     /// The name of this conductor.
     pub host: &'a str,
     /// Fresh random bits for each input.
-    pub chance: Chance,
+    pub randomness: Randomness,
 }
 
 impl Context<'_> {
@@ -67,14 +69,14 @@ impl Context<'_> {
     pub(super) const fn environment(&self) -> Environment {
         Environment {
             level: self.level,
-            provided: self.knobs.provided,
+            provided: self.settings.provided,
         }
     }
 
     /// Whether the safeguards of power sync are active: they are configured, and the cluster's
     /// feature level can store holds.
-    pub(super) const fn has_brake(&self) -> bool {
-        self.level >= corrections::LEVEL && self.knobs.safeguards.limit.is_some()
+    pub(super) const fn has_safeguards(&self) -> bool {
+        self.level >= corrections::LEVEL && self.settings.safeguards.limit.is_some()
     }
 
     /// Whether power sync may read the machine but must not act on the result. That is the case
@@ -96,7 +98,7 @@ impl Context<'_> {
 
 /// Identifies the caller of a request, so that the actor can route the response. The actor assigns
 /// it.
-pub type Asker = u64;
+pub type CallerId = u64;
 
 /// An event that the node core handles.
 #[derive(Clone, Debug)]
@@ -106,11 +108,11 @@ pub enum Input {
     /// The record was changed by an applied entry.
     Record(Arc<NodeRecord>),
     /// The response to [`Effect::Call`].
-    Answer {
+    Response {
         /// The call's ticket.
         ticket: Ticket,
         /// The response of the BMC or the deploy agent, or the error.
-        result: Result<Answer, ReadError>,
+        result: Result<CallResponse, CallError>,
         /// How long the BMC took.
         rtt: Duration,
     },
@@ -140,7 +142,7 @@ pub enum Input {
     /// A request for this node.
     Request {
         /// The caller that gets the response.
-        asker: Asker,
+        caller: CallerId,
         /// The API request's id.
         id: RequestId,
         /// The requested operation.
@@ -165,18 +167,18 @@ pub struct Probed {
     /// The number of conductors that were available for the probe.
     pub others: usize,
     /// Whether that conductor has reached the BMC.
-    pub reach: Reach,
+    pub reach: ProbeResult,
 }
 
 /// The error of a call to a BMC or a deploy agent. Its message is suitable for `last_error`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ReadError {
+pub enum CallError {
     /// The BMC, or the connection to it, has failed.
     #[error(transparent)]
     Bmc(#[from] BmcError),
     /// An open circuit breaker has rejected the call, so nothing was sent.
     #[error("{words}")]
-    Barred {
+    BreakerOpen {
         /// The error of the last call that was sent.
         last: BmcError,
         /// The last error as text, with the time of the next attempt.
@@ -188,10 +190,10 @@ pub enum ReadError {
     /// The sync pool did not accept the call, usually because its queue is full. Nothing was sent,
     /// so the state of the BMC is unknown.
     #[error("{0}")]
-    NoRoom(Box<str>),
+    QueueFull(Box<str>),
 }
 
-impl ReadError {
+impl CallError {
     /// Returns the HTTP status for a waiting caller: 400 if the operation is unsupported or has
     /// failed for good at the agent, 503 for other agent failures, and otherwise 500 as in Ironic.
     #[must_use]
@@ -209,14 +211,14 @@ impl ReadError {
     #[must_use]
     pub const fn bmc(&self) -> Option<&BmcError> {
         match self {
-            Self::Bmc(error) | Self::Barred { last: error, .. } => Some(error),
-            Self::Agent(_) | Self::NoRoom(_) => None,
+            Self::Bmc(error) | Self::BreakerOpen { last: error, .. } => Some(error),
+            Self::Agent(_) | Self::QueueFull(_) => None,
         }
     }
 
     /// Whether the error is transient: the BMC is busy, restarts, or did not respond.
     #[must_use]
-    pub fn may_pass(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         self.bmc()
             .is_some_and(|error| matches!(error.class(), ErrorClass::Transient))
     }
@@ -225,7 +227,7 @@ impl ReadError {
     #[must_use]
     pub const fn had_no_effect(&self) -> bool {
         match self {
-            Self::Barred { .. } | Self::NoRoom(_) => true,
+            Self::BreakerOpen { .. } | Self::QueueFull(_) => true,
             Self::Bmc(error) => {
                 matches!(error, BmcError::Busy { .. } | BmcError::SessionOver { .. })
             }
@@ -260,7 +262,7 @@ pub enum Effect {
         /// Identifies the response.
         ticket: Ticket,
         /// The nodes to switch.
-        whom: Relatives,
+        targets: Relatives,
         /// The request id to use for each of those nodes.
         id: RequestId,
         /// The power change to request.
@@ -280,31 +282,31 @@ pub enum Effect {
         changes: Vec<NodeChange>,
     },
     /// Respond to a request.
-    Answer {
+    Respond {
         /// The caller from `Input::Request`.
-        asker: Asker,
+        caller: CallerId,
         /// The result of the request.
-        answer: Result<NodeAnswer, NodeError>,
+        response: Result<NodeResponse, NodeError>,
     },
     /// Set the timer to this time, replacing the previous setting. This is always the last effect.
     WakeAt(Mono),
     /// Drop all cached state of the BMC, because its address or credentials have changed.
     ForgetBmc,
     /// A round of reads of the sensors and the event log has ended.
-    Sensed {
+    SensorsRead {
         /// The counts to add to the metrics.
         counts: SensorCounts,
         /// Whether there are new readings to publish in a notification.
-        is_to_send: bool,
+        should_publish: bool,
     },
     /// Write this event to the process log.
-    Note(Note),
+    Log(LogEvent),
 }
 
 /// An event for the process log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields are the log line's fields")]
-pub enum Note {
+pub enum LogEvent {
     /// The deploy agent has sent its first heartbeat after a boot.
     Booted {
         took: Duration,
@@ -344,7 +346,7 @@ pub enum Note {
         error: Box<str>,
     },
     /// An optional command has failed, and the work continues without it.
-    GoneWithout {
+    CommandSkipped {
         command: &'static str,
         error: Box<str>,
     },
@@ -354,7 +356,7 @@ pub enum Note {
         event: Option<Verb>,
         to: ProvisionState,
     },
-    LockWanted {
+    LockRequested {
         purpose: &'static str,
     },
     LockTaken {
@@ -380,10 +382,10 @@ pub enum Note {
         session: BmcSession,
         error: Box<str>,
     },
-    WaitedOut {
+    FenceWaitEnded {
         session: BmcSession,
     },
-    LateAnswer {
+    LateResponse {
         ticket: Ticket,
     },
     LeaseLost,

@@ -33,8 +33,8 @@ impl Kept {
     }
 
     /// Merges in the fields of `changes`. Null or an empty object removes a field.
-    pub fn update(&mut self, news: Self) {
-        for (name, text) in news.0 {
+    pub fn update(&mut self, changes: Self) {
+        for (name, text) in changes.0 {
             if matches!(&*text, "null" | "{}") {
                 self.0.remove(&name);
             } else {

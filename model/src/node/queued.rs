@@ -26,7 +26,7 @@ pub struct Queued {
 
 /// The status of a node's [`Queued`] change in the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Turn {
+pub enum QueueStatus {
     /// This many starts of its rack come first, counted up to [`AHEAD_MAX`].
     Behind(u32),
     /// The change is a correction, and an operator has held corrections since it was queued.

@@ -27,11 +27,11 @@ pub const HASHED_PASSWORD: &str = "hashed_rescue_password";
 pub(super) const BOOTS_MAX: u32 = 2;
 
 /// Random bits for the secrets of one boot: 128 for the addresses of its files, 256 for the agent.
-pub type Chance = [u64; 6];
+pub type Randomness = [u64; 6];
 
 /// How the ramdisk gets into the machine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum BootWay {
+pub enum BootMethod {
     /// As a virtual CD of the BMC.
     Media,
     /// As the same ISO image, which the firmware fetches itself (UEFI HTTP boot).
@@ -40,7 +40,7 @@ pub enum BootWay {
     Network,
 }
 
-impl BootWay {
+impl BootMethod {
     /// Returns the method of the node's boot interface; `None` if it boots no ramdisk.
     #[must_use]
     pub fn of(node: &NodeRecord) -> Option<Self> {
@@ -69,7 +69,7 @@ impl BootWay {
 pub fn boots_from_volume(node: &NodeRecord) -> bool {
     node.interfaces.has_volumes()
         && matches!(&*node.interfaces.deploy, "direct" | "autodetect")
-        && BootWay::of(node) == Some(BootWay::Network)
+        && BootMethod::of(node) == Some(BootMethod::Network)
         && !node.instance_info.to_map().contains_key("image_source")
 }
 
@@ -86,7 +86,10 @@ pub(super) fn is_left(node: &NodeRecord) -> bool {
 /// Whether the node's boot interface boots ISO images.
 #[must_use]
 pub fn boots_iso(node: &NodeRecord) -> bool {
-    matches!(BootWay::of(node), Some(BootWay::Media | BootWay::Http))
+    matches!(
+        BootMethod::of(node),
+        Some(BootMethod::Media | BootMethod::Http)
+    )
 }
 
 /// Whether the ramdisk that the node boots now is for a rescue.
@@ -189,8 +192,11 @@ fn text(info: &Map<String, Value>, key: &str) -> Option<Box<str>> {
     info.get(key)?.as_str().map(Into::into)
 }
 
-fn secret(chance: &[u64]) -> String {
-    chance.iter().map(|bits| format!("{bits:016x}")).collect()
+fn secret(randomness: &[u64]) -> String {
+    randomness
+        .iter()
+        .map(|bits| format!("{bits:016x}"))
+        .collect()
 }
 
 /// Removes everything about a ramdisk.
@@ -275,9 +281,9 @@ impl Ramdisk {
     }
 
     /// Stores a new boot in `info`, after `boots` earlier boots for the same purpose.
-    pub(super) fn begin(info: &mut Map<String, Value>, chance: &Chance, boots: u32) {
+    pub(super) fn begin(info: &mut Map<String, Value>, randomness: &Randomness, boots: u32) {
         forget(info);
-        let (files, token) = chance.split_at(2);
+        let (files, token) = randomness.split_at(2);
         info.insert(TOKEN.to_owned(), Value::from(secret(token)));
         let boot = Boot {
             files_token: secret(files).into(),
@@ -288,7 +294,7 @@ impl Ramdisk {
     }
 
     /// Stores the agent's heartbeat in `info`.
-    pub(super) fn called(info: &mut Map<String, Value>, heartbeat: &Heartbeat) {
+    pub(super) fn record_heartbeat(info: &mut Map<String, Value>, heartbeat: &Heartbeat) {
         info.insert(URL.to_owned(), Value::from(&*heartbeat.url));
         info.insert(VERSION.to_owned(), Value::from(&*heartbeat.version));
         match &heartbeat.certificate {
@@ -298,7 +304,7 @@ impl Ramdisk {
     }
 
     /// Stores in `info` that the agent's steps have been listed.
-    pub(super) fn note_list(&self, info: &mut Map<String, Value>, flow: Flow, version: Json) {
+    pub(super) fn record_list(&self, info: &mut Map<String, Value>, flow: Flow, version: Json) {
         let listed = Some((flow, version));
         let boot = Boot {
             listed,
@@ -318,7 +324,7 @@ impl Ramdisk {
     }
 
     /// Counts in `info` one more step that the agent has run.
-    pub(super) fn note_step(&self, info: &mut Map<String, Value>) {
+    pub(super) fn record_step(&self, info: &mut Map<String, Value>) {
         let boot = Boot {
             steps_run: self.boot.steps_run.saturating_add(1),
             ..self.boot.clone()
@@ -342,7 +348,7 @@ impl Ramdisk {
     ///
     /// # Errors
     /// Ironic's text if the agent does not belong to this boot.
-    pub(super) fn is_news(&self, heartbeat: &Heartbeat) -> Result<bool, &'static str> {
+    pub(super) fn is_changed_by(&self, heartbeat: &Heartbeat) -> Result<bool, &'static str> {
         if !is_same(&heartbeat.token, &self.token) {
             return Err(NO_TOKEN);
         }

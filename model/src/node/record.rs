@@ -375,7 +375,7 @@ impl NodeRecord {
     /// Returns `health`. It is stored in `kept`, where all versions read it.
     #[must_use]
     pub fn health(&self) -> Option<Health> {
-        Health::from_word(self.kept.get("health")?.trim_matches('"'))
+        Health::from_name(self.kept.get("health")?.trim_matches('"'))
     }
 
     /// Whether some work holds the node's lock.

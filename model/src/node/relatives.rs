@@ -109,29 +109,36 @@ impl Relatives {
 
 /// The progress of a power request that was sent to a relative.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Standing {
+pub enum RelativeProgress {
     /// The request has not finished yet.
     Waiting,
     /// The relative has reached the target state.
-    There,
+    Reached,
     /// The request has failed, for this reason.
     Failed(Box<str>),
 }
 
 /// Returns the progress of the request `request_id` at a relative, judging by its record.
 #[must_use]
-pub fn standing(relative: &NodeRecord, asked: &RequestId, request: PowerRequest) -> Standing {
-    if !relative.requests.contains(asked) || relative.is_locked() && !relative.waits_with_lock() {
-        return Standing::Waiting;
+pub fn relative_progress(
+    relative: &NodeRecord,
+    request_id: &RequestId,
+    request: PowerRequest,
+) -> RelativeProgress {
+    if !relative.requests.contains(request_id)
+        || relative.is_locked() && !relative.waits_with_lock()
+    {
+        return RelativeProgress::Waiting;
     }
     // A machine whose reboot failed is on too, so the power state alone does not show success.
     let has_failed = request.is_reboot() && relative.last_error.is_some();
     if relative.power_state == Some(request.target()) && !has_failed {
-        return Standing::There;
+        return RelativeProgress::Reached;
     }
-    let why = relative.last_error.as_deref();
-    Standing::Failed(
-        why.unwrap_or("another request has changed the power state")
+    let reason = relative.last_error.as_deref();
+    RelativeProgress::Failed(
+        reason
+            .unwrap_or("another request has changed the power state")
             .into(),
     )
 }

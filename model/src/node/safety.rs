@@ -65,7 +65,7 @@ pub(super) fn check_not_writing(node: &NodeRecord, caller: Option<Caller>) -> Re
              then end the maintenance of the node",
         ));
     }
-    if caller.is_some() && node.provision_state.is_waiting() && steps::end_later(node).is_some() {
+    if caller.is_some() && node.provision_state.is_waiting() && steps::defer_abort(node).is_some() {
         return Err(refusal(
             node,
             "its deploy agent runs a step that must not be interrupted",
@@ -74,7 +74,7 @@ pub(super) fn check_not_writing(node: &NodeRecord, caller: Option<Caller>) -> Re
     Ok(())
 }
 
-fn refusal(node: &NodeRecord, why: &str) -> Refused {
-    let text = format!("The power of node {} cannot be changed: {why}.", node.id);
+fn refusal(node: &NodeRecord, reason: &str) -> Refused {
+    let text = format!("The power of node {} cannot be changed: {reason}.", node.id);
     Refused::new(409, text)
 }

@@ -4,7 +4,7 @@
 //! A *search* follows every source that the BMC lists. Later rounds read only the sources that had
 //! sensors, and continue the search at those that could not be read.
 
-use super::interface::ReadError;
+use super::interface::CallError;
 use crate::env::Mono;
 use crate::ids::WallMs;
 use crate::machine::{
@@ -27,7 +27,7 @@ const INCOMPLETE_MAX: u8 = 3;
 #[derive(Clone, Debug, Default)]
 struct Round {
     /// When the result of this search expires.
-    until: Mono,
+    expires_at: Mono,
     sources: Vec<SensorSource>,
     /// The number of leading `sources` that an earlier round has searched.
     known: usize,
@@ -84,10 +84,10 @@ impl Readings {
     /// Begins a round, unless one is in progress. If this round is a search, the next search is at
     /// `search_at`.
     pub(super) fn begin(&mut self, now: Mono, search_at: Mono) {
-        self.found.take_if(|found| found.until <= now);
+        self.found.take_if(|found| found.expires_at <= now);
         self.round.get_or_insert_with(|| {
             self.found.clone().unwrap_or_else(|| Round {
-                until: search_at,
+                expires_at: search_at,
                 sources: vec![SensorSource::All],
                 ..Round::default()
             })
@@ -101,17 +101,21 @@ impl Readings {
     }
 
     /// Handles the response for [`Self::source`].
-    pub(super) fn hear(&mut self, wall: WallMs, told: Result<SensorPart, ReadError>) {
+    pub(super) fn handle_response(
+        &mut self,
+        wall: WallMs,
+        response: Result<SensorPart, CallError>,
+    ) {
         let (Some(source), Some(mut round)) = (self.source().cloned(), self.round.take()) else {
             return;
         };
         round.done += 1;
-        if !round.is_search() || told.as_ref().is_ok_and(|part| !part.sensors.is_empty()) {
+        if !round.is_search() || response.as_ref().is_ok_and(|part| !part.sensors.is_empty()) {
             round.useful.push(source);
-        } else if told.is_err() {
+        } else if response.is_err() {
             round.failed.push(source);
         }
-        match told {
+        match response {
             Ok(part) => {
                 round.failures = 0;
                 round.add(part);
@@ -120,8 +124,8 @@ impl Readings {
                 round.failures += match &error {
                     // The BMC did respond. A recorded Cisco C240 returns `null` for twenty drives
                     // in a row.
-                    ReadError::Bmc(BmcError::Garbled { .. } | BmcError::Declined { .. }) => 0,
-                    ReadError::Bmc(BmcError::Silent { .. } | BmcError::Busy { .. }) => 1,
+                    CallError::Bmc(BmcError::Garbled { .. } | BmcError::Declined { .. }) => 0,
+                    CallError::Bmc(BmcError::Silent { .. } | BmcError::Busy { .. }) => 1,
                     _ => FAILURES_MAX,
                 };
                 round.problem = Some(error.to_string().into());
@@ -137,7 +141,7 @@ impl Readings {
     fn end(&mut self, wall: WallMs, mut round: Round) {
         if round.is_search() && round.failures < FAILURES_MAX && !round.useful.is_empty() {
             self.found = Some(Round {
-                until: round.until,
+                expires_at: round.expires_at,
                 known: round.useful.len(),
                 sources: [round.useful, round.failed].concat(),
                 ..Round::default()
@@ -172,7 +176,7 @@ impl Readings {
     pub(super) fn search_again(&mut self) {
         self.found = None;
         if let Some(round) = &mut self.round {
-            round.until = Mono(0);
+            round.expires_at = Mono(0);
         }
     }
 
@@ -245,8 +249,8 @@ mod tests {
                     operation: "",
                     reason: "".into(),
                 };
-                let told = (part != SensorPart::default()).then_some(part);
-                readings.hear(WallMs(0), told.ok_or(error.into()));
+                let response = (part != SensorPart::default()).then_some(part);
+                readings.handle_response(WallMs(0), response.ok_or(error.into()));
                 calls += 1;
             }
             assert_eq!(readings.is_whole(), is_repaired);
@@ -276,13 +280,13 @@ mod tests {
             let mut readings = Readings::default();
             readings.begin(Mono(0), Mono(1));
             let (sensors, more) = (Vec::new(), (0..20).map(SensorSource::Record).collect());
-            readings.hear(WallMs(0), Ok(SensorPart { sensors, more }));
-            let mut asked = 0;
+            readings.handle_response(WallMs(0), Ok(SensorPart { sensors, more }));
+            let mut calls = 0;
             while readings.source().is_some() {
-                readings.hear(WallMs(0), Err(error.clone().into()));
-                asked += 1;
+                readings.handle_response(WallMs(0), Err(error.clone().into()));
+                calls += 1;
             }
-            assert_eq!(asked, wanted);
+            assert_eq!(calls, wanted);
             assert_eq!(readings.report().problem, Some(error.to_string().into()));
         }
     }

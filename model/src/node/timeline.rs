@@ -1,7 +1,7 @@
 //! The most recent actions on a machine and observations of it, which show operators why a node is
 //! waiting.
 
-use super::interface::{Effect, Note};
+use super::interface::{Effect, LogEvent};
 use crate::ids::WallMs;
 use crate::machine::{AgentCall, Call};
 use crate::port::node::{FAILED, PRINTS};
@@ -15,7 +15,7 @@ const SUMMARY_BYTES_MAX: usize = 1500;
 
 /// The number of activities that can be observed at the same time: the console, and two file
 /// downloads.
-const SEEN_TOGETHER: usize = 3;
+const CONCURRENT_SUBJECTS: usize = 3;
 
 /// Timestamped messages, oldest first. They exist only in the memory of the node's owner.
 #[derive(Clone, Debug, Default)]
@@ -23,34 +23,34 @@ pub(super) struct NodeTimeline(VecDeque<(WallMs, Box<str>)>);
 
 impl NodeTimeline {
     /// Adds a message, unless it equals the last one.
-    pub(super) fn add(&mut self, at: WallMs, what: Box<str>) {
-        if self.0.back().is_some_and(|(_, last)| *last == what) {
+    pub(super) fn add(&mut self, at: WallMs, message: Box<str>) {
+        if self.0.back().is_some_and(|(_, last)| *last == message) {
             return;
         }
         if self.0.len() >= ENTRIES_MAX {
             self.0.pop_front();
         }
-        self.0.push_back((at, what));
+        self.0.push_back((at, message));
     }
 
     /// Adds an observation of the form `subject: state`. It replaces a recent entry with the same
     /// subject, so that a slow boot does not push out all other entries.
-    pub(super) fn see(&mut self, at: WallMs, what: Box<str>) {
-        let thing = what.split_once(": ").map(|(thing, _)| thing);
+    pub(super) fn observe(&mut self, at: WallMs, message: Box<str>) {
+        let subject = message.split_once(": ").map(|(thing, _)| thing);
         let is_same = |(_, known): &(WallMs, Box<str>)| {
-            thing.is_some() && known.split_once(": ").map(|(thing, _)| thing) == thing
+            subject.is_some() && known.split_once(": ").map(|(thing, _)| thing) == subject
         };
-        let recent = self.0.len().saturating_sub(SEEN_TOGETHER);
-        if let Some(place) = self.0.iter().skip(recent).position(is_same) {
-            self.0.remove(recent + place);
+        let recent = self.0.len().saturating_sub(CONCURRENT_SUBJECTS);
+        if let Some(index) = self.0.iter().skip(recent).position(is_same) {
+            self.0.remove(recent + index);
         }
-        self.add(at, what);
+        self.add(at, message);
     }
 
     /// Adds entries for the commands, agent calls, state transitions and failures among `effects`.
-    pub(super) fn note(&mut self, at: WallMs, effects: &[Effect]) {
+    pub(super) fn add_effects(&mut self, at: WallMs, effects: &[Effect]) {
         for effect in effects {
-            let what = match effect {
+            let message = match effect {
                 Effect::Call {
                     call: Call::Send { command, .. },
                     ..
@@ -63,11 +63,11 @@ impl NodeTimeline {
                     call: Call::Agent(call),
                     ..
                 } => call.operation().to_owned(),
-                Effect::Note(Note::Moved { to, .. }) => format!("provision state: {to}"),
-                Effect::Note(Note::WorkFailed { error }) => format!("{FAILED}: {error}"),
+                Effect::Log(LogEvent::Moved { to, .. }) => format!("provision state: {to}"),
+                Effect::Log(LogEvent::WorkFailed { error }) => format!("{FAILED}: {error}"),
                 _ => continue,
             };
-            self.add(at, what.into());
+            self.add(at, message.into());
         }
     }
 
@@ -75,21 +75,22 @@ impl NodeTimeline {
     pub(super) fn last(&self, now: WallMs) -> String {
         self.0.back().map_or_else(
             || "no activity from the machine".to_owned(),
-            |(at, what)| format!("{what}, {} s ago", now.0.saturating_sub(at.0) / 1000),
+            |(at, message)| format!("{message}, {} s ago", now.0.saturating_sub(at.0) / 1000),
         )
     }
 
     /// Summarizes the entries from `since` on; `None` if there are none.
     pub(super) fn summary(&self, since: WallMs) -> Option<Box<str>> {
-        let is_told_elsewhere = |what: &str| {
-            let kind = what.split_once(": ").map(|(kind, _)| kind);
+        let is_reported_elsewhere = |message: &str| {
+            let kind = message.split_once(": ").map(|(kind, _)| kind);
             kind.is_some_and(|kind| ["provision state", FAILED, PRINTS].contains(&kind))
         };
         let entries = self
             .0
             .iter()
-            .filter(|(at, what)| *at >= since && !is_told_elsewhere(what));
-        let parts = entries.map(|(at, what)| format!("{} s: {what}", (at.0 - since.0) / 1000));
+            .filter(|(at, message)| *at >= since && !is_reported_elsewhere(message));
+        let parts =
+            entries.map(|(at, message)| format!("{} s: {message}", (at.0 - since.0) / 1000));
         let mut summary = parts.collect::<Vec<_>>().join("; ");
         while summary.len() > SUMMARY_BYTES_MAX {
             summary.pop();
@@ -128,13 +129,13 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_on_takes_one_line() {
+    fn repeated_observations_of_one_subject_take_one_entry() {
         let mut timeline = NodeTimeline::default();
         timeline.add(WallMs(0), "sent to the BMC: power on".into());
         for step in 1..=100_u64 {
             let at = WallMs(step * 1000);
-            timeline.see(at, format!("fetched the ramdisk: {step} %").into());
-            timeline.see(at, format!("the machine prints: line {step}").into());
+            timeline.observe(at, format!("fetched the ramdisk: {step} %").into());
+            timeline.observe(at, format!("the machine prints: line {step}").into());
         }
         let entries = timeline.entries();
         let all: Vec<&str> = entries.iter().map(|(_, what)| &**what).collect();

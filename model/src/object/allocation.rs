@@ -36,7 +36,7 @@ pub struct Allocate {
 
 /// The criteria that a node must meet for an allocation.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Wish {
+pub struct AllocationCriteria {
     /// `resource_class`
     pub resource_class: Option<Box<str>>,
     /// `traits`
@@ -47,7 +47,7 @@ pub struct Wish {
     pub owner: Option<Box<str>>,
 }
 
-impl Wish {
+impl AllocationCriteria {
     /// Parses the criteria from an allocation's body.
     #[must_use]
     pub fn of(body: &Map<String, Value>) -> Self {
@@ -100,15 +100,19 @@ pub(crate) struct Decided {
 }
 
 /// Decides an allocation.
-pub(crate) fn decide(state: &ClusterState, wish: Allocate, at: WallMs) -> Result<Decided, Refusal> {
-    let mut object = wish.object;
+pub(crate) fn decide(
+    state: &ClusterState,
+    request: Allocate,
+    at: WallMs,
+) -> Result<Decided, Refusal> {
+    let mut object = request.object;
     let mut body = object.body.to_map();
-    let wanted = Wish::of(&body);
-    let found = match wish.backfill {
+    let wanted = AllocationCriteria::of(&body);
+    let found = match request.backfill {
         Some(node) => backfill(state, node, object.id),
-        None if wish.choices.is_empty() => Err(wish.failure.into_string()),
+        None if request.choices.is_empty() => Err(request.failure.into_string()),
         None => {
-            let first = wish
+            let first = request
                 .choices
                 .iter()
                 .filter_map(|id| state.node(*id))
@@ -124,7 +128,7 @@ pub(crate) fn decide(state: &ClusterState, wish: Allocate, at: WallMs) -> Result
             let mut node = NodeRecord::clone(found);
             node.allocation_uuid = Some(object.id);
             node.instance_uuid = Some(object.id);
-            if wish.backfill.is_none() || !wanted.traits.is_empty() {
+            if request.backfill.is_none() || !wanted.traits.is_empty() {
                 let mut info = node.instance_info.to_map();
                 info.insert("traits".to_owned(), Value::from(names(&wanted.traits)));
                 node.instance_info = Json::from_map(&info);
@@ -157,7 +161,7 @@ fn backfill(
     id: NodeId,
     allocation: Uuid,
 ) -> Result<&Arc<NodeRecord>, String> {
-    let failed = |why: &str| format!("Cannot backfill an allocation for node {id}: {why}");
+    let failed = |reason: &str| format!("Cannot backfill an allocation for node {id}: {reason}");
     let node = state
         .node(id)
         .ok_or_else(|| failed("the node could not be found."))?;

@@ -1,6 +1,6 @@
 //! Node history: rows made by the entries that changed the node.
 
-use super::{Kind, Object, SERIAL_BITS, made_id};
+use super::{Kind, Object, SERIAL_BITS, derived_id};
 use crate::ids::WallMs;
 use crate::json::Json;
 use crate::machine::Health;
@@ -144,7 +144,7 @@ fn row(
     severity: &str,
     event: &str,
 ) -> Object {
-    let mut row = Object::new(Kind::History, made_id(new.id, serial), at);
+    let mut row = Object::new(Kind::History, derived_id(new.id, serial), at);
     row.serial = serial;
     row.node = Some(new.id);
     let since = old.provision_updated_at.unwrap_or(old.created_at);

@@ -249,7 +249,7 @@ pub(crate) enum Key {
 
 /// Derives a deterministic UUID from the node's UUID and the object's serial, which is unique
 /// within its kind.
-pub(crate) fn made_id(node: NodeId, serial: u64) -> Uuid {
+pub(crate) fn derived_id(node: NodeId, serial: u64) -> Uuid {
     /// Odd, with bits all over (2^64 divided by the golden ratio), so that neighbours differ
     /// everywhere.
     const MIX: u128 = 0x9e37_79b9_7f4a_7c15_9e37_79b9_7f4a_7c15;

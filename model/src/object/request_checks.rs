@@ -18,7 +18,7 @@ use uuid::Uuid;
 ///
 /// # Errors
 /// Ironic's status and text.
-pub fn check_wish(state: &ClusterState, command: &Command) -> Result<(), Refused> {
+pub fn check_command(state: &ClusterState, command: &Command) -> Result<(), Refused> {
     match command {
         Command::NodeEdit(edit) => check_owner(state, edit),
         Command::Object(ObjectCommand::Create(new)) => check_network(state, None, new),

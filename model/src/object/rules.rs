@@ -20,7 +20,11 @@ fn rule(status: u16, text: String) -> Refusal {
 /// Whether a new object may enter the state.
 pub(crate) fn check_create(state: &ClusterState, object: &Object) -> Result<(), Refusal> {
     if state.objects().get(object.kind, object.id).is_some() {
-        let text = format!("{} with UUID {} already exists.", a(object.kind), object.id);
+        let text = format!(
+            "{} with UUID {} already exists.",
+            with_article(object.kind),
+            object.id
+        );
         return Err(rule(409, text));
     }
     if let Some(node) = object.node {
@@ -194,7 +198,7 @@ fn check_common(state: &ClusterState, object: &Object) -> Result<(), Refusal> {
 }
 
 /// A noun with its article.
-fn a(kind: Kind) -> String {
+fn with_article(kind: Kind) -> String {
     let article = if matches!(kind, Kind::Allocation | Kind::InspectionRule) {
         "An"
     } else {
@@ -204,7 +208,7 @@ fn a(kind: Kind) -> String {
 }
 
 fn duplicate(kind: Kind, key: &Key) -> String {
-    let a = a(kind);
+    let a = with_article(kind);
     match key {
         Key::Name(name) => format!("{a} with name {name} already exists."),
         Key::Address(address) => format!("{a} with MAC address {address} already exists."),

@@ -1,7 +1,7 @@
 //! Rules of objects, through `apply`.
 
 use super::allocation::Allocate;
-use super::vif::{places, vif_of};
+use super::vif::{ports_and_groups, vif_of};
 use super::{Kind, Object, ObjectCommand, history};
 use crate::apply::apply;
 use crate::command::{
@@ -253,8 +253,8 @@ fn allocate(n: u128, body: &str, choices: Vec<NodeId>, backfill: Option<NodeId>)
 fn an_allocation_takes_the_first_that_still_fits_and_frees_it_again() {
     let mut world = World::new();
     let nodes = [world.node(1, available), world.node(2, available)];
-    let wish = r#"{"resource_class":"gold","traits":["CUSTOM_A"]}"#;
-    world.done(allocate(20, wish, nodes.to_vec(), None));
+    let body = r#"{"resource_class":"gold","traits":["CUSTOM_A"]}"#;
+    world.done(allocate(20, body, nodes.to_vec(), None));
     assert_eq!(world.record(nodes[0]).instance_uuid, Some(id(20)));
     assert_eq!(world.record(nodes[0]).allocation_uuid, Some(id(20)));
     assert!(
@@ -264,11 +264,11 @@ fn an_allocation_takes_the_first_that_still_fits_and_frees_it_again() {
             .as_str()
             .contains("CUSTOM_A")
     );
-    world.done(allocate(21, wish, nodes.to_vec(), None));
+    world.done(allocate(21, body, nodes.to_vec(), None));
     assert_eq!(world.record(nodes[1]).allocation_uuid, Some(id(21)));
-    let late = world.run(allocate(22, wish, nodes.to_vec(), None));
+    let late = world.run(allocate(22, body, nodes.to_vec(), None));
     assert!(matches!(late, Reply::Refused(Refusal::Moved { .. })));
-    world.done(allocate(23, wish, Vec::new(), None));
+    world.done(allocate(23, body, Vec::new(), None));
     let failed = world
         .state
         .objects()
@@ -373,7 +373,7 @@ fn an_instance_that_goes_takes_its_vifs_along() {
     world.done(create(object(Kind::Port, 10, Some(node), used)));
     world.done(create(object(Kind::Portgroup, 11, Some(node), used)));
     let vifs = |world: &World| {
-        let used = places(&world.state, node).filter_map(|port| vif_of(port));
+        let used = ports_and_groups(&world.state, node).filter_map(|port| vif_of(port));
         used.count()
     };
     world.act(node, vec![NodeChange::ForgetInstance]);

@@ -40,7 +40,7 @@ pub fn with_vif(port: &Object, vif: Option<&str>) -> Object {
 }
 
 /// Returns the objects that a VIF of this node can attach to: its ports, then its port groups.
-pub fn places(state: &ClusterState, node: NodeId) -> impl Iterator<Item = &Arc<Object>> {
+pub fn ports_and_groups(state: &ClusterState, node: NodeId) -> impl Iterator<Item = &Arc<Object>> {
     let objects = state.objects();
     let ports = objects.of_node(node, Kind::Port, None);
     ports.chain(objects.of_node(node, Kind::Portgroup, None))

@@ -110,7 +110,7 @@ pub fn check(state: &ClusterState, node: &NodeRecord, provided: Provided) -> Res
         .into_iter()
         .find(|target| target.index == 0);
     let has_image = node.instance_info.to_map().contains_key("image_source");
-    let why = match (first, boots_from_volume(node)) {
+    let reason = match (first, boots_from_volume(node)) {
         (Some(_), false) if !has_image && &*node.interfaces.deploy == "direct" => {
             "set its boot_interface to ipxe".to_owned()
         }
@@ -127,13 +127,13 @@ pub fn check(state: &ClusterState, node: &NodeRecord, provided: Provided) -> Res
         _ if provided.has_volumes(node) => return Ok(()),
         (Some(first), true) => match Iscsi::read(first.properties.expose()) {
             Ok(_) => return Ok(()),
-            Err(why) if &*node.interfaces.storage == "cinder" => {
-                format!("{why}, and baton has no credentials in [cinder]")
+            Err(reason) if &*node.interfaces.storage == "cinder" => {
+                format!("{reason}, and baton has no credentials in [cinder]")
             }
-            Err(why) => why,
+            Err(reason) => reason,
         },
     };
-    Err(format!("Node {id} cannot boot from its volume: {why}."))
+    Err(format!("Node {id} cannot boot from its volume: {reason}."))
 }
 
 /// The iSCSI connection data of a volume.

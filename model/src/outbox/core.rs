@@ -2,11 +2,11 @@
 //! proposals.
 
 use super::stage::{Pending, Stage, Stages};
-use super::{NAMED_MAX, OutboxSettings, OutboxStats, Part, Seen, Told};
+use super::{Delivery, EventDuty, EventView, NAMED_MAX, OutboxSettings, OutboxStats};
 use crate::command::{EventDone, EventOutcome};
 use crate::env::Mono;
 use crate::node::power::PowerState;
-use crate::port::compute::{ComputeError, ItemResult, PowerUpdate, ServerPower, Trouble};
+use crate::port::compute::{ComputeError, ItemResult, PowerUpdate, ServerPower, UnavailableCause};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use uuid::Uuid;
@@ -19,7 +19,7 @@ const UNKNOWN_TRIES_MAX: u32 = 5;
 const STRIKES_MAX: u32 = 20;
 /// Inconclusive read-backs (a task is running, or no response) after which the 200 is trusted: 20
 /// minutes at the longest backoff.
-const VAIN_CHECKS_MAX: u32 = 20;
+const INCONCLUSIVE_CHECKS_MAX: u32 = 20;
 /// Limit of servers per read-back. Each needs its own GET request.
 const CHECK_MAX: usize = 20;
 /// Longest `Retry-After` that is obeyed, so that a wrong value cannot block a conductor's events
@@ -34,7 +34,7 @@ const WITHHELD_PAUSE: Duration = Duration::from_millis(250);
 /// One request to the compute service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// Identifies the request in [`Outbox::answered`].
+    /// Identifies the request in [`Outbox::handle_response`].
     pub id: u64,
     /// The events to send.
     pub events: Vec<PowerUpdate>,
@@ -60,12 +60,12 @@ struct Request {
 /// state of such an instance has to wait, or the older one could overtake it. The size is bounded
 /// by the events of requests that failed within the waiting time.
 #[derive(Clone, Debug, Default)]
-struct Doubts {
+struct InDoubtUpdates {
     until: BTreeMap<Uuid, (PowerState, Mono)>,
     order: VecDeque<(Mono, Uuid)>,
 }
 
-impl Doubts {
+impl InDoubtUpdates {
     fn add(&mut self, update: PowerUpdate, until: Mono) {
         self.until.insert(update.instance, (update.state, until));
         self.order.push_back((until, update.instance));
@@ -102,7 +102,7 @@ pub struct Outbox {
     stages: Stages,
     suspects: VecDeque<Vec<(Uuid, u64)>>,
     requests: BTreeMap<u64, Request>,
-    doubts: Doubts,
+    in_doubt: InDoubtUpdates,
     checking: Option<Vec<(Uuid, u64)>>,
     /// When a claim was last proposed for each instance. A claimed event has to wait for the
     /// previous sender's request. A claim older than that waiting time has failed.
@@ -127,7 +127,7 @@ impl Outbox {
             stages: Stages::default(),
             suspects: VecDeque::new(),
             requests: BTreeMap::new(),
-            doubts: Doubts::default(),
+            in_doubt: InDoubtUpdates::default(),
             checking: None,
             claimed: BTreeMap::new(),
             releasing: BTreeSet::new(),
@@ -156,12 +156,12 @@ impl Outbox {
     // --- Changes of the replicated state ---
 
     /// Updates the event of `instance` from the replicated state; `None` if no event is waiting.
-    pub fn update(&mut self, now: Mono, instance: Uuid, seen: Option<Seen<'_>>) {
+    pub fn update(&mut self, now: Mono, instance: Uuid, seen: Option<EventView<'_>>) {
         let known = self.stages.get(instance).copied();
-        let Some(Seen { event, part }) = seen else {
+        let Some(EventView { event, duty: part }) = seen else {
             if let Some(known) = known {
                 let settled = Pending {
-                    part: Part::Elsewhere,
+                    duty: EventDuty::Elsewhere,
                     seq: NO_EVENT,
                     ..known
                 };
@@ -169,7 +169,7 @@ impl Outbox {
                 self.stages.put(if known.is_busy() {
                     settled
                 } else {
-                    settled.rest(now)
+                    settled.requeued(now)
                 });
             }
             return;
@@ -178,27 +178,27 @@ impl Outbox {
             instance,
             state: event.state,
         };
-        let doubt = self.doubts.hold(update);
+        let doubt = self.in_doubt.hold(update);
         let fresh = Pending {
             update,
             seq: event.seq,
             known_since: now,
-            part,
+            duty: part,
             held_until: doubt,
-            patience_until: now + self.settings.handover_wait,
+            handover_deadline: now + self.settings.handover_wait,
             attempts: 0,
             strikes: 0,
             seen_successes: None,
             repeats: 0,
-            vain_checks: 0,
+            inconclusive_checks: 0,
             stage: Stage::Ready,
         };
-        let mine = matches!(part, Part::Send | Part::HandOver);
+        let mine = matches!(part, EventDuty::Send | EventDuty::HandOver);
         // An event that the previous sender released can be sent at once; a claimed one may still
         // be in flight.
         let wait = self.settings.handover_wait;
         let claim = match self.claimed.get(&instance) {
-            Some(asked) if mine && now.since(*asked) < wait => now + wait,
+            Some(claimed_at) if mine && now.since(*claimed_at) < wait => now + wait,
             Some(_) | None => Mono(0),
         };
         if mine {
@@ -210,37 +210,37 @@ impl Outbox {
                 held_until,
                 ..fresh
             };
-            self.stages.put(fresh.rest(now));
+            self.stages.put(fresh.requeued(now));
             return;
         };
         let is_same = known.seq == event.seq;
         let current = if is_same { known } else { fresh };
         let next = Pending {
-            part,
+            duty: part,
             held_until: known.held_until.max(doubt).max(claim),
-            patience_until: if known.part == part {
-                known.patience_until
+            handover_deadline: if known.duty == part {
+                known.handover_deadline
             } else {
-                fresh.patience_until
+                fresh.handover_deadline
             },
             stage: known.stage,
             ..current
         };
         let settled = matches!(known.stage, Stage::Finished(_));
         let is_leaving = known.stage == Stage::Leaving;
-        let goes_on = part == Part::Send && known.part == Part::Send && !is_leaving;
+        let goes_on = part == EventDuty::Send && known.duty == EventDuty::Send && !is_leaving;
         let keeps = known.is_busy() || (is_same && (goes_on || settled));
         let leaves = is_leaving && self.releasing.contains(&(instance, event.seq));
         self.stages.put(if keeps {
             next
-        } else if leaves && part == Part::Send {
+        } else if leaves && part == EventDuty::Send {
             // The node is ours again, but the proposed release may still be applied.
             Pending {
                 stage: Stage::Leaving,
                 ..next
             }
         } else {
-            next.rest(now)
+            next.requeued(now)
         });
     }
 
@@ -267,9 +267,9 @@ impl Outbox {
     /// [`Outbox::released`].
     #[must_use]
     pub fn releases(&mut self, now: Mono) -> Vec<(Uuid, u64)> {
-        self.doubts.prune(now);
+        self.in_doubt.prune(now);
         let is_free = |pending: &&Pending| {
-            pending.held_until <= now && !self.doubts.until.contains_key(&pending.update.instance)
+            pending.held_until <= now && !self.in_doubt.until.contains_key(&pending.update.instance)
         };
         let leaving = self.stages.leaving.iter();
         let leaving = leaving.filter_map(|instance| self.stages.get(*instance));
@@ -309,7 +309,7 @@ impl Outbox {
                 instance: *instance,
                 seq: pending.seq,
                 outcome,
-                in_doubt: self.doubts.until.contains_key(instance),
+                in_doubt: self.in_doubt.until.contains_key(instance),
             })
         };
         finished.filter_map(done).collect()
@@ -318,11 +318,11 @@ impl Outbox {
     // ---
     // Requests ---------------------------------------------------------------------------------
 
-    /// Returns the next request, if one is due. Pass its result to [`Outbox::answered`].
+    /// Returns the next request, if one is due. Pass its result to [`Outbox::handle_response`].
     pub fn next_batch(&mut self, now: Mono) -> Option<Batch> {
         self.promote(now);
-        self.doubts.prune(now);
-        if self.requests.len() >= self.lanes() || now < self.pause_until {
+        self.in_doubt.prune(now);
+        if self.requests.len() >= self.max_in_flight() || now < self.pause_until {
             return None;
         }
         if !self.has_suspect_request() {
@@ -353,7 +353,7 @@ impl Outbox {
 
     /// Returns the limit of concurrent requests. After a failure it is one, a probe of whether Nova
     /// is back.
-    const fn lanes(&self) -> usize {
+    const fn max_in_flight(&self) -> usize {
         if self.failures > 0 {
             1
         } else {
@@ -373,7 +373,7 @@ impl Outbox {
             let Some(pending) = self.stages.get(instance).copied() else {
                 break;
             };
-            let mut next = pending.rest(now);
+            let mut next = pending.requeued(now);
             if pending.seen_successes.is_some() && next.stage == Stage::Ready {
                 next.stage = Stage::Suspect;
                 self.suspects.push_back(vec![(instance, pending.seq)]);
@@ -411,12 +411,12 @@ impl Outbox {
     }
 
     /// Handles the result of a request. `jitter` is a random number for the backoff.
-    pub fn answered(
+    pub fn handle_response(
         &mut self,
         now: Mono,
         id: u64,
         result: &Result<Vec<ItemResult>, ComputeError>,
-        spread: u64,
+        jitter: u64,
     ) {
         let Some(request) = self.requests.remove(&id) else {
             return;
@@ -428,7 +428,7 @@ impl Outbox {
                 self.successes += 1;
                 self.stats.last_error = None;
                 for ((instance, seq), result) in request.sent.into_iter().zip(results) {
-                    self.settle(now, instance, seq, *result, spread);
+                    self.settle(now, instance, seq, *result, jitter);
                 }
             }
             Ok(results) => {
@@ -438,47 +438,56 @@ impl Outbox {
                     request.sent.len()
                 );
                 self.count("garbled", request.sent.len());
-                self.doubt(now, &request);
-                self.fail(now, &request, text.into(), None, spread);
-                self.again(now, request.sent);
+                self.mark_in_doubt(now, &request);
+                self.fail(now, &request, text.into(), None, jitter);
+                self.requeue(now, request.sent);
             }
             Err(ComputeError::Withheld) => {
                 self.count("withheld", request.sent.len());
                 self.pause_until = self.pause_until.max(now + WITHHELD_PAUSE);
-                self.again(now, request.sent);
+                self.requeue(now, request.sent);
             }
             Err(error @ ComputeError::Batch { code, .. }) => {
                 self.count(&error.label(), request.sent.len());
                 self.stats.last_error = Some(error.to_string().into());
-                self.split(now, *code, request, spread);
+                self.split(now, *code, request, jitter);
             }
             Err(error) => {
-                let mut asked = None;
+                let mut requested_delay = None;
                 if let ComputeError::Unavailable {
-                    trouble,
+                    cause: trouble,
                     retry_after,
                     ..
                 } = error
                 {
-                    asked = *retry_after;
-                    if *trouble != Trouble::Unreachable && *trouble != Trouble::Identity {
-                        self.doubt(now, &request);
+                    requested_delay = *retry_after;
+                    if *trouble != UnavailableCause::Unreachable
+                        && *trouble != UnavailableCause::Identity
+                    {
+                        self.mark_in_doubt(now, &request);
                     }
                 }
                 self.count(&error.label(), request.sent.len());
-                self.fail(now, &request, error.to_string().into(), asked, spread);
-                self.again(now, request.sent);
+                self.fail(
+                    now,
+                    &request,
+                    error.to_string().into(),
+                    requested_delay,
+                    jitter,
+                );
+                self.requeue(now, request.sent);
             }
         }
     }
 
     /// Marks the events of a request as in doubt: Nova may have received them, and may still be
     /// processing them.
-    fn doubt(&mut self, now: Mono, request: &Request) {
+    fn mark_in_doubt(&mut self, now: Mono, request: &Request) {
         for update in &request.events {
-            self.doubts.add(*update, now + self.settings.handover_wait);
+            self.in_doubt
+                .add(*update, now + self.settings.handover_wait);
             if let Some(pending) = self.stages.get(update.instance).copied() {
-                let held_until = pending.held_until.max(self.doubts.hold(pending.update));
+                let held_until = pending.held_until.max(self.in_doubt.hold(pending.update));
                 self.stages.put(Pending {
                     held_until,
                     ..pending
@@ -497,27 +506,27 @@ impl Outbox {
         now: Mono,
         request: &Request,
         error: Box<str>,
-        asked: Option<Duration>,
-        spread: u64,
+        requested_delay: Option<Duration>,
+        jitter: u64,
     ) {
         self.stats.failed += request.sent.len() as u64;
         self.stats.last_error = Some(error);
         // Requests that were already in flight at the first failure do not increase the backoff.
         if self.failures == 0 || request.begun >= self.failed_at {
-            let pause = self.pause(self.failures, spread);
+            let pause = self.backoff(self.failures, jitter);
             self.failures = self.failures.saturating_add(1);
             self.failed_at = now;
             self.pause_until = self.pause_until.max(now + pause);
         }
-        let asked = asked.unwrap_or_default().min(RETRY_AFTER_MAX);
-        self.pause_until = self.pause_until.max(now + asked);
+        let requested_delay = requested_delay.unwrap_or_default().min(RETRY_AFTER_MAX);
+        self.pause_until = self.pause_until.max(now + requested_delay);
     }
 
-    fn again(&mut self, now: Mono, sent: Vec<(Uuid, u64)>) {
+    fn requeue(&mut self, now: Mono, sent: Vec<(Uuid, u64)>) {
         for (instance, _) in sent {
             if let Some(pending) = self.stages.get(instance).copied() {
                 let alone = pending.seen_successes.is_some();
-                let mut next = pending.rest(now);
+                let mut next = pending.requeued(now);
                 if alone && next.stage == Stage::Ready {
                     next.stage = Stage::Suspect;
                     self.suspects.push_back(vec![(instance, next.seq)]);
@@ -529,22 +538,22 @@ impl Outbox {
 
     /// Bisects a request that failed as a whole, perhaps because of one event, down to single
     /// events. An event that fails alone is given up only if others succeed meanwhile.
-    fn split(&mut self, now: Mono, code: u16, request: Request, spread: u64) {
+    fn split(&mut self, now: Mono, code: u16, request: Request, jitter: u64) {
         let size = request.sent.len();
         if code == 413 && size > 1 {
             self.stats.failed += size as u64;
             self.batch_cap = self.batch_cap.min(size / 2).max(1);
-            self.again(now, request.sent);
+            self.requeue(now, request.sent);
             return;
         }
         if matches!(code, 404 | 500) && size > 1 {
             let error = self.stats.last_error.take().unwrap_or_default();
-            self.fail(now, &request, error, None, spread);
+            self.fail(now, &request, error, None, jitter);
         } else {
             self.stats.failed += size as u64;
         }
         if let [(instance, seq)] = request.sent[..] {
-            self.strike(now, instance, seq, code, spread);
+            self.strike(now, instance, seq, code, jitter);
             return;
         }
         for half in request.sent.chunks(size.div_ceil(2)) {
@@ -553,7 +562,7 @@ impl Outbox {
                 let Some(pending) = self.stages.get(*instance).copied() else {
                     continue;
                 };
-                let mut next = pending.rest(now);
+                let mut next = pending.requeued(now);
                 if next.seq == *seq && next.stage == Stage::Ready {
                     next.stage = Stage::Suspect;
                     group.push((*instance, *seq));
@@ -564,12 +573,12 @@ impl Outbox {
         }
     }
 
-    fn strike(&mut self, now: Mono, instance: Uuid, seq: u64, code: u16, spread: u64) {
+    fn strike(&mut self, now: Mono, instance: Uuid, seq: u64, code: u16, jitter: u64) {
         let Some(mut pending) = self.stages.get(instance).copied() else {
             return;
         };
         if pending.seq != seq {
-            self.stages.put(pending.rest(now));
+            self.stages.put(pending.requeued(now));
             return;
         }
         if pending
@@ -588,7 +597,7 @@ impl Outbox {
             self.stats.rejected += 1;
             Stage::Finished(EventOutcome::Rejected(code))
         } else {
-            let at = now + self.pause(pending.attempts, spread);
+            let at = now + self.backoff(pending.attempts, jitter);
             Stage::Later(at.max(pending.held_until))
         };
         pending.attempts = pending.attempts.saturating_add(1);
@@ -596,7 +605,7 @@ impl Outbox {
     }
 
     /// Handles Nova's result code for one event.
-    fn settle(&mut self, now: Mono, instance: Uuid, seq: u64, result: ItemResult, spread: u64) {
+    fn settle(&mut self, now: Mono, instance: Uuid, seq: u64, result: ItemResult, jitter: u64) {
         let ItemResult(code) = result;
         let is_taken = (200..300).contains(&code);
         self.count(&code.to_string(), 1);
@@ -609,7 +618,7 @@ impl Outbox {
             return;
         };
         if pending.seq != seq {
-            self.stages.put(pending.rest(now));
+            self.stages.put(pending.requeued(now));
             return;
         }
         let tries_max = match code {
@@ -619,13 +628,13 @@ impl Outbox {
         };
         pending.stage = match self.settings.read_back {
             Some(delay) if is_taken => Stage::Check(now + delay),
-            None if is_taken => Stage::Finished(EventOutcome::Told(Told::Accepted)),
+            None if is_taken => Stage::Finished(EventOutcome::Told(Delivery::Accepted)),
             Some(_) | None if pending.attempts.saturating_add(1) >= tries_max => {
                 self.stats.rejected += 1;
                 Stage::Finished(EventOutcome::Rejected(code))
             }
             Some(_) | None => {
-                let pause = self.pause(pending.attempts, spread);
+                let pause = self.backoff(pending.attempts, jitter);
                 pending.attempts = pending.attempts.saturating_add(1);
                 Stage::Later(now + pause)
             }
@@ -648,17 +657,17 @@ impl Outbox {
         if servers.is_empty() {
             return None;
         }
-        let mut asked = Vec::with_capacity(servers.len());
+        let mut checked = Vec::with_capacity(servers.len());
         for instance in &servers {
             if let Some(pending) = self.stages.get(*instance).copied() {
-                asked.push((*instance, pending.seq));
+                checked.push((*instance, pending.seq));
                 self.stages.put(Pending {
                     stage: Stage::Checking,
                     ..pending
                 });
             }
         }
-        self.checking = Some(asked);
+        self.checking = Some(checked);
         Some(ReadBack { servers })
     }
 
@@ -667,48 +676,48 @@ impl Outbox {
         &mut self,
         now: Mono,
         result: &Result<Vec<ServerPower>, ComputeError>,
-        spread: u64,
+        jitter: u64,
     ) {
-        let asked = self.checking.take().unwrap_or_default();
-        let answers = match result {
-            Ok(answers) if answers.len() == asked.len() => Some(answers),
+        let checked = self.checking.take().unwrap_or_default();
+        let responses = match result {
+            Ok(responses) if responses.len() == checked.len() => Some(responses),
             Ok(_) => None,
             Err(error) => {
                 self.stats.last_error = Some(error.to_string().into());
                 None
             }
         };
-        for (at, (instance, seq)) in asked.into_iter().enumerate() {
+        for (at, (instance, seq)) in checked.into_iter().enumerate() {
             let Some(mut pending) = self.stages.get(instance).copied() else {
                 continue;
             };
-            if pending.seq != seq || pending.part != Part::Send {
-                self.stages.put(pending.rest(now));
+            if pending.seq != seq || pending.duty != EventDuty::Send {
+                self.stages.put(pending.requeued(now));
                 continue;
             }
-            let answer = answers.and_then(|answers| answers.get(at));
-            pending.stage = self.judge(now, &mut pending, answer, spread);
+            let answer = responses.and_then(|answers| answers.get(at));
+            pending.stage = self.stage_after_check(now, &mut pending, answer, jitter);
             self.stages.put(pending);
         }
     }
 
-    fn judge(
+    fn stage_after_check(
         &mut self,
         now: Mono,
         pending: &mut Pending,
         answer: Option<&ServerPower>,
-        spread: u64,
+        jitter: u64,
     ) -> Stage {
-        let told = |how| Stage::Finished(EventOutcome::Told(how));
+        let delivered = |how| Stage::Finished(EventOutcome::Told(how));
         match answer {
-            Some(ServerPower::Gone) => told(Told::Accepted),
+            Some(ServerPower::Gone) => delivered(Delivery::Accepted),
             Some(ServerPower::Known { state, .. }) if *state == Some(pending.update.state) => {
-                told(Told::Confirmed)
+                delivered(Delivery::Confirmed)
             }
             Some(ServerPower::Known { busy: false, .. })
                 if pending.repeats >= self.settings.repeats_max =>
             {
-                told(Told::Unconfirmed)
+                delivered(Delivery::Unconfirmed)
             }
             Some(ServerPower::Known { busy: false, .. }) => {
                 pending.repeats += 1;
@@ -717,31 +726,30 @@ impl Outbox {
             }
             // While a task runs the service would drop the event again.
             Some(ServerPower::Known { busy: true, .. }) | None => {
-                pending.vain_checks += 1;
-                if pending.vain_checks >= VAIN_CHECKS_MAX {
-                    return told(if answer.is_some() {
-                        Told::Unconfirmed
+                pending.inconclusive_checks += 1;
+                if pending.inconclusive_checks >= INCONCLUSIVE_CHECKS_MAX {
+                    return delivered(if answer.is_some() {
+                        Delivery::Unconfirmed
                     } else {
-                        Told::Accepted
+                        Delivery::Accepted
                     });
                 }
-                Stage::Check(now + self.pause(pending.vain_checks, spread))
+                Stage::Check(now + self.backoff(pending.inconclusive_checks, jitter))
             }
         }
     }
 
-    // --- Time and
-    // statistics ----------------------------------------------------------------------
+    // --- Time and statistics ---------------------------------------------------------------------
 
     /// Returns the exponential backoff, with jitter between half and all of it.
-    fn pause(&self, failures: u32, spread: u64) -> Duration {
+    fn backoff(&self, failures: u32, jitter: u64) -> Duration {
         let doubled = self
             .settings
             .backoff_min
             .saturating_mul(1 << failures.min(16));
         let millis = u64::try_from(doubled.min(self.settings.backoff_max).as_millis());
         let half = millis.unwrap_or(u64::MAX) / 2;
-        Duration::from_millis(half + spread % half.max(1))
+        Duration::from_millis(half + jitter % half.max(1))
     }
 
     /// Returns when the next timer is due; `None` if only a log entry or a response can cause
@@ -759,7 +767,7 @@ impl Outbox {
         let checks = self.stages.checks.first().map(|(at, _)| *at);
         let sends = [ripe, suspects, later].into_iter().flatten().min();
         // At the limit of concurrent requests, the next response triggers the wake-up.
-        let sends = sends.filter(|_| self.requests.len() < self.lanes());
+        let sends = sends.filter(|_| self.requests.len() < self.max_in_flight());
         let next = [sends, checks.filter(|_| self.checking.is_none())];
         let next = next.into_iter().flatten().min()?;
         Some(next.max(self.pause_until))

@@ -2,10 +2,10 @@
 //!
 //! Nova periodically compares its records with the machines and enforces its own state. Between a
 //! power change and its event, that would undo the change, so Nova is shown the previous state
-//! until then ([`believed`]). Every conductor also records when it applied an undelivered change,
-//! and refuses Nova's contradicting requests for a bounded time, measured on its own clock from
-//! that moment. Changes that Nova expects do not count ([`is_expected`]): a user may stop a server
-//! as soon as it is deployed.
+//! until then ([`state_shown_to_nova`]). Every conductor also records when it applied an
+//! undelivered change, and refuses Nova's contradicting requests for a bounded time, measured on
+//! its own clock from that moment. Changes that Nova expects do not count ([`is_expected`]): a user
+//! may stop a server as soon as it is deployed.
 
 use crate::env::Mono;
 use crate::node::power::{PowerCause, PowerRequest, PowerState};
@@ -37,10 +37,10 @@ pub fn is_expected(state: &ClusterState, event: &OutboxEvent) -> bool {
 /// (`compute/manager.py`, `_sync_instance_power_state` and
 /// `_is_state_valid_for_power_update_event`).
 #[must_use]
-pub fn believed(state: &ClusterState, event: &OutboxEvent) -> Option<PowerState> {
-    let is_news =
+pub fn state_shown_to_nova(state: &ClusterState, event: &OutboxEvent) -> Option<PowerState> {
+    let is_unexpected =
         event.is_waiting() && event.cause != PowerCause::Compute && !is_expected(state, event);
-    event.before.filter(|_| is_news)
+    event.before.filter(|_| is_unexpected)
 }
 
 /// A power change that Nova has not processed yet, and that its request contradicts.
@@ -55,7 +55,7 @@ pub struct Contradiction {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Noted {
+struct TrackedChange {
     seq: u64,
     state: PowerState,
     cause: PowerCause,
@@ -66,7 +66,7 @@ struct Noted {
 /// Tracks each undelivered power event, until [`SETTLING`] after its acknowledgement.
 #[derive(Clone, Debug, Default)]
 pub struct RaceGuard {
-    noted: BTreeMap<Uuid, Noted>,
+    changes: BTreeMap<Uuid, TrackedChange>,
     // The acknowledged changes by time, so that pruning visits only the expired ones.
     acknowledged: BTreeMap<(Mono, Uuid), u64>,
 }
@@ -77,20 +77,20 @@ impl RaceGuard {
         self.prune(now);
         match event.filter(|event| event.is_waiting()) {
             Some(event) => {
-                let known = self.noted.get(&instance);
+                let known = self.changes.get(&instance);
                 if known.is_none_or(|known| known.seq != event.seq) {
-                    let noted = Noted {
+                    let noted = TrackedChange {
                         seq: event.seq,
                         state: event.state,
                         cause: event.cause,
                         since: now,
                         acknowledged: None,
                     };
-                    self.noted.insert(instance, noted);
+                    self.changes.insert(instance, noted);
                 }
             }
             None => {
-                if let Some(noted) = self.noted.get_mut(&instance)
+                if let Some(noted) = self.changes.get_mut(&instance)
                     && noted.acknowledged.is_none()
                 {
                     noted.acknowledged = Some(now);
@@ -111,11 +111,11 @@ impl RaceGuard {
             }
             self.acknowledged.remove(&(at, instance));
             if self
-                .noted
+                .changes
                 .get(&instance)
                 .is_some_and(|noted| noted.seq == seq && noted.acknowledged.is_some())
             {
-                self.noted.remove(&instance);
+                self.changes.remove(&instance);
             }
         }
     }
@@ -134,28 +134,28 @@ impl RaceGuard {
         now: Mono,
         instance: Uuid,
         event: Option<&OutboxEvent>,
-        wish: PowerRequest,
+        request: PowerRequest,
         window: Duration,
     ) -> Option<Contradiction> {
         if let Some(event) = event.filter(|event| event.is_waiting())
             && self
-                .noted
+                .changes
                 .get(&instance)
                 .is_none_or(|noted| noted.seq != event.seq)
         {
-            let contradicts = event.cause != PowerCause::Compute && event.state != wish.target();
+            let contradicts = event.cause != PowerCause::Compute && event.state != request.target();
             return contradicts.then_some(Contradiction {
                 state: event.state,
                 cause: event.cause,
                 age: Duration::ZERO,
             });
         }
-        let noted = self.noted.get(&instance)?;
+        let noted = self.changes.get(&instance)?;
         let over = noted
             .acknowledged
             .is_some_and(|at| now.since(at) >= SETTLING);
         let age = now.since(noted.since);
-        let contradicts = noted.cause != PowerCause::Compute && noted.state != wish.target();
+        let contradicts = noted.cause != PowerCause::Compute && noted.state != request.target();
         (contradicts && !over && age < window).then_some(Contradiction {
             state: noted.state,
             cause: noted.cause,

@@ -59,7 +59,7 @@ pub enum EventStatus {
         /// When the delivery was recorded in the log.
         at: WallMs,
         /// Whether a read-back confirmed the delivery.
-        how: Told,
+        how: Delivery,
     },
     /// A dead letter: Nova will never accept the event. An operator resends or drops it.
     Dead {
@@ -72,7 +72,7 @@ pub enum EventStatus {
 
 /// How certain it is that Nova has recorded a delivered event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Told {
+pub enum Delivery {
     /// Nova accepted the event, and no read-back checked it.
     Accepted,
     /// Nova accepted the event, and its record of the server matched afterwards.
@@ -81,7 +81,7 @@ pub enum Told {
     Unconfirmed,
 }
 
-impl Told {
+impl Delivery {
     /// Returns a description for operators.
     #[must_use]
     pub const fn as_str(self) -> &'static str {

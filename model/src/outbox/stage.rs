@@ -2,7 +2,7 @@
 
 use crate::command::EventOutcome;
 use crate::env::Mono;
-use crate::outbox::Part;
+use crate::outbox::EventDuty;
 use crate::port::compute::PowerUpdate;
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
@@ -41,11 +41,11 @@ pub(super) struct Pending {
     pub(super) seq: u64,
     pub(super) known_since: Mono,
     /// This conductor's duty for the event, according to the replicated state.
-    pub(super) part: Part,
+    pub(super) duty: EventDuty,
     /// The earliest time to send, because a previous sender's request may still arrive.
     pub(super) held_until: Mono,
     /// The deadline for the sender to hand the event over.
-    pub(super) patience_until: Mono,
+    pub(super) handover_deadline: Mono,
     /// Failures of this very event.
     pub(super) attempts: u32,
     /// Failures of the event alone, each after a success of other events. They show that the event
@@ -56,7 +56,7 @@ pub(super) struct Pending {
     /// How often the event was resent because the read-back differed.
     pub(super) repeats: u32,
     /// The number of inconclusive read-backs.
-    pub(super) vain_checks: u32,
+    pub(super) inconclusive_checks: u32,
     pub(super) stage: Stage,
 }
 
@@ -120,24 +120,24 @@ impl Stages {
 
 impl Pending {
     /// Returns the event in the waiting stage that follows from `duty`.
-    pub(super) fn rest(mut self, now: Mono) -> Self {
-        self.stage = match self.part {
-            Part::Claim => Stage::Foreign,
-            Part::Await => Stage::Awaited(self.patience_until),
-            Part::HandOver => Stage::Leaving,
-            Part::Send if now < self.held_until => Stage::Later(self.held_until),
-            Part::Send => Stage::Ready,
-            Part::Elsewhere => Stage::Over,
+    pub(super) fn requeued(mut self, now: Mono) -> Self {
+        self.stage = match self.duty {
+            EventDuty::Claim => Stage::Foreign,
+            EventDuty::Await => Stage::Awaited(self.handover_deadline),
+            EventDuty::HandOver => Stage::Leaving,
+            EventDuty::Send if now < self.held_until => Stage::Later(self.held_until),
+            EventDuty::Send => Stage::Ready,
+            EventDuty::Elsewhere => Stage::Over,
         };
         self
     }
 
     /// Returns the event unchanged, unless it is unfinished and no longer this conductor's to send.
     pub(super) fn or_leave(self, now: Mono) -> Self {
-        if self.part == Part::Send || matches!(self.stage, Stage::Finished(_)) {
+        if self.duty == EventDuty::Send || matches!(self.stage, Stage::Finished(_)) {
             self
         } else {
-            self.rest(now)
+            self.requeued(now)
         }
     }
 

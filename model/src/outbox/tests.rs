@@ -9,7 +9,7 @@ use crate::command::{EventOutcome, Session};
 use crate::env::Mono;
 use crate::ids::{ConductorId, Incarnation, NodeId, WallMs};
 use crate::node::power::{PowerCause, PowerState};
-use crate::port::compute::{ComputeError, ItemResult, ServerPower, Trouble};
+use crate::port::compute::{ComputeError, ItemResult, ServerPower, UnavailableCause};
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -49,11 +49,11 @@ fn after(millis: u64) -> Mono {
 
 fn show(outbox: &mut Outbox, now: Mono, event: &OutboxEvent) {
     let part = if event.sender == ME {
-        Part::Send
+        EventDuty::Send
     } else {
-        Part::Claim
+        EventDuty::Claim
     };
-    outbox.update(now, event.instance, Some(Seen { event, part }));
+    outbox.update(now, event.instance, Some(EventView { event, duty: part }));
 }
 
 fn outbox_with(settings: OutboxSettings, events: &[OutboxEvent]) -> Outbox {
@@ -72,9 +72,9 @@ fn taken(batch: &Batch) -> Result<Vec<ItemResult>, ComputeError> {
     Ok(vec![ItemResult(200); batch.events.len()])
 }
 
-fn unavailable(trouble: Trouble) -> Result<Vec<ItemResult>, ComputeError> {
+fn unavailable(trouble: UnavailableCause) -> Result<Vec<ItemResult>, ComputeError> {
     Err(ComputeError::Unavailable {
-        trouble,
+        cause: trouble,
         reason: "no".into(),
         retry_after: None,
     })
@@ -123,7 +123,7 @@ fn a_full_batch_leaves_at_once_and_so_many_are_under_way() {
     all.sort_unstable();
     all.dedup();
     assert_eq!(all.len(), 800, "no instance is in two of them");
-    outbox.answered(START, batches[1].id, &taken(&batches[1]), 0);
+    outbox.handle_response(START, batches[1].id, &taken(&batches[1]), 0);
     assert_eq!(outbox.done().len(), 200);
     assert!(outbox.next_batch(START).is_some());
 }
@@ -137,13 +137,13 @@ fn each_item_of_an_answer_is_treated_by_its_code() {
     let mut now = after(50);
     let batch = next(&mut outbox, &mut now);
     let codes = [200, 400, 404, 422, 500].map(ItemResult).to_vec();
-    outbox.answered(now, batch.id, &Ok(codes), 7);
+    outbox.handle_response(now, batch.id, &Ok(codes), 7);
     let done: Vec<_> = outbox
         .done()
         .iter()
         .map(|done| (done.seq, done.outcome))
         .collect();
-    let accepted = EventOutcome::Told(Told::Accepted);
+    let accepted = EventOutcome::Told(Delivery::Accepted);
     assert_eq!(done, [(1, accepted), (2, EventOutcome::Rejected(400))]);
 
     // Events with 404 or 422 are retried a few times, and those with another failure for ever; each
@@ -155,7 +155,7 @@ fn each_item_of_an_answer_is_treated_by_its_code() {
             tries[n as usize] += 1;
             ItemResult([0, 0, 0, 404, 422, 500][n as usize])
         });
-        outbox.answered(now, batch.id, &Ok(codes.collect()), 7);
+        outbox.handle_response(now, batch.id, &Ok(codes.collect()), 7);
     }
     assert_eq!(tries[3..5], [4, 4]);
     assert!(tries[5] > 20);
@@ -172,7 +172,7 @@ fn a_newer_event_waits_for_the_answer_to_the_older_one() {
     let batch = outbox.next_batch(after(50)).expect("due");
     show(&mut outbox, after(60), &event(1, 9, PowerState::Off));
     assert_eq!(outbox.next_batch(after(2000)), None);
-    outbox.answered(after(2000), batch.id, &taken(&batch), 0);
+    outbox.handle_response(after(2000), batch.id, &taken(&batch), 0);
     assert_eq!(outbox.done(), [], "the older one is no longer in the log");
     let batch = outbox.next_batch(after(2000)).expect("at once");
     assert_eq!(batch.events[0].state, PowerState::Off);
@@ -184,7 +184,7 @@ fn after_a_lost_answer_the_same_state_is_sent_again_and_another_waits() {
         let mut outbox = outbox(&[event(1, 5, PowerState::On)]);
         let mut now = after(50);
         let batch = next(&mut outbox, &mut now);
-        outbox.answered(now, batch.id, &unavailable(Trouble::Timeout), 0);
+        outbox.handle_response(now, batch.id, &unavailable(UnavailableCause::Timeout), 0);
         let lost = now;
         if let Some(state) = newer {
             show(&mut outbox, now, &event(1, 9, state));
@@ -202,7 +202,12 @@ fn failures_back_off_to_the_longest_pause_and_one_success_ends_them() {
     for _ in 0..10 {
         let batch = next(&mut outbox, &mut now);
         let failed = now;
-        outbox.answered(now, batch.id, &unavailable(Trouble::Status(503)), 3);
+        outbox.handle_response(
+            now,
+            batch.id,
+            &unavailable(UnavailableCause::Status(503)),
+            3,
+        );
         let mut probe = outbox.clone();
         next(&mut probe, &mut now);
         pauses.push(now.since(failed).as_millis());
@@ -211,7 +216,7 @@ fn failures_back_off_to_the_longest_pause_and_one_success_ends_them() {
     assert!((30_000..=60_000).contains(&pauses[9]), "{pauses:?}");
     assert!(outbox.stats(now).last_error.is_some());
     let batch = next(&mut outbox, &mut now);
-    outbox.answered(now, batch.id, &taken(&batch), 0);
+    outbox.handle_response(now, batch.id, &taken(&batch), 0);
     assert_eq!(outbox.done().len(), 1);
     let stats = outbox.stats(now);
     assert_eq!((stats.last_error, stats.results["HTTP 503"]), (None, 10));
@@ -225,11 +230,11 @@ fn retry_after_is_obeyed_and_a_failure_leaves_one_request_to_try() {
     let mut outbox = outbox(&events);
     let batch = outbox.next_batch(START).expect("due");
     let busy = ComputeError::Unavailable {
-        trouble: Trouble::Status(429),
+        cause: UnavailableCause::Status(429),
         reason: "slow down".into(),
         retry_after: Some(Duration::from_secs(120)),
     };
-    outbox.answered(START, batch.id, &Err(busy), 0);
+    outbox.handle_response(START, batch.id, &Err(busy), 0);
     assert_eq!(outbox.next_batch(after(119_999)), None);
     assert!(outbox.next_batch(after(120_000)).is_some());
     assert_eq!(outbox.next_batch(after(120_000)), None, "one tries first");
@@ -253,7 +258,7 @@ fn a_poisoned_event_is_found_by_halves_and_given_up_while_others_go_on() {
             } else {
                 taken(&batch)
             };
-            outbox.answered(now, batch.id, &result, 5);
+            outbox.handle_response(now, batch.id, &result, 5);
             let done = outbox.done();
             if done
                 .iter()
@@ -295,7 +300,7 @@ fn a_service_that_fails_on_everything_makes_no_dead_letters() {
         let mut now = after(50);
         for _ in 0..500 {
             let batch = next(&mut outbox, &mut now);
-            outbox.answered(now, batch.id, &batch_error(code), 5);
+            outbox.handle_response(now, batch.id, &batch_error(code), 5);
         }
         assert_eq!(outbox.done(), []);
         for _ in 0..50 {
@@ -303,7 +308,7 @@ fn a_service_that_fails_on_everything_makes_no_dead_letters() {
                 break;
             }
             let batch = next(&mut outbox, &mut now);
-            outbox.answered(now, batch.id, &taken(&batch), 5);
+            outbox.handle_response(now, batch.id, &taken(&batch), 5);
         }
         assert_eq!(outbox.done().len(), 8);
     }
@@ -326,7 +331,7 @@ fn a_body_that_is_too_large_makes_batches_smaller() {
         } else {
             batch_error(413)
         };
-        outbox.answered(now, batch.id, &result, 5);
+        outbox.handle_response(now, batch.id, &result, 5);
     }
     assert_eq!(sizes[..3], [200, 100, 50]);
     assert!(sizes[3..].iter().all(|size| *size <= 50), "{sizes:?}");
@@ -361,7 +366,7 @@ fn what_another_life_may_have_sent_is_claimed_first_and_waits() {
 fn what_was_withheld_is_not_counted_as_a_failure_and_goes_when_it_may() {
     let mut outbox = outbox(&[event(1, 5, PowerState::On)]);
     let batch = outbox.next_batch(after(50)).expect("due");
-    outbox.answered(after(60), batch.id, &Err(ComputeError::Withheld), 0);
+    outbox.handle_response(after(60), batch.id, &Err(ComputeError::Withheld), 0);
     assert_eq!(outbox.stats(after(60)).failed, 0);
     outbox.update(after(60), Uuid::from_u128(1), None);
     assert_eq!(outbox.wake_at(after(60)), None, "it is another's now");
@@ -378,7 +383,7 @@ fn events_that_leave_while_they_are_under_way_are_forgotten_with_the_answer() {
     show(&mut outbox, after(70), &event(1, 6, PowerState::Off));
     assert_eq!(outbox.next_batch(after(500)), None);
     outbox.update(after(500), Uuid::from_u128(1), None);
-    outbox.answered(after(700), batch.id, &taken(&batch), 0);
+    outbox.handle_response(after(700), batch.id, &taken(&batch), 0);
     assert_eq!(
         (outbox.done().len(), outbox.stats(after(700)).depth),
         (0, 0)
@@ -396,24 +401,24 @@ fn a_read_back_repeats_what_was_dropped_and_gives_up_in_the_end() {
         busy,
     };
     let (on, off) = (PowerState::On, PowerState::Off);
-    let cases: [(&[ServerPower], Told, usize); 4] = [
-        (&[known(off, false)], Told::Confirmed, 1),
+    let cases: [(&[ServerPower], Delivery, usize); 4] = [
+        (&[known(off, false)], Delivery::Confirmed, 1),
         (
             &[known(on, true), known(on, false), known(off, false)],
-            Told::Confirmed,
+            Delivery::Confirmed,
             2,
         ),
-        (&[known(on, false); 4], Told::Unconfirmed, 4),
-        (&[ServerPower::Gone], Told::Accepted, 1),
+        (&[known(on, false); 4], Delivery::Unconfirmed, 4),
+        (&[ServerPower::Gone], Delivery::Accepted, 1),
     ];
-    for (answers, told, sent) in cases {
+    for (answers, delivery, sent) in cases {
         let mut outbox = outbox_with(settings, &[event(1, 5, off)]);
         let (mut now, mut requests) = (after(50), 0);
         let mut answers = answers.iter();
         while outbox.done().is_empty() {
             if let Some(batch) = outbox.next_batch(now) {
                 requests += 1;
-                outbox.answered(now, batch.id, &taken(&batch), 0);
+                outbox.handle_response(now, batch.id, &taken(&batch), 0);
             } else if let Some(check) = outbox.next_check(now) {
                 assert_eq!(check.servers, [Uuid::from_u128(1)]);
                 let answer = *answers.next().expect("no more read-backs");
@@ -422,7 +427,7 @@ fn a_read_back_repeats_what_was_dropped_and_gives_up_in_the_end() {
                 now = outbox.wake_at(now).expect("something is due");
             }
         }
-        assert_eq!(outbox.done()[0].outcome, EventOutcome::Told(told));
+        assert_eq!(outbox.done()[0].outcome, EventOutcome::Told(delivery));
         assert_eq!(requests, sent);
         assert!(now >= after(5050), "the service gets a moment");
     }
@@ -432,7 +437,7 @@ fn a_read_back_repeats_what_was_dropped_and_gives_up_in_the_end() {
 fn an_answer_for_another_number_of_events_is_a_failure() {
     let mut outbox = outbox(&[event(1, 5, PowerState::On)]);
     let batch = outbox.next_batch(after(50)).expect("due");
-    outbox.answered(after(50), batch.id, &Ok(Vec::new()), 0);
+    outbox.handle_response(after(50), batch.id, &Ok(Vec::new()), 0);
     assert_eq!(outbox.done(), []);
     assert!(outbox.next_batch(after(5000)).is_some());
 }

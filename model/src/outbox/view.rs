@@ -8,16 +8,16 @@ use uuid::Uuid;
 
 /// A waiting event, as one conductor sees it.
 #[derive(Clone, Copy, Debug)]
-pub struct Seen<'a> {
+pub struct EventView<'a> {
     /// The event.
     pub event: &'a OutboxEvent,
     /// This conductor's duty for the event.
-    pub part: Part,
+    pub duty: EventDuty,
 }
 
 /// What one conductor has to do with an event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Part {
+pub enum EventDuty {
     /// Send it: this conductor owns the node, and this session is the recorded sender.
     Send,
     /// Hand it over: this session is the recorded sender, but another conductor owns the node.
@@ -32,19 +32,19 @@ pub enum Part {
 
 /// The waiting event of `instance`, and what the conductor with the session `me` has to do with it.
 #[must_use]
-pub fn seen(state: &ClusterState, me: Session, instance: Uuid) -> Option<Seen<'_>> {
+pub fn event_view(state: &ClusterState, me: Session, instance: Uuid) -> Option<EventView<'_>> {
     let event = state.outbox_of(instance)?;
     let owner = state.owner(state.node(event.node)?);
     let is_mine = event.sender == me;
     let part = match owner {
-        Some(owner) if owner == me.conductor && is_mine => Part::Send,
-        Some(owner) if owner == me.conductor && state.is_live(event.sender) => Part::Await,
-        Some(owner) if owner == me.conductor => Part::Claim,
-        Some(_) if is_mine => Part::HandOver,
+        Some(owner) if owner == me.conductor && is_mine => EventDuty::Send,
+        Some(owner) if owner == me.conductor && state.is_live(event.sender) => EventDuty::Await,
+        Some(owner) if owner == me.conductor => EventDuty::Claim,
+        Some(_) if is_mine => EventDuty::HandOver,
         // Without an owner nobody could take it.
-        Some(_) | None => Part::Elsewhere,
+        Some(_) | None => EventDuty::Elsewhere,
     };
-    Some(Seen { event, part })
+    Some(EventView { event, duty: part })
 }
 
 /// Whether this session is still the sender of every event of the batch. A stale owner finds

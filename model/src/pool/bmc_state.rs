@@ -30,7 +30,7 @@ pub(super) struct BmcState {
     read_at: Mono,
     write_at: Mono,
     pub(super) touched_at: Mono,
-    pub(super) flying: Option<JobId>,
+    pub(super) in_flight: Option<JobId>,
     /// The job that this BMC has in its block's ready set, and the class of that set.
     pub(super) offer: Option<(Class, JobId)>,
     /// When the waiting jobs are checked again; also listed in the pool's `holds`.
@@ -39,20 +39,20 @@ pub(super) struct BmcState {
     pub(super) queue: Vec<(Priority, JobId)>,
     /// Starts of more urgent jobs while a less urgent one waited here.
     passed_over: u8,
-    pub(super) trouble: Option<Box<Trouble>>,
+    pub(super) failure: Option<Box<BmcFailure>>,
 }
 
 /// The failure state of a BMC, which delays or blocks calls.
 #[derive(Clone, Debug)]
-pub(super) struct Trouble {
-    pub(super) kind: TroubleKind,
+pub(super) struct BmcFailure {
+    pub(super) kind: BmcFailureKind,
     /// The last error.
     pub(super) last: BmcError,
     pub(super) since: Mono,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum TroubleKind {
+pub(super) enum BmcFailureKind {
     /// The BMC did not respond `failures` times in a row. The probe times apply once the breaker is
     /// open.
     Silent {
@@ -99,17 +99,16 @@ impl BmcState {
             read_at: Mono(0),
             write_at: Mono(0),
             touched_at: now,
-            flying: None,
+            in_flight: None,
             offer: None,
             hold: None,
             queue: Vec::new(),
             passed_over: 0,
-            trouble: None,
+            failure: None,
         }
     }
 
-    // --- Waiting
-    // jobs -----------------------------------------------------------------------------
+    // --- Waiting jobs ----------------------------------------------------------------------------
 
     pub(super) fn enqueue(&mut self, priority: Priority, id: JobId) {
         let at = self
@@ -144,19 +143,24 @@ impl BmcState {
         } else {
             0
         };
-        self.flying = Some(id);
+        self.in_flight = Some(id);
         self.touched_at = now;
     }
 
-    // --- Breakers and
-    // pacing ----------------------------------------------------------------------
+    // --- Breakers and pacing ---------------------------------------------------------------------
 
-    pub(super) fn gate(&self, job: &Job, submitted: Mono, now: Mono, told: &PoolSettings) -> Gate {
+    pub(super) fn gate(
+        &self,
+        job: &Job,
+        submitted: Mono,
+        now: Mono,
+        settings: &PoolSettings,
+    ) -> Gate {
         let mut lane = Lane::Healthy;
-        match self.trouble.as_deref() {
+        match self.failure.as_deref() {
             None => {}
-            Some(Trouble { kind, last, .. }) => match *kind {
-                TroubleKind::Auth { until, reason }
+            Some(BmcFailure { kind, last, .. }) => match *kind {
+                BmcFailureKind::Auth { until, reason }
                     if now < until && job.login_reason <= reason =>
                 {
                     return Gate::Shut(PoolRefusal::AuthBroken {
@@ -164,8 +168,8 @@ impl BmcState {
                         retry_in: until.since(now),
                     });
                 }
-                TroubleKind::Auth { .. } => lane = Lane::Suspect,
-                TroubleKind::Silent {
+                BmcFailureKind::Auth { .. } => lane = Lane::Suspect,
+                BmcFailureKind::Silent {
                     failures,
                     probe_at,
                     user_at,
@@ -177,7 +181,8 @@ impl BmcState {
                         probe_at
                     };
                     // For sensors, a single timeout opens the breaker.
-                    let is_open = failures >= told.open_after || job.priority == Priority::Sensors;
+                    let is_open =
+                        failures >= settings.open_after || job.priority == Priority::Sensors;
                     if is_open && now < opens {
                         return Gate::Shut(PoolRefusal::Silent {
                             last: Box::new(last.clone()),
@@ -186,8 +191,8 @@ impl BmcState {
                         });
                     }
                 }
-                TroubleKind::Busy { until } if now < until => {
-                    if until + told.left_min > job.deadline {
+                BmcFailureKind::Busy { until } if now < until => {
+                    if until + settings.left_min > job.deadline {
                         return Gate::Shut(PoolRefusal::Busy {
                             last: Box::new(last.clone()),
                             retry_in: until.since(now),
@@ -195,13 +200,13 @@ impl BmcState {
                     }
                     return Gate::Later(until);
                 }
-                TroubleKind::Busy { .. } => {}
+                BmcFailureKind::Busy { .. } => {}
             },
         }
-        let free_at = self.free_at(job, told);
+        let free_at = self.free_at(job, settings);
         if free_at <= now {
             Gate::Open(lane)
-        } else if free_at + told.left_min > job.deadline {
+        } else if free_at + settings.left_min > job.deadline {
             Gate::Shut(PoolRefusal::Late {
                 operation: job.call.operation(),
                 waited: now.since(submitted),
@@ -213,7 +218,7 @@ impl BmcState {
     }
 
     /// Returns when the required pause between two calls ends.
-    fn free_at(&self, job: &Job, told: &PoolSettings) -> Mono {
+    fn free_at(&self, job: &Job, settings: &PoolSettings) -> Mono {
         if self.protocol != Protocol::Ipmi {
             return Mono(0);
         }
@@ -224,31 +229,31 @@ impl BmcState {
                 ended + pause
             }
         };
-        let after_read = after(self.read_at, told.read_interval);
+        let after_read = after(self.read_at, settings.read_interval);
         if job.call.is_write() {
-            after_read.max(after(self.write_at, told.write_interval))
+            after_read.max(after(self.write_at, settings.write_interval))
         } else {
             after_read
         }
     }
 
-    pub(super) fn is_open(&self, told: &PoolSettings) -> bool {
-        matches!(self.trouble.as_deref(), Some(Trouble { kind: TroubleKind::Silent { failures, .. }, .. })
-            if *failures >= told.open_after)
+    pub(super) fn is_open(&self, settings: &PoolSettings) -> bool {
+        matches!(self.failure.as_deref(), Some(BmcFailure { kind: BmcFailureKind::Silent { failures, .. }, .. })
+            if *failures >= settings.open_after)
     }
 
     pub(super) fn is_suspect(&self) -> bool {
-        match self.trouble.as_deref() {
-            Some(trouble) => !matches!(trouble.kind, TroubleKind::Busy { .. }),
+        match self.failure.as_deref() {
+            Some(trouble) => !matches!(trouble.kind, BmcFailureKind::Busy { .. }),
             None => false,
         }
     }
 
-    pub(super) fn auth_broken(&self) -> Option<(&Trouble, Mono)> {
-        match self.trouble.as_deref() {
+    pub(super) fn auth_broken(&self) -> Option<(&BmcFailure, Mono)> {
+        match self.failure.as_deref() {
             Some(trouble) => match trouble.kind {
-                TroubleKind::Auth { until, .. } => Some((trouble, until)),
-                TroubleKind::Silent { .. } | TroubleKind::Busy { .. } => None,
+                BmcFailureKind::Auth { until, .. } => Some((trouble, until)),
+                BmcFailureKind::Silent { .. } | BmcFailureKind::Busy { .. } => None,
             },
             None => None,
         }
@@ -258,8 +263,8 @@ impl BmcState {
     // Learning ---------------------------------------------------------------------------------
 
     /// Records the end of a call, whatever its outcome.
-    pub(super) fn land(&mut self, write: bool, now: Mono) {
-        self.flying = None;
+    pub(super) fn end_call(&mut self, write: bool, now: Mono) {
+        self.in_flight = None;
         self.touched_at = now;
         if write {
             self.write_at = stamp(now);
@@ -276,8 +281,8 @@ impl BmcState {
 
     /// Records a response. Returns the ratio of its round-trip time to the best one in thousandths,
     /// if that is known. Both times count as at least [`QUICK`].
-    pub(super) fn answered(&mut self, rtt: Option<Duration>, now: Mono) -> Option<u64> {
-        self.trouble = None;
+    pub(super) fn record_response(&mut self, rtt: Option<Duration>, now: Mono) -> Option<u64> {
+        self.failure = None;
         self.answered_at = stamp(now);
         let sample = u32::try_from(rtt?.as_micros()).unwrap_or(u32::MAX).max(1);
         if self.srtt_us == 0 {
@@ -299,25 +304,31 @@ impl BmcState {
     }
 
     /// Records that the BMC did not respond. `jitter` is a random number for the backoff.
-    pub(super) fn silent(&mut self, last: BmcError, now: Mono, spread: u64, told: &PoolSettings) {
-        let (failures, since) = match self.trouble.as_deref() {
-            Some(Trouble {
-                kind: TroubleKind::Silent { failures, .. },
+    pub(super) fn silent(
+        &mut self,
+        last: BmcError,
+        now: Mono,
+        jitter: u64,
+        settings: &PoolSettings,
+    ) {
+        let (failures, since) = match self.failure.as_deref() {
+            Some(BmcFailure {
+                kind: BmcFailureKind::Silent { failures, .. },
                 since,
                 ..
             }) => (failures.saturating_add(1), *since),
             Some(_) | None => (1, now),
         };
-        let doublings = failures.saturating_sub(told.open_after).min(16);
-        let pause = told
+        let doublings = failures.saturating_sub(settings.open_after).min(16);
+        let pause = settings
             .probe_backoff_min
             .saturating_mul(1 << doublings)
-            .min(told.probe_backoff_max);
-        self.trouble = Some(Box::new(Trouble {
-            kind: TroubleKind::Silent {
+            .min(settings.probe_backoff_max);
+        self.failure = Some(Box::new(BmcFailure {
+            kind: BmcFailureKind::Silent {
                 failures,
-                probe_at: now + jittered(pause, spread),
-                user_at: now + told.user_probe_interval,
+                probe_at: now + jittered(pause, jitter),
+                user_at: now + settings.user_probe_interval,
             },
             last,
             since,
@@ -326,7 +337,7 @@ impl BmcState {
 
     /// Resets the breakers after a change of credentials.
     pub(super) fn credentials_changed(&mut self) {
-        self.trouble = None;
+        self.failure = None;
         self.answered_at = Mono(0);
     }
 
@@ -337,16 +348,16 @@ impl BmcState {
         last: BmcError,
         reason: LogIndex,
         now: Mono,
-        told: &PoolSettings,
+        settings: &PoolSettings,
     ) {
         let since = self.auth_broken().map_or(now, |(trouble, _)| trouble.since);
         let reason = self
             .refused_reason()
             .map_or(reason, |known| known.max(reason));
         self.answered_at = Mono(0);
-        self.trouble = Some(Box::new(Trouble {
-            kind: TroubleKind::Auth {
-                until: now + told.auth_backoff,
+        self.failure = Some(Box::new(BmcFailure {
+            kind: BmcFailureKind::Auth {
+                until: now + settings.auth_backoff,
                 reason,
             },
             last,
@@ -361,96 +372,97 @@ impl BmcState {
         last: BmcError,
         reason: LogIndex,
         now: Mono,
-        told: &PoolSettings,
+        settings: &PoolSettings,
     ) -> bool {
         let is_known = self.refused_reason().is_some_and(|known| reason <= known);
         if self.answered_at != Mono(0) || is_known {
             return false;
         }
-        self.refused(last, reason, now, told);
+        self.refused(last, reason, now, settings);
         true
     }
 
     /// Returns the `login_reason` of the last refused login.
     fn refused_reason(&self) -> Option<LogIndex> {
-        match self.trouble.as_deref()?.kind {
-            TroubleKind::Auth { reason, .. } => Some(reason),
-            TroubleKind::Silent { .. } | TroubleKind::Busy { .. } => None,
+        match self.failure.as_deref()?.kind {
+            BmcFailureKind::Auth { reason, .. } => Some(reason),
+            BmcFailureKind::Silent { .. } | BmcFailureKind::Busy { .. } => None,
         }
     }
 
     pub(super) fn busy(
         &mut self,
         last: BmcError,
-        wish: Option<Duration>,
+        retry_after: Option<Duration>,
         now: Mono,
-        told: &PoolSettings,
+        settings: &PoolSettings,
     ) {
-        let pause = wish.unwrap_or(told.busy_pause).min(told.busy_pause_max);
+        let pause = retry_after
+            .unwrap_or(settings.busy_pause)
+            .min(settings.busy_pause_max);
         self.answered_at = stamp(now);
-        self.trouble = Some(Box::new(Trouble {
-            kind: TroubleKind::Busy { until: now + pause },
+        self.failure = Some(Box::new(BmcFailure {
+            kind: BmcFailureKind::Busy { until: now + pause },
             last,
             since: now,
         }));
     }
 
-    // --- Learned
-    // numbers --------------------------------------------------------------------------
+    // --- Learned numbers -------------------------------------------------------------------------
 
     pub(super) const fn srtt_us(&self) -> u32 {
         self.srtt_us
     }
 
     /// Returns the timeout for this job, including all retransmissions and logins.
-    pub(super) fn timeout(&self, job: &Job, now: Mono, told: &PoolSettings) -> Duration {
+    pub(super) fn timeout(&self, job: &Job, now: Mono, settings: &PoolSettings) -> Duration {
         if job.priority == Priority::Sensors {
             return SENSORS_TIMEOUT;
         }
         // A fixed timeout, because the results of different conductors are compared.
         if job.call == Call::LogIn {
-            return told.write_timeout_min;
+            return settings.write_timeout_min;
         }
         if job.call.is_laborious() {
-            return told.walk_timeout;
+            return settings.walk_timeout;
         }
-        let failures = match self.trouble.as_deref() {
-            Some(Trouble {
-                kind: TroubleKind::Silent { failures, .. },
+        let failures = match self.failure.as_deref() {
+            Some(BmcFailure {
+                kind: BmcFailureKind::Silent { failures, .. },
                 ..
             }) => *failures,
             Some(_) | None => 0,
         };
         let learned = match (self.srtt_us, job.priority) {
-            (0, Priority::User) => told.read_timeout_initial * FIRST_CONTACT,
-            (0, _) => told.read_timeout_initial,
+            (0, Priority::User) => settings.read_timeout_initial * FIRST_CONTACT,
+            (0, _) => settings.read_timeout_initial,
             (srtt, _) => {
                 let us = u64::from(srtt) * 2 + u64::from(self.deviation_us) * 8;
-                Duration::from_micros(us).max(told.read_timeout_min)
+                Duration::from_micros(us).max(settings.read_timeout_min)
             }
         };
-        let is_warm = self.is_warm(now, told);
-        let most = told.read_timeout_max * if is_warm { 1 } else { 2 };
-        let least = if failures >= told.open_after {
-            told.probe_timeout
+        let is_warm = self.is_warm(now, settings);
+        let most = settings.read_timeout_max * if is_warm { 1 } else { 2 };
+        let least = if failures >= settings.open_after {
+            settings.probe_timeout
         } else if self.protocol == Protocol::Ipmi && !is_warm {
-            told.login_timeout_min
+            settings.login_timeout_min
         } else {
-            told.read_timeout_min
+            settings.read_timeout_min
         };
         // Double the timeout after each failure, so that a BMC that became slow is not taken for
         // dead. A probe is short again.
-        let doublings = if failures >= told.open_after {
+        let doublings = if failures >= settings.open_after {
             0
         } else {
             failures.min(3)
         };
-        let patient = learned.saturating_mul(1 << doublings).max(least).min(most);
+        let extended = learned.saturating_mul(1 << doublings).max(least).min(most);
         if job.call.is_long() {
-            let slow = patient.saturating_mul(2);
-            slow.clamp(told.write_timeout_min, told.write_timeout_max)
+            let slow = extended.saturating_mul(2);
+            slow.clamp(settings.write_timeout_min, settings.write_timeout_max)
         } else {
-            patient
+            extended
         }
     }
 
@@ -464,26 +476,26 @@ impl BmcState {
     }
 
     /// Returns the estimated number of packets of the next call.
-    pub(super) fn packets(&self, now: Mono, told: &PoolSettings) -> u64 {
-        if self.is_warm(now, told) {
-            told.packets_warm
+    pub(super) fn packets(&self, now: Mono, settings: &PoolSettings) -> u64 {
+        if self.is_warm(now, settings) {
+            settings.packets_warm
         } else {
-            told.packets_cold
+            settings.packets_cold
         }
     }
 
     /// Whether its session is likely to be open.
-    fn is_warm(&self, now: Mono, told: &PoolSettings) -> bool {
+    fn is_warm(&self, now: Mono, settings: &PoolSettings) -> bool {
         self.answered_at != Mono(0)
-            && now.since(self.answered_at) <= told.warm_for
-            && self.trouble.is_none()
+            && now.since(self.answered_at) <= settings.warm_for
+            && self.failure.is_none()
     }
 }
 
 /// Returns half to all of `pause`, so that BMCs that failed together are not probed together.
-fn jittered(pause: Duration, spread: u64) -> Duration {
+fn jittered(pause: Duration, jitter: u64) -> Duration {
     let half = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX) / 2;
-    Duration::from_millis(half + spread % half.max(1))
+    Duration::from_millis(half + jitter % half.max(1))
 }
 
 /// Returns `now`, but at least 1 ms, because 0 means never.

@@ -23,7 +23,7 @@ use std::time::Duration;
 pub(super) const QUICK: Duration = Duration::from_millis(5);
 /// The minimum time that a call counts as occupying a slot. Shorter times mostly reflect this
 /// process and the resolution of its clock, not the network.
-const PLACE_MIN: Duration = Duration::from_millis(10);
+const SLOT_TIME_MIN: Duration = Duration::from_millis(10);
 /// Shortest window over which throughput is judged: two hundred round trips of 2.5 ms.
 const WINDOW_MIN: Duration = Duration::from_millis(500);
 /// A window with fewer outcomes than this is extended: 100 outcomes put the noise of a rate at 10
@@ -64,7 +64,7 @@ const TOLERATE_MAX: Duration = Duration::from_secs(240);
 /// The adaptive concurrency limit. It searches for the knee, where more concurrency stops
 /// increasing throughput.
 #[derive(Clone, Debug)]
-pub(super) struct Knee {
+pub(super) struct AdaptiveLimit {
     limit: usize,
     initial: usize,
     min: usize,
@@ -88,7 +88,7 @@ pub(super) struct Knee {
     tolerated: Tolerated,
     /// The mean inflation of round-trip times without overload: the least one seen, drifting up
     /// slowly.
-    resting_permille: u64,
+    baseline_permille: u64,
     /// Calls in flight, and since when.
     flying: (usize, Mono),
 }
@@ -111,7 +111,7 @@ impl Window {
     /// Returns the responses per thousand seconds that `limit` fully occupied slots would give.
     fn rate(&self, limit: usize) -> u64 {
         let limit = u64::try_from(limit).unwrap_or(u64::MAX);
-        let least_ms = self.answers.saturating_mul(millis(PLACE_MIN));
+        let least_ms = self.answers.saturating_mul(millis(SLOT_TIME_MIN));
         let answers = self.answers.saturating_mul(1_000_000);
         answers.saturating_mul(limit) / self.taken_ms.max(least_ms).max(1)
     }
@@ -136,7 +136,7 @@ struct Tolerated {
     next: Duration,
 }
 
-impl Knee {
+impl AdaptiveLimit {
     pub(super) fn new(settings: &PoolSettings, now: Mono) -> Self {
         Self {
             limit: settings.limit_initial,
@@ -160,7 +160,7 @@ impl Knee {
                 inflation_permille: 0,
                 next: TOLERATE_MIN,
             },
-            resting_permille: SAMPLE_PERMILLE_MAX,
+            baseline_permille: SAMPLE_PERMILLE_MAX,
             flying: (0, now),
         }
     }
@@ -259,7 +259,7 @@ impl Knee {
         let inflation = window
             .inflation_sum
             .checked_div(window.samples)
-            .map_or(1000, |mean| self.over_rest(mean));
+            .map_or(1000, |mean| self.over_baseline(mean));
 
         if window.bound {
             if self.doubtful && now.since(self.bound_at) >= STALE_AFTER {
@@ -289,10 +289,10 @@ impl Knee {
 
         let tolerant = now < self.tolerated.until;
         let (loss_max, inflation_max) = if tolerant {
-            let told = self.tolerated;
+            let tolerated = self.tolerated;
             (
-                told.loss_permille.max(LOSS_PERMILLE),
-                told.inflation_permille.max(INFLATION_PERMILLE),
+                tolerated.loss_permille.max(LOSS_PERMILLE),
+                tolerated.inflation_permille.max(INFLATION_PERMILLE),
             )
         } else {
             (LOSS_PERMILLE, INFLATION_PERMILLE)
@@ -376,9 +376,9 @@ impl Knee {
 
     /// Returns `inflation` relative to its baseline without overload. The round-trip times of some
     /// BMCs always vary; only a change of that variation indicates load.
-    fn over_rest(&mut self, inflation: u64) -> u64 {
-        let drifted = self.resting_permille + self.resting_permille / 500;
-        self.resting_permille = drifted.min(inflation).max(1000);
-        inflation * 1000 / self.resting_permille
+    fn over_baseline(&mut self, inflation: u64) -> u64 {
+        let drifted = self.baseline_permille + self.baseline_permille / 500;
+        self.baseline_permille = drifted.min(inflation).max(1000);
+        inflation * 1000 / self.baseline_permille
     }
 }

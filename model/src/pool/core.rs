@@ -13,11 +13,11 @@ mod dispatch;
 #[cfg(test)]
 mod invariants;
 mod learn;
-mod picture;
 mod ready;
+mod statistics;
 
 use super::bmc_state::BmcState;
-use super::concurrency_limit::Knee;
+use super::concurrency_limit::AdaptiveLimit;
 use super::endpoint::{BlockKey, BmcKey, Endpoint};
 use super::job::{CLASSES, Class, Failure, Job, JobId, LANES, Lane, PoolRefusal, Priority};
 use super::pace::TokenBucket;
@@ -25,7 +25,7 @@ use super::settings::PoolSettings;
 use super::stats::Counters;
 use crate::env::Mono;
 use crate::ids::{LogIndex, NodeId};
-use crate::machine::{Answer, BmcError};
+use crate::machine::{BmcError, CallResponse};
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -75,7 +75,7 @@ pub enum Outcome<'a> {
 impl<'a> Outcome<'a> {
     /// Classifies the result of a call.
     #[must_use]
-    pub const fn of(result: &'a Result<Answer, Failure>) -> Self {
+    pub const fn of(result: &'a Result<CallResponse, Failure>) -> Self {
         match result {
             Ok(_) => Self::Answered,
             Err(Failure::Bmc(error)) => Self::Failed(error),
@@ -109,7 +109,7 @@ struct Flight {
     lane: Lane,
     late_at: Mono,
     /// Whether the budget was long enough for a timeout to count against the BMC.
-    telling: bool,
+    timeout_counts: bool,
     /// Whether the credentials have changed since the start, so that a refusal is ignored.
     outdated: bool,
 }
@@ -128,13 +128,13 @@ const SUSPECT_QUOTA_INITIAL: usize = 64;
 /// The pool. `T` is a payload that is returned with each job.
 pub struct SyncPool<T> {
     pub(super) settings: PoolSettings,
-    pub(super) knee: Knee,
+    pub(super) concurrency: AdaptiveLimit,
     /// A separate limit for sensor calls. They adapt only this one, because they never use the
     /// whole main limit.
-    sensor_knee: Knee,
+    sensor_concurrency: AdaptiveLimit,
     sensors_in_flight: usize,
     bucket: TokenBucket,
-    chance: u64,
+    rng_state: u64,
     next_job: NonZeroU64,
     jobs: BTreeMap<JobId, Entry<T>>,
     pub(super) bmcs: BTreeMap<BmcKey, BmcState>,
@@ -158,11 +158,11 @@ impl<T> SyncPool<T> {
     pub fn new(settings: PoolSettings, seed: u64, now: Mono) -> Self {
         let settings = settings.clamped();
         Self {
-            knee: Knee::new(&settings, now),
-            sensor_knee: Knee::new(&settings, now),
+            concurrency: AdaptiveLimit::new(&settings, now),
+            sensor_concurrency: AdaptiveLimit::new(&settings, now),
             sensors_in_flight: 0,
             bucket: TokenBucket::new(settings.packets_per_second, settings.packets_burst, now),
-            chance: seed,
+            rng_state: seed,
             next_job: NonZeroU64::MIN,
             jobs: BTreeMap::new(),
             bmcs: BTreeMap::new(),
@@ -192,8 +192,8 @@ impl<T> SyncPool<T> {
     /// are not affected.
     pub fn configure(&mut self, now: Mono, settings: PoolSettings, out: &mut Vec<Effect<T>>) {
         self.settings = settings.clamped();
-        self.knee.configure(&self.settings);
-        self.sensor_knee.configure(&self.settings);
+        self.concurrency.configure(&self.settings);
+        self.sensor_concurrency.configure(&self.settings);
         self.suspect_quota = self.suspect_quota.min(self.settings.suspects_max);
         let (rate, burst) = (
             self.settings.packets_per_second,
@@ -285,8 +285,8 @@ impl<T> SyncPool<T> {
         self.lates.remove(&(flight.late_at, id));
         self.in_flight[flight.lane as usize] -= 1;
         self.sensors_in_flight -= usize::from(job.priority == Priority::Sensors);
-        self.note_in_flight(now);
-        self.land_in_block(job.endpoint.block, flight.lane);
+        self.update_in_flight(now);
+        self.end_call_in_block(job.endpoint.block, flight.lane);
         self.learn(now, &job, flight, rtt, outcome);
         self.advance(now, out);
         self.offer(now, key, out);
@@ -319,7 +319,7 @@ impl<T> SyncPool<T> {
         }
         self.offer(now, bmc, out);
         if let Some(state) = self.bmcs.get(&bmc)
-            && state.flying.is_none()
+            && state.in_flight.is_none()
             && state.queue.is_empty()
         {
             self.bmcs.remove(&bmc);
@@ -343,7 +343,7 @@ impl<T> SyncPool<T> {
     pub fn credentials_changed(&mut self, now: Mono, bmc: BmcKey, out: &mut Vec<Effect<T>>) {
         if let Some(state) = self.bmcs.get_mut(&bmc) {
             state.credentials_changed();
-            let flying = state.flying.and_then(|id| self.jobs.get_mut(&id));
+            let flying = state.in_flight.and_then(|id| self.jobs.get_mut(&id));
             if let Some(flight) = flying.and_then(|entry| entry.flight.as_mut()) {
                 flight.outdated = true;
             }
@@ -390,7 +390,7 @@ impl<T> SyncPool<T> {
         let blocked = self.waits_for_room() && !self.has_room(Lane::Healthy, false);
         let late = self.lates.first().map(|(at, _)| *at);
         let late = late.filter(|_| blocked && self.may_move_late());
-        let judged = self.knee.due().filter(|_| blocked);
+        let judged = self.concurrency.due().filter(|_| blocked);
         [deadline, hold, late, judged, self.tokens_at]
             .into_iter()
             .flatten()

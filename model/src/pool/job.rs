@@ -3,7 +3,7 @@
 use super::endpoint::Endpoint;
 use crate::env::Mono;
 use crate::ids::{Epoch, LogIndex, NodeId, Ticket};
-use crate::machine::{Answer, BmcError, Call, ErrorClass};
+use crate::machine::{BmcError, Call, CallResponse, ErrorClass};
 use std::num::NonZeroU64;
 use std::time::Duration;
 
@@ -227,7 +227,7 @@ pub struct Report {
     /// How long the call took, if one was made.
     pub rtt: Option<Duration>,
     /// The response or the error.
-    pub outcome: Result<Answer, Failure>,
+    pub outcome: Result<CallResponse, Failure>,
 }
 
 /// Names one submitted job, in order of arrival.

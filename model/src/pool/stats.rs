@@ -53,7 +53,7 @@ pub struct Counters {
 }
 
 impl Counters {
-    pub(super) fn left(&mut self, priority: Priority, waited: Duration) {
+    pub(super) fn record_start(&mut self, priority: Priority, waited: Duration) {
         self.started[priority.index()] += 1;
         self.waited[priority.index()].record(waited);
     }

@@ -74,13 +74,13 @@ fn refused() -> BmcError {
 }
 
 /// A pool with its clock and its unprocessed effects.
-struct Rig {
+struct PoolFixture {
     pool: SyncPool<()>,
     now: Mono,
     out: Vec<Effect<()>>,
 }
 
-impl Rig {
+impl PoolFixture {
     fn new(settings: PoolSettings) -> Self {
         Self {
             pool: SyncPool::new(settings, 7, START),
@@ -131,7 +131,7 @@ impl Rig {
     }
 
     /// Submits a job, expects it to start at once, and ends it.
-    fn ask(&mut self, job: Job, outcome: Outcome<'_>) {
+    fn run_job(&mut self, job: Job, outcome: Outcome<'_>) {
         let id = self.submit(job);
         assert_eq!(self.started(), [id]);
         self.end(id, outcome);

@@ -2,7 +2,7 @@
 //! behalf.
 
 use super::BoxFuture;
-use crate::machine::{AgentCall, AgentFailure, Answer};
+use crate::machine::{AgentCall, AgentFailure, CallResponse};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub trait Agents: Send + Sync {
         &self,
         node: Arc<NodeRecord>,
         call: AgentCall,
-    ) -> BoxFuture<'static, Result<Answer, AgentFailure>>;
+    ) -> BoxFuture<'static, Result<CallResponse, AgentFailure>>;
 }
 
 /// Validates and stores the config drives of users.

@@ -39,7 +39,7 @@ pub enum ServerPower {
 
 /// The reason why Nova is unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum UnavailableCause {
     /// No connection.
     Unreachable,
     /// No response in time.
@@ -54,7 +54,7 @@ pub enum Trouble {
     Status(u16),
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for UnavailableCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unreachable => f.write_str("unreachable"),
@@ -75,7 +75,7 @@ pub enum ComputeError {
     #[error("could not send power events to Nova: {reason}")]
     Unavailable {
         /// The kind of failure.
-        trouble: Trouble,
+        cause: UnavailableCause,
         /// The error message of the network or of Nova.
         reason: Box<str>,
         /// The delay before a retry, if Nova sent one (`Retry-After`).
@@ -109,7 +109,7 @@ impl ComputeError {
     #[must_use]
     pub fn label(&self) -> Cow<'static, str> {
         match self {
-            Self::Unavailable { trouble, .. } => trouble.to_string().into(),
+            Self::Unavailable { cause: trouble, .. } => trouble.to_string().into(),
             Self::Batch { code, .. } | Self::Refused { code, .. } => format!("HTTP {code}").into(),
             Self::Withheld => "withheld".into(),
         }
@@ -142,7 +142,7 @@ pub trait Compute: Send + Sync {
 pub trait Notifier: Send + Sync {
     /// Returns the change that Nova's `request` contradicts, if Nova has not processed its event
     /// yet.
-    fn contradiction(&self, instance: Uuid, wish: PowerRequest) -> Option<Contradiction>;
+    fn contradiction(&self, instance: Uuid, request: PowerRequest) -> Option<Contradiction>;
 
     /// Returns the delivery statistics for operators; at most a second old.
     fn stats(&self) -> OutboxStats;

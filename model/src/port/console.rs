@@ -57,7 +57,7 @@ pub struct CopyRequest {
 
 /// The response to the [`ConsoleRequest`] of the same name.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum ConsoleAnswer {
+pub enum ConsoleResponse {
     /// `tcp://host:port`, if this conductor opens ports.
     Url(Option<String>),
     /// What was printed.

@@ -20,5 +20,5 @@ pub trait OwnLease: Send + Sync {
 /// conductor holds the node's intent, and that a command is the announced one.
 pub trait LeaseCheck: Send + Sync {
     /// Whether `call` may be sent to the machine of `node` under `epoch` now.
-    fn may_leave(&self, node: NodeId, epoch: Epoch, call: &Call) -> bool;
+    fn may_send(&self, node: NodeId, epoch: Epoch, call: &Call) -> bool;
 }

@@ -7,7 +7,7 @@ use super::BoxFuture;
 use super::console::Terminal;
 use crate::driver::BmcTarget;
 use crate::driver::console::ConsoleTarget;
-use crate::machine::{Answer, BmcError, Call};
+use crate::machine::{BmcError, Call, CallResponse};
 use std::net::TcpStream;
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub trait Machines: Send + Sync {
         target: &'a BmcTarget,
         call: &'a Call,
         budget: Duration,
-    ) -> BoxFuture<'a, Result<Answer, BmcError>>;
+    ) -> BoxFuture<'a, Result<CallResponse, BmcError>>;
 
     /// Keeps the serial console of the machine connected to a terminal until the future is dropped.
     /// It ends if the BMC has no console, or refuses the login. Of a graphical console, it only

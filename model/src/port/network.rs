@@ -94,7 +94,7 @@ pub trait Networks: Send + Sync {
     /// Establishes the desired connections. Idempotent, and leaves alone what another node uses.
     fn connect<'a>(
         &'a self,
-        wish: Connection,
+        connection: Connection,
         is_node: IsNode<'a>,
     ) -> BoxFuture<'a, Result<(), AgentFailure>>;
 

@@ -2,11 +2,11 @@
 //! for nodes owned here, and by the router in `src` that forwards to the owner.
 
 use super::BoxFuture;
-use super::console::{ConsoleAnswer, ConsoleRequest};
+use super::console::{ConsoleRequest, ConsoleResponse};
 use crate::ids::{ConductorId, NodeId, RequestId, WallMs};
 use crate::json::Json;
 use crate::level::Since;
-use crate::machine::{Answer, BmcCommand, Call};
+use crate::machine::{BmcCommand, Call, CallResponse};
 use crate::node::edit::Refused;
 use crate::node::intent::Rewiring;
 pub use crate::node::power::Caller;
@@ -67,7 +67,7 @@ pub enum NodeRequest {
 
 /// The owner's response to a request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum NodeAnswer {
+pub enum NodeResponse {
     /// The intent is in the log (or nothing had to be done): 202.
     Accepted,
     /// The work is done: 204.
@@ -75,18 +75,18 @@ pub enum NodeAnswer {
     /// Response to [`NodeRequest::Inspect`].
     Live(NodeLive),
     /// Response to [`NodeRequest::Ask`].
-    Machine(Box<Answer>),
+    Machine(Box<CallResponse>),
     /// Response to [`NodeRequest::Console`].
     #[serde(serialize_with = "Since::<2>::variant")]
-    Console(ConsoleAnswer),
+    Console(ConsoleResponse),
     /// Response to [`NodeRequest::Probe`].
     #[serde(serialize_with = "Since::<3>::variant")]
-    Probed(Reach),
+    Probed(ProbeResult),
 }
 
 /// The result of probing a BMC on behalf of another conductor.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub enum Reach {
+pub enum ProbeResult {
     /// It could not make the call.
     #[default]
     Unknown,
@@ -98,10 +98,10 @@ pub enum Reach {
     Failed,
 }
 
-impl Reach {
+impl ProbeResult {
     /// Classifies the outcome of the call.
     #[must_use]
-    pub fn of(outcome: &Result<Answer, Failure>) -> Self {
+    pub fn of(outcome: &Result<CallResponse, Failure>) -> Self {
         match outcome {
             Ok(_) => Self::Read,
             Err(Failure::Bmc(error)) => RefusedLogin::of(error).map_or(Self::Failed, Self::Refused),
@@ -190,5 +190,5 @@ pub trait NodeGateway: Send + Sync {
         node: NodeId,
         id: RequestId,
         request: NodeRequest,
-    ) -> BoxFuture<'_, Result<NodeAnswer, NodeError>>;
+    ) -> BoxFuture<'_, Result<NodeResponse, NodeError>>;
 }

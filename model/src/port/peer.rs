@@ -2,8 +2,8 @@
 //! them; `baton-actors` sends and handles them.
 
 use super::BoxFuture;
-use super::node::{NodeAnswer, NodeError, NodeRequest};
-use super::power::Told;
+use super::node::{NodeError, NodeRequest, NodeResponse};
+use super::power::PowerReportResult;
 use crate::ids::{ConductorId, NodeId, RequestId, Revision};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub struct Forwarded {
 
 /// The error of a request to another conductor.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CallError {
+pub enum PeerCallError {
     /// The peer has not seen the request: trying again is safe.
     #[error("the request was not sent: {reason}")]
     NotSent {
@@ -48,7 +48,7 @@ pub trait Peers: Send + Sync {
         to: ConductorId,
         request: Forwarded,
         limit: Duration,
-    ) -> BoxFuture<'_, Result<Result<NodeAnswer, NodeError>, CallError>>;
+    ) -> BoxFuture<'_, Result<Result<NodeResponse, NodeError>, PeerCallError>>;
 
     /// Requests the power report of the conductor `of`, with its `worst` stalest nodes.
     fn power_report(
@@ -56,18 +56,18 @@ pub trait Peers: Send + Sync {
         of: ConductorId,
         worst: u32,
         limit: Duration,
-    ) -> BoxFuture<'_, Result<Told, CallError>>;
+    ) -> BoxFuture<'_, Result<PowerReportResult, PeerCallError>>;
 
     /// Sets the handler for incoming requests; only the first call has an effect. Until then, peers
     /// get the response that this conductor is starting.
-    fn answer_with(&self, answers: Arc<dyn PeerAnswers>);
+    fn set_handler(&self, handler: Arc<dyn PeerHandler>);
 }
 
 /// Handles requests of other conductors. The caller may have timed out already.
-pub trait PeerAnswers: Send + Sync {
+pub trait PeerHandler: Send + Sync {
     /// Takes a request for a node that is owned here.
-    fn forwarded(&self, request: Forwarded) -> BoxFuture<'_, Result<NodeAnswer, NodeError>>;
+    fn forwarded(&self, request: Forwarded) -> BoxFuture<'_, Result<NodeResponse, NodeError>>;
 
     /// This conductor's power report.
-    fn power_report(&self, worst: u32) -> BoxFuture<'_, Told>;
+    fn power_report(&self, worst: u32) -> BoxFuture<'_, PowerReportResult>;
 }

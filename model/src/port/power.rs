@@ -63,7 +63,7 @@ pub struct SlowNode {
 }
 
 /// The power report of one conductor, or the reason why there is none.
-pub type Told = Result<PowerReport, Box<str>>;
+pub type PowerReportResult = Result<PowerReport, Box<str>>;
 
 /// Reports on power sync and sensor reads.
 pub trait PowerReports: Send + Sync {
@@ -85,5 +85,5 @@ pub trait PowerReports: Send + Sync {
 
     /// Returns the reports of all conductors that are not down, each with its `worst` stalest
     /// nodes. A conductor that does not respond within a few seconds gets an error instead.
-    fn everywhere(&self, worst: usize) -> BoxFuture<'_, Vec<(ConductorId, Told)>>;
+    fn everywhere(&self, worst: usize) -> BoxFuture<'_, Vec<(ConductorId, PowerReportResult)>>;
 }

@@ -21,7 +21,7 @@ pub struct NoAccess {
     /// What went wrong.
     pub text: Box<str>,
     /// Whether the failure is transient, so that a retry may succeed.
-    pub is_passing: bool,
+    pub is_transient: bool,
 }
 
 /// A login at one service.

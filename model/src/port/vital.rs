@@ -35,17 +35,17 @@ impl Vitals {
     }
 
     /// Runs `task`, and reports if it returns or panics. Dropping the future is not reported.
-    pub fn keep<F>(&self, what: &'static str, life: F) -> impl Future<Output = ()> + use<F>
+    pub fn keep<F>(&self, name: &'static str, task: F) -> impl Future<Output = ()> + use<F>
     where
         F: Future<Output = ()>,
     {
         let watch = Watch {
-            what,
+            what: name,
             vitals: self.clone(),
         };
         async move {
             let watch = watch;
-            life.await;
+            task.await;
             watch.report("has ended");
         }
     }
@@ -91,18 +91,21 @@ mod tests {
 
     #[test]
     fn an_end_and_a_panic_are_reported_and_what_is_dropped_or_stops_is_not() {
-        let told = Arc::new(Mutex::new(Vec::new()));
-        let sink = told.clone();
+        let reports = Arc::new(Mutex::new(Vec::new()));
+        let sink = reports.clone();
         let vitals = Vitals::new(move |what| sink.lock().unwrap().push(what));
-        let heard = || std::mem::take(&mut *told.lock().unwrap());
+        let take_reports = || std::mem::take(&mut *reports.lock().unwrap());
         run(vitals.keep("the pool", ready(())));
-        assert_eq!(heard(), ["the pool has ended"]);
+        assert_eq!(take_reports(), ["the pool has ended"]);
         run(vitals.keep("the pool", async { panic!("planted") }));
-        assert_eq!(heard(), ["the pool panicked (the log has the panic)"]);
+        assert_eq!(
+            take_reports(),
+            ["the pool panicked (the log has the panic)"]
+        );
         run(vitals.keep("the pool", pending()));
-        assert_eq!(heard(), [""; 0]);
+        assert_eq!(take_reports(), [""; 0]);
         vitals.stopping();
         run(vitals.keep("the pool", ready(())));
-        assert_eq!(heard(), [""; 0]);
+        assert_eq!(take_reports(), [""; 0]);
     }
 }

@@ -28,7 +28,7 @@ pub type Exports = BTreeMap<Box<str>, Secret<Json>>;
 pub trait Volumes: Send + Sync {
     /// Establishes the desired attachments. Those that Nova has made for the instance are left to
     /// Nova.
-    fn attach(&self, wish: Attachments) -> BoxFuture<'_, Result<(), AgentFailure>>;
+    fn attach(&self, attachments: Attachments) -> BoxFuture<'_, Result<(), AgentFailure>>;
 
     /// How the machine reaches what was attached for it by [`Volumes::attach`].
     fn exports(&self, node: NodeId) -> BoxFuture<'_, Result<Exports, AgentFailure>>;

@@ -3,37 +3,37 @@
 use super::ClusterState;
 use crate::ids::NodeId;
 use crate::node::held::HoldReason;
-use crate::node::queued::{AHEAD_MAX, Turn};
+use crate::node::queued::{AHEAD_MAX, QueueStatus};
 use crate::node::record::NodeRecord;
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// A position in the start queue of a rack: rack, log serial and node.
-type Place = (Box<str>, u64, NodeId);
+type QueuePosition = (Box<str>, u64, NodeId);
 
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
 pub(super) struct PowerIndex {
-    starts: BTreeSet<Place>,
+    starts: BTreeSet<QueuePosition>,
     braked: BTreeSet<NodeId>,
 }
 
 /// Returns the node's position in its rack's queue. A node that is locked for other work keeps its
 /// serial, but does not block the queue meanwhile.
-fn place_of(node: &NodeRecord) -> Option<Place> {
+fn queue_position(node: &NodeRecord) -> Option<QueuePosition> {
     let queued = node.queued.as_ref().filter(|_| !node.is_locked())?;
     Some((queued.rack.clone()?, queued.serial, node.id))
 }
 
 impl PowerIndex {
     pub(super) fn insert(&mut self, node: &NodeRecord) {
-        self.starts.extend(place_of(node));
+        self.starts.extend(queue_position(node));
         if node.is_held_for(HoldReason::Brake) && node.can_resume() {
             self.braked.insert(node.id);
         }
     }
 
     pub(super) fn remove(&mut self, node: &NodeRecord) {
-        if let Some(place) = place_of(node) {
+        if let Some(place) = queue_position(node) {
             self.starts.remove(&place);
         }
         self.braked.remove(&node.id);
@@ -49,20 +49,22 @@ impl ClusterState {
 
     /// Returns the status of the node's queued power change; `None` if it has none, or is locked.
     #[must_use]
-    pub fn turn_of(&self, node: &NodeRecord) -> Option<Turn> {
+    pub fn queue_status(&self, node: &NodeRecord) -> Option<QueueStatus> {
         let queued = node.queued.as_ref().filter(|_| !node.is_locked())?;
         let hold = self.corrections().hold.as_ref();
         if queued.caller.is_none() && hold.is_some_and(|hold| hold.serial > queued.serial) {
-            return Some(Turn::Held);
+            return Some(QueueStatus::Held);
         }
-        let Some(place) = place_of(node) else {
-            return Some(Turn::Behind(0));
+        let Some(place) = queue_position(node) else {
+            return Some(QueueStatus::Behind(0));
         };
         let first = (place.0.clone(), 0, NodeId(Uuid::nil()));
         let ahead = self.power.starts.range(first..place);
         // A node without a conductor cannot take its turn.
         let ahead = ahead.filter_map(|(_, _, id)| self.owner(self.node(*id)?));
         let ahead = ahead.take(AHEAD_MAX).count();
-        Some(Turn::Behind(u32::try_from(ahead).unwrap_or(u32::MAX)))
+        Some(QueueStatus::Behind(
+            u32::try_from(ahead).unwrap_or(u32::MAX),
+        ))
     }
 }

@@ -24,12 +24,12 @@ fn events_of_the_log_stay() {
     let page = tree
         .get("docs/reference/stability.md")
         .expect("the page for users");
-    let untold = today.iter().filter(|line| {
+    let undocumented = today.iter().filter(|line| {
         let name = line.split(' ').next_back().unwrap_or_default();
         !page.contains(&format!("`{name}`"))
     });
     assert_eq!(
-        untold.collect::<Vec<_>>(),
+        undocumented.collect::<Vec<_>>(),
         Vec::<&String>::new(),
         "docs/reference/stability.md lacks them"
     );

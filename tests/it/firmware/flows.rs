@@ -21,10 +21,10 @@ fn a_parent_is_not_switched_while_its_child_is_updated() {
         .client
         .run(&["node", "set", &machine.name, "--parent-node", "sim-00001"]);
     machine.clean(&[update(&dev, &["bios"], "takes_ms=600000")]);
-    let said = machine
+    let error = machine
         .client
         .refused(&["--max-retries", "0", "node", "reboot", "sim-00001"]);
-    assert!(said.contains("has a firmware update"), "{said}");
+    assert!(error.contains("has a firmware update"), "{error}");
     dev.stop();
 }
 
@@ -54,13 +54,13 @@ fn foreign_disks_are_used_only_after_the_step_that_clears_them() {
     ]);
     let create = json!({"interface": "raid", "step": "create_configuration", "args": {"delete_existing": true}});
     let clear = |id| json!({"interface": "raid", "step": "clear_foreign_configuration", "args": {"controller": id}});
-    for (step, words) in [
+    for (step, expected) in [
         (create.clone(), "has a foreign configuration"),
         (clear("7"), "RAID controllers: 2"),
     ] {
         machine.clean(&[step]);
         let error = machine.reaches(&dev, "clean failed")["last_error"].to_string();
-        assert!(error.contains(words), "{error}");
+        assert!(error.contains(expected), "{error}");
         machine
             .client
             .run(&["node", "maintenance", "unset", &machine.name]);
@@ -137,7 +137,7 @@ fn a_baseline_brings_its_firmware() {
         versions,
     ]);
     client.run(&["node", "add", "trait", "sim-00000", "CUSTOM_NEW"]);
-    for (line, words) in [
+    for (line, expected) in [
         ("--apply CUSTOM_NEW *", "1 of 1 machines"),
         ("--read", "1 matching"),
     ] {
@@ -148,8 +148,11 @@ fn a_baseline_brings_its_firmware() {
             &format!("127.0.0.1:{}", dev.admin(1)),
         ]);
         let out = baton.args(line.split(' ')).output().expect("baton starts");
-        let said = String::from_utf8([out.stdout, out.stderr].concat()).expect("text");
-        assert!(out.status.success() && said.contains(words), "{said}");
+        let printed = String::from_utf8([out.stdout, out.stderr].concat()).expect("text");
+        assert!(
+            out.status.success() && printed.contains(expected),
+            "{printed}"
+        );
         reaches(&dev, 1, "sim-00000", "available");
     }
     dev.stop();

@@ -5,14 +5,14 @@ use crate::support::Dev;
 
 /// Kills the conductor when the timeline contains `trigger`. Asserts that the update succeeds, and
 /// that the BMC's task number `tasks` completes.
-fn survives(vendor: &str, words: &str, tasks: u8) {
+fn survives(vendor: &str, trigger: &str, tasks: u8) {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--redfish", "1", "--personality", vendor]);
     let mut machine = Machine::new(&dev);
     // More than the buffers of a connection hold.
     let content = "pause_ms=3000 takes_ms=1".to_owned() + &" ".repeat(24 << 20);
     machine.clean(&[update(&dev, &["nic:1"], &content)]);
-    machine.sees(&dev, words);
+    machine.sees(&dev, trigger);
     dev.kill(machine.owner);
     machine.reaches(&dev, "manageable");
     assert_eq!(machine.updated(), 1);

@@ -5,7 +5,7 @@ use baton_config::{Config, Environment, from_ironic};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
 use baton_model::machine::Inventory;
-use baton_model::node::inspected::{Evidence, Inspected};
+use baton_model::node::inspected::{Inspected, InspectionInput};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object};
 use serde_json::{Map, Value, json};
@@ -85,7 +85,7 @@ fn inspect(case: &Value) -> Value {
         ports.insert(mac.as_str().unwrap().to_owned(), new_port());
     }
     let mut report = case["report"].as_object().unwrap().clone();
-    let evidence = Evidence {
+    let evidence = InspectionInput {
         options: &config.inspector.options(),
         objects: &objects,
         found: &Inventory::from_agent(&report.remove("inventory").unwrap()).unwrap(),

@@ -83,11 +83,11 @@ impl Work {
     }
 
     /// Waits until other conductors manage both nodes, whose work must still be in flight then.
-    fn expect_takeover(&self, dev: &Dev, former: u8) {
+    fn expect_takeover(&self, dev: &Dev, previous: u8) {
         let [deployed, updated] = [&self.deployed, &self.updated].map(|name| {
             eventually("another conductor to manage the node", || {
-                let node = node(dev, former % 3 + 1, name);
-                (node["conductor"].as_str()? != format!("conductor-{former}")).then_some(node)
+                let node = node(dev, previous % 3 + 1, name);
+                (node["conductor"].as_str()? != format!("conductor-{previous}")).then_some(node)
             })
         });
         assert_eq!(deployed["target_provision_state"], "active", "{deployed}");

@@ -43,11 +43,11 @@ async fn the_end_of_an_actor_that_must_live_is_reported() {
         assert!(one.shared.pool.send(Panic).await.is_err());
         assert!(one.addr.send(Panic).await.is_err());
         let ended = world.cluster.ended();
-        for (what, told) in ["the notifier", "the sync pool", "the conductor actor"]
+        for (what, report) in ["the notifier", "the sync pool", "the conductor actor"]
             .iter()
             .zip(&ended)
         {
-            assert_eq!(*told, format!("{what} panicked (the log has the panic)"));
+            assert_eq!(*report, format!("{what} panicked (the log has the panic)"));
         }
         assert_eq!(ended.len(), 3);
     })
@@ -102,7 +102,7 @@ async fn a_node_whose_lock_was_released_in_a_snapshot_is_read_again() {
         }));
         tokio::time::sleep(Duration::from_secs(1)).await;
         let before = reads();
-        let interval = only.shared.knobs().sync_interval.expect("it is on");
+        let interval = only.shared.settings().sync_interval.expect("it is on");
         tokio::time::sleep(interval * 2).await;
         assert_eq!(reads(), before);
         snapshot(None);
@@ -114,14 +114,14 @@ async fn a_node_whose_lock_was_released_in_a_snapshot_is_read_again() {
 
 /// Wraps `Sessions` and records the longest gap between renewals, which a real cluster would
 /// compare with the TTL.
-struct Strict {
+struct RenewalRecorder {
     inner: Arc<dyn Sessions>,
     renewed: Mutex<Option<Instant>>,
     /// The longest time between two renewals.
     longest: Mutex<Duration>,
 }
 
-impl Sessions for Strict {
+impl Sessions for RenewalRecorder {
     fn renew(&self, session: Session) -> BoxFuture<'_, Result<(), RenewError>> {
         let before = self.renewed.lock().unwrap().replace(Instant::now());
         let gap = before.map_or(Duration::ZERO, |before| before.elapsed());
@@ -183,7 +183,7 @@ async fn a_session_is_renewed_while_thousands_of_node_actors_start() {
             world.cluster.commit(Command::NodeCreate(Box::new(record)));
         }
         let member = world.cluster.member(1);
-        let sessions = Arc::new(Strict {
+        let sessions = Arc::new(RenewalRecorder {
             inner: member.clone(),
             renewed: Mutex::default(),
             longest: Mutex::default(),

@@ -104,9 +104,9 @@ async fn a_child_that_cannot_be_switched_off_keeps_its_parent_on() {
         only.power(parent, PowerRequest::Off).await.expect("taken");
         eventually(|| world.record(parent).last_error.is_some()).await;
         let record = world.record(parent);
-        let words = record.last_error.as_deref().unwrap_or_default();
-        assert!(words.contains(&blade.to_string()), "{words}");
-        assert!(words.contains("could not switch node"), "{words}");
+        let error = record.last_error.as_deref().unwrap_or_default();
+        assert!(error.contains(&blade.to_string()), "{error}");
+        assert!(error.contains("could not switch node"), "{error}");
         assert_eq!(acted(&world, 1), Vec::new());
         assert_eq!(record.power_state, Some(PowerState::On));
         assert_eq!(record.target_power_state, None);
@@ -138,8 +138,8 @@ async fn a_restart_that_a_child_does_not_take_fails_its_step() {
         let restart = json!({"step": "reboot", "execute_on_child_nodes": true});
         service(&world, &only, parent, json!([restart])).await;
         let record = world.record(parent);
-        let words = record.last_error.as_deref().unwrap_or_default();
-        assert!(words.contains("could not switch node"), "{words}");
+        let error = record.last_error.as_deref().unwrap_or_default();
+        assert!(error.contains("could not switch node"), "{error}");
         assert_eq!(acted(&world, 1), Vec::new());
     })
     .await;
@@ -178,8 +178,8 @@ async fn a_step_for_child_nodes_switches_those_that_it_names_and_not_its_own_nod
         });
         service(&world, &only, parent, json!([stranger])).await;
         let record = world.record(parent);
-        let words = record.last_error.as_deref().unwrap_or_default();
-        assert!(words.contains("is not a child node"), "{words}");
+        let error = record.last_error.as_deref().unwrap_or_default();
+        assert!(error.contains("is not a child node"), "{error}");
         assert_eq!(acted(&world, 1), Vec::new());
     })
     .await;

@@ -4,7 +4,7 @@
 pub(super) mod read;
 mod wanted;
 
-use self::wanted::Wanted;
+use self::wanted::BaselineValue;
 use super::Admin;
 use super::error::AdminError;
 use super::fleet::{each_node, name};
@@ -32,7 +32,7 @@ const CHARS_MAX: usize = 100;
 
 /// Query parameters.
 #[derive(Deserialize)]
-pub(super) struct Wish {
+pub(super) struct BaselineQuery {
     runbook: Option<String>,
     #[serde(default)]
     select: String,
@@ -64,7 +64,7 @@ fn short(text: &str) -> String {
 /// Builds the report for one baseline. `body` is the parsed body of `runbook`.
 async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max: usize) -> Value {
     let steps = runbook::steps(runbook);
-    let read = Wanted::all(&body["extra"]["baseline"], &steps);
+    let read = BaselineValue::all(&body["extra"]["baseline"], &steps);
     let problem = read.as_ref().err().copied();
     let (mut wanted, passwords) = read.unwrap_or_default();
     // Same logic as `runbook::suits`, which would parse the runbook again for each node.
@@ -83,7 +83,7 @@ async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max
         if problem.is_some() || !node.traits.iter().any(|one| traits.contains(&&**one)) {
             continue;
         }
-        let table = |one: &Wanted| if one.is_firmware { firmware } else { bios };
+        let table = |one: &BaselineValue| if one.is_firmware { firmware } else { bios };
         let (mut differs, mut is_known) = (false, true);
         for (one, values) in wanted.iter_mut().zip(&mut values) {
             let Some(table) = table(one) else {
@@ -91,7 +91,7 @@ async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max
                 continue;
             };
             let found = one.found_in(&table.body);
-            if found.as_deref().is_some_and(|found| one.is(found)) {
+            if found.as_deref().is_some_and(|found| one.matches(found)) {
                 continue;
             }
             differs = true;
@@ -135,9 +135,9 @@ async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max
 /// Handles `GET /admin/v1/baselines`.
 pub(super) async fn list(
     State(admin): State<Arc<Admin>>,
-    Query(wish): Query<Wish>,
+    Query(query): Query<BaselineQuery>,
 ) -> Result<Reply, AdminError> {
-    let selector = Selector::parse(&wish.select).map_err(AdminError::of_select)?;
+    let selector = Selector::parse(&query.select).map_err(AdminError::of_select)?;
     let state = &admin.ports.state;
     let runbooks: Vec<_> = state
         .read()
@@ -147,7 +147,7 @@ pub(super) async fn list(
         .collect();
     let mut marked = Vec::new();
     for runbook in runbooks {
-        if wish.runbook.is_some() && wish.runbook.as_deref() != runbook.name.as_deref() {
+        if query.runbook.is_some() && query.runbook.as_deref() != runbook.name.as_deref() {
             continue;
         }
         let body = Value::Object(runbook.body.to_map());
@@ -159,7 +159,7 @@ pub(super) async fn list(
             marked.push((runbook, body));
         }
     }
-    if let Some(name) = wish.runbook.as_deref().filter(|_| marked.is_empty()) {
+    if let Some(name) = query.runbook.as_deref().filter(|_| marked.is_empty()) {
         let text = format!(
             "There is no baseline {}. A baseline is a runbook with extra.baseline and without an owner.",
             short(name)
@@ -169,13 +169,13 @@ pub(super) async fn list(
     let now = admin.ports.env.clock.wall();
     let mut machines: Vec<Machine> = Vec::new();
     each_node(state, |state, node| {
-        if !node.traits.is_empty() && selector.fits(state, node, now) {
+        if !node.traits.is_empty() && selector.matches(state, node, now) {
             let table = |kind| state.objects().get(kind, node.id.0).cloned();
             machines.push((Arc::clone(node), [Kind::Bios, Kind::Firmware].map(table)));
         }
     });
     machines.sort_by(|(one, _), (other, _)| one.name.cmp(&other.name));
-    let names_max = wish.runbook.map_or(NAMES_MAX, |_| machines.len());
+    let names_max = query.runbook.map_or(NAMES_MAX, |_| machines.len());
     let mut baselines = Vec::new();
     for (runbook, body) in marked.iter().take(BASELINES_MAX) {
         baselines.push(compare(runbook, body, &machines, names_max).await);

@@ -6,16 +6,16 @@ use crate::admin::error::AdminError;
 use crate::http::reply::Reply;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use baton_model::machine::{Answer, Call, Findings};
+use baton_model::machine::{Call, CallResponse, Findings};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
-use baton_model::port::node::{NodeAnswer, NodeRequest};
+use baton_model::port::node::{NodeRequest, NodeResponse};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// 10 s in total: a write takes milliseconds, but may wait for a power state read or an election.
-const LOOKS_MAX: u32 = 200;
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLLS_MAX: u32 = 200;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 fn is_recorded(admin: &Admin, node: &NodeRecord, found: &Findings) -> bool {
     let tables = [
@@ -57,13 +57,13 @@ pub(in crate::admin) async fn now(
         let text = format!("Node {ident} is locked; try again when its operation has finished.");
         return Err(AdminError::new(StatusCode::CONFLICT, text));
     }
-    let question = NodeRequest::Ask(Call::ReadFirmware);
-    let asked = admin
+    let request = NodeRequest::Ask(Call::ReadFirmware);
+    let pending = admin
         .ports
         .nodes
-        .request(node.id, admin.request_id(), question);
-    if let NodeAnswer::Machine(answer) = asked.await?
-        && let Answer::Firmware(found) = *answer
+        .request(node.id, admin.request_id(), request);
+    if let NodeResponse::Machine(response) = pending.await?
+        && let CallResponse::Firmware(found) = *response
     {
         let had_settings = admin
             .ports
@@ -76,11 +76,11 @@ pub(in crate::admin) async fn now(
             let text = "The BMC shows no BIOS settings now, so the recorded ones may be stale.";
             return Err(AdminError::new(StatusCode::BAD_GATEWAY, text));
         }
-        for _ in 0..LOOKS_MAX {
+        for _ in 0..POLLS_MAX {
             if is_recorded(&admin, &node, &found) {
                 return Ok(Reply::accepted(None));
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
     let text = "The response of the BMC is not recorded yet; try again.";

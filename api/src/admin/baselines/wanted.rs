@@ -15,14 +15,14 @@ const SHAPE: &str =
     r#"extra.baseline must be true, or an object of version strings, such as {"bios": "2.19.1"}"#;
 
 /// One BIOS setting, or the version of one component.
-pub(super) struct Wanted {
+pub(super) struct BaselineValue {
     pub(super) is_firmware: bool,
     pub(super) name: String,
     pub(super) value: String,
     /// The JSON text that starts this value's row in a node's table.
     key: String,
     /// Offset of the row in the previously searched table.
-    place: usize,
+    offset: usize,
 }
 
 fn text(value: &Value) -> Option<String> {
@@ -37,7 +37,7 @@ fn is_password(name: &str) -> bool {
             .any(|part| name.contains(part))
 }
 
-impl Wanted {
+impl BaselineValue {
     /// Returns all values that `extra.baseline` and the steps specify, and the names of the
     /// password settings, which are left out.
     pub(super) fn all(
@@ -81,7 +81,7 @@ impl Wanted {
             name: name.to_owned(),
             value,
             key: format!("{}:{{", Value::from(name)),
-            place: 0,
+            offset: 0,
         });
         Ok((all.collect(), passwords))
     }
@@ -97,8 +97,8 @@ impl Wanted {
             // Skips matches inside strings, where a backslash precedes the quote.
             places.find(|at| table[..*at].ends_with(['{', ',']))
         };
-        self.place = search(self.place.saturating_sub(NEAR)).or_else(|| search(0))?;
-        let row = Deserializer::from_str(&table[self.place + self.key.len() - 1..]);
+        self.offset = search(self.offset.saturating_sub(NEAR)).or_else(|| search(0))?;
+        let row = Deserializer::from_str(&table[self.offset + self.key.len() - 1..]);
         let row: Value = row.into_iter().next()?.ok()?;
         text(row.get(if self.is_firmware {
             "current_version"
@@ -109,7 +109,7 @@ impl Wanted {
 
     /// Whether `found` is the required value. As in the BIOS step, booleans are compared
     /// case-insensitively.
-    pub(super) fn is(&self, found: &str) -> bool {
+    pub(super) fn matches(&self, found: &str) -> bool {
         found == self.value
             || matches!(found, "True" | "False") && found.eq_ignore_ascii_case(&self.value)
     }
@@ -130,7 +130,7 @@ mod tests {
             name in r#"[aé",\\]{1,2}"#,
             tables in vec(btree_map(r#"[aé",\\]{1,3}"#, r#"[aé":,{}\\]{0,20}"#, 0..30), 3),
         ) {
-            let (mut all, _) = Wanted::all(&json!({&name: "1"}), &[]).expect("a baseline");
+            let (mut all, _) = BaselineValue::all(&json!({&name: "1"}), &[]).expect("a baseline");
             for table in tables {
                 let rows = table.iter().map(|(name, version)| (name.clone(), json!({"current_version": version})));
                 prop_assert_eq!(all[0].found_in(&Json::from_map(&rows.collect())), table.get(&name).cloned());

@@ -3,7 +3,7 @@
 
 use crate::audit::AuditLog;
 use crate::client::error_text;
-use crate::cluster::{Paced, whose};
+use crate::cluster::{Paced, node_tenancy};
 use crate::http::identity::Identity;
 use crate::http::policy::{Access, Policy};
 use crate::http::service::PublicApi;
@@ -75,7 +75,7 @@ impl Forwarder {
         let action = "baremetal:node:set_power_state";
         let identity = self.head.extensions.get::<Identity>();
         let access = identity.and_then(|identity| Access::new(policy, identity, action).ok());
-        access.is_some_and(|access| access.check(|| whose(node)).is_ok())
+        access.is_some_and(|access| access.check(|| node_tenancy(node)).is_ok())
     }
 
     /// Sends a request to a path below a node.

@@ -145,7 +145,7 @@ fn bits(address: IpAddr) -> (u128, u32) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::is_like;
+    use super::super::glob_matches;
     use super::*;
     use proptest::collection::vec;
     use proptest::prelude::*;
@@ -179,7 +179,7 @@ mod tests {
             let written = ranges.iter().map(|(first, more, width)| format!("{first:0width$}-{}", first + more));
             let pattern = format!("{before}[{}]{after}", written.collect::<Vec<_>>().join(","));
             let is_wanted = ranges.iter().any(|(first, more, width)| {
-                (*first..=first + more).any(|n| is_like(&format!("{before}{n:0width$}{after}"), &text))
+                (*first..=first + more).any(|n| glob_matches(&format!("{before}{n:0width$}{after}"), &text))
             });
             prop_assert_eq!(matches(&pattern, &text), is_wanted, "{}", pattern);
         }

@@ -52,7 +52,7 @@ fn fleet(name: &'static str) -> impl Strategy<Value = ClusterState> {
 
 fn chosen(state: &ClusterState, text: &str) -> Vec<NodeId> {
     let selector = Selector::parse(text).unwrap();
-    ids(state, |node| selector.fits(state, node, NOW))
+    ids(state, |node| selector.matches(state, node, NOW))
 }
 
 fn ids(state: &ClusterState, is_wanted: impl Fn(&NodeRecord) -> bool) -> Vec<NodeId> {
@@ -62,7 +62,7 @@ fn ids(state: &ClusterState, is_wanted: impl Fn(&NodeRecord) -> bool) -> Vec<Nod
 
 fn missing(state: &ClusterState, text: &str) -> Option<String> {
     let mut expected = Selector::parse(text).unwrap().expected();
-    state.nodes().for_each(|node| expected.see(state, node));
+    state.nodes().for_each(|node| expected.observe(state, node));
     expected.missing()
 }
 
@@ -111,7 +111,7 @@ impl Condition {
 proptest! {
     #[test]
     fn a_pattern_matches_as_in_a_shell(pattern in "[aä*]{0,6}", text in "[aä]{0,6}") {
-        prop_assert_eq!(is_like(&pattern, &text), matches(&pattern, &text));
+        prop_assert_eq!(glob_matches(&pattern, &text), matches(&pattern, &text));
     }
 
     #[test]

@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout};
 const PAIRS_MAX: usize = 1024;
 
 /// How often the file's modification time is checked.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Hashes checked at once. bcrypt takes a whole core each time, and wrong passwords must not take
 /// them all.
@@ -34,20 +34,20 @@ const WAITING_EACH: usize = 4;
 
 /// How long a check may wait in the queue: enough for a few hundred other checks, which is more
 /// than the hosts of one site after a restart.
-const TURN_WITHIN: Duration = Duration::from_secs(10);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Longest password that bcrypt uses (its key is 72 bytes with the final zero).
 const PASSWORD_BYTES_MAX: usize = 72;
 
 /// A hash that matches no password. It is checked for unknown users, so that they take as long as
 /// known users.
-const NOBODY: &str = "$2b$10$abcdefghijklmnopqrstuuoHBNVuN6hxCWqVOTBJ9lCn1sFD2xMEu";
+const DUMMY_HASH: &str = "$2b$10$abcdefghijklmnopqrstuuoHBNVuN6hxCWqVOTBJ9lCn1sFD2xMEu";
 
 /// The users of one file.
 pub(crate) struct Users {
     file: PathBuf,
     key: [u64; 4],
-    known: Mutex<Known>,
+    known: Mutex<UserCache>,
     checks: Arc<Semaphore>,
     waiting: Mutex<HashMap<Option<IpAddr>, Arc<Semaphore>>>,
 }
@@ -61,10 +61,10 @@ struct User {
 }
 
 #[derive(Default)]
-struct Known {
+struct UserCache {
     users: HashMap<String, User>,
     read: Option<(SystemTime, u64)>,
-    looked: Option<Instant>,
+    checked_at: Option<Instant>,
     /// By digest, whether the pair is right; empty while it is being checked.
     pairs: HashMap<[u8; 32], Arc<OnceCell<bool>>>,
 }
@@ -82,27 +82,29 @@ impl Users {
 
     /// Returns the identity for this user and password; `None` if they are wrong. `from` is the
     /// caller's address, if known.
-    pub(super) async fn knows(
+    pub(super) async fn authenticate(
         &self,
         user: &str,
         password: &str,
         from: Option<IpAddr>,
     ) -> Result<Option<Identity>, ApiError> {
         let pair = self.digest(user, password);
-        let (answer, known) = {
+        let (verdict, known) = {
             let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
             self.refresh(&mut known)?;
             if known.pairs.len() >= PAIRS_MAX {
-                known.pairs.retain(|_, answer| answer.get() == Some(&true));
+                known
+                    .pairs
+                    .retain(|_, verdict| verdict.get() == Some(&true));
             }
-            let answer = Arc::clone(known.pairs.entry(pair).or_default());
-            (answer, known.users.get(user).cloned())
+            let verdict = Arc::clone(known.pairs.entry(pair).or_default());
+            (verdict, known.users.get(user).cloned())
         };
         if let Some(known) = &known {
             check_format(user, &known.hash)?;
         }
         let hash = known.as_ref().map(|known| known.hash.clone());
-        let right = answer.get_or_try_init(|| self.check(password, hash, from));
+        let right = verdict.get_or_try_init(|| self.check(password, hash, from));
         let right = *right.await?;
         let known = known.filter(|_| right);
         known
@@ -124,8 +126,8 @@ impl Users {
                 "Too many logins are being checked; please retry.",
             )
         };
-        let _place = self.place(from).ok_or_else(busy)?;
-        let turn = timeout(TURN_WITHIN, Arc::clone(&self.checks).acquire_owned());
+        let _slot = self.queue_slot(from).ok_or_else(busy)?;
+        let turn = timeout(QUEUE_TIMEOUT, Arc::clone(&self.checks).acquire_owned());
         let turn = turn.await.map_err(|_| busy())?;
         let password = password.to_owned();
         // The task is awaited immediately. It uses a blocking thread, because bcrypt would stall
@@ -133,14 +135,14 @@ impl Users {
         // caller disconnects.
         let checking = tokio::task::spawn_blocking(move || {
             let _turn = turn;
-            let right = bcrypt::verify(&password, hash.as_deref().unwrap_or(NOBODY));
+            let right = bcrypt::verify(&password, hash.as_deref().unwrap_or(DUMMY_HASH));
             hash.is_some() && password.len() < PASSWORD_BYTES_MAX && right.unwrap_or(false)
         });
         Ok(checking.await.unwrap_or(false))
     }
 
     /// Takes one of the queue slots of an address; `None` if all are in use.
-    fn place(&self, from: Option<IpAddr>) -> Option<OwnedSemaphorePermit> {
+    fn queue_slot(&self, from: Option<IpAddr>) -> Option<OwnedSemaphorePermit> {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         waiting.retain(|_, places| places.available_permits() < WAITING_EACH);
         let places = waiting
@@ -162,11 +164,11 @@ impl Users {
     }
 
     /// Reads the file again if it has changed.
-    fn refresh(&self, known: &mut Known) -> Result<(), ApiError> {
+    fn refresh(&self, known: &mut UserCache) -> Result<(), ApiError> {
         let now = Instant::now();
         if known
-            .looked
-            .is_some_and(|looked| now.duration_since(looked) < LOOK_EVERY)
+            .checked_at
+            .is_some_and(|looked| now.duration_since(looked) < FILE_CHECK_INTERVAL)
         {
             return Ok(());
         }
@@ -189,7 +191,7 @@ impl Users {
             known.pairs.clear();
             known.read = Some(stamp);
         }
-        known.looked = Some(now);
+        known.checked_at = Some(now);
         Ok(())
     }
 }
@@ -269,7 +271,11 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     async fn is_right(users: &Users, user: &str, password: &str, from: Option<IpAddr>) -> bool {
-        users.knows(user, password, from).await.unwrap().is_some()
+        users
+            .authenticate(user, password, from)
+            .await
+            .unwrap()
+            .is_some()
     }
 
     #[tokio::test]
@@ -280,7 +286,7 @@ mod tests {
         let lines = ["a:#", "b:#:admin", "c:#:member", "d:#:reader", "e:#:king"];
         std::fs::write(&file, lines.join("\n").replace('#', &hash)).unwrap();
         let users = Users::new(file, [1, 2, 3, 4]);
-        let roles = async |user: &str| match users.knows(user, "secret", None).await {
+        let roles = async |user: &str| match users.authenticate(user, "secret", None).await {
             Ok(Some(Identity::Admin(_))) => "everything".to_owned(),
             Ok(Some(Identity::Person(person))) if person.is_system => person.roles.join(" "),
             Err(error) => error.status.to_string(),
@@ -311,7 +317,7 @@ mod tests {
             let (users, checked) = (Arc::clone(&users), Arc::clone(&checked));
             let from = address(&format!("2001:db8::{n}"));
             tokio::spawn(async move {
-                let answer = users.knows("me", &format!("guess {n}"), from).await;
+                let answer = users.authenticate("me", &format!("guess {n}"), from).await;
                 if answer.is_ok() {
                     checked.fetch_add(1, Ordering::Relaxed);
                 }
@@ -340,7 +346,7 @@ mod tests {
         let users = Users::new(file.clone(), [1, 2, 3, 4]);
         assert!(is_right(&users, "me", "secret", None).await);
         std::fs::write(&file, "").unwrap();
-        tokio::time::advance(LOOK_EVERY).await;
+        tokio::time::advance(FILE_CHECK_INTERVAL).await;
         assert!(!is_right(&users, "me", "secret", None).await);
     }
 
@@ -356,6 +362,6 @@ mod tests {
 
     #[test]
     fn the_hash_of_nobody_is_a_hash() {
-        assert_eq!(bcrypt::verify("x", NOBODY).ok(), Some(false));
+        assert_eq!(bcrypt::verify("x", DUMMY_HASH).ok(), Some(false));
     }
 }

@@ -28,19 +28,19 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
 /// Maximum number of cached tokens. Each takes half a kilobyte.
-const KNOWN_MAX: usize = 10_000;
+const CACHED_MAX: usize = 10_000;
 /// Longest token. Keystone's own have 200 to 300 characters.
 const TOKEN_BYTES_MAX: usize = 8 << 10;
 /// Maximum size of Keystone's response, which has no catalog.
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Tokens that Keystone checks for one conductor at the same time. It takes some 20 ms for each.
 const CHECKS_AT_ONCE: usize = 16;
 /// How long a caller waits for Keystone, including the time in the queue.
-const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+const VALIDATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The user of each token and the expiry of the cache entry. Keyed by a digest, so that neither
 /// memory nor a core dump holds a token.
-type Known = HashMap<[u8; 32], (Arc<Person>, Instant)>;
+type TokenCache = HashMap<[u8; 32], (Arc<Person>, Instant)>;
 
 /// Checks tokens.
 pub(crate) struct Keystone {
@@ -49,7 +49,7 @@ pub(crate) struct Keystone {
     challenge: Box<str>,
     cache_time: Duration,
     client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
-    known: Mutex<Known>,
+    cache: Mutex<TokenCache>,
     key: [u64; 4],
     checks: Semaphore,
 }
@@ -147,7 +147,7 @@ impl Keystone {
             challenge: format!("Keystone uri=\"{public}\"").into(),
             cache_time: section.token_cache_time,
             client: Client::builder(TokioExecutor::new()).build(connector),
-            known: Mutex::default(),
+            cache: Mutex::default(),
             key,
             checks: Semaphore::new(CHECKS_AT_ONCE),
         }
@@ -173,8 +173,8 @@ impl Keystone {
         if let Some((person, _)) = found.filter(|(_, until)| now < *until) {
             return Ok(person);
         }
-        let checked = timeout(ANSWER_WITHIN, self.check(token)).await;
-        let late = || format!("no response within {} s", ANSWER_WITHIN.as_secs()).into();
+        let checked = timeout(VALIDATION_TIMEOUT, self.check(token)).await;
+        let late = || format!("no response within {} s", VALIDATION_TIMEOUT.as_secs()).into();
         let token = match checked.unwrap_or_else(|_| Err(late())) {
             Ok(Some(token)) => token,
             Ok(None) => return Err(self.refusal()),
@@ -199,11 +199,11 @@ impl Keystone {
         let person = Arc::new(token.person());
         let until = now + left.min(self.cache_time);
         let mut known = self.lock();
-        if known.len() >= KNOWN_MAX {
+        if known.len() >= CACHED_MAX {
             known.retain(|_, (_, until)| now < *until);
         }
         let other = known.keys().next().copied();
-        if let Some(other) = other.filter(|_| known.len() >= KNOWN_MAX) {
+        if let Some(other) = other.filter(|_| known.len() >= CACHED_MAX) {
             known.remove(&other);
         }
         known.insert(digest, (Arc::clone(&person), until));
@@ -223,13 +223,13 @@ impl Keystone {
             .header("x-auth-token", &token)
             .header("x-subject-token", &token)
             .body(Full::new(Bytes::new()))?;
-        let answer = self.client.request(request).await?;
-        match answer.status() {
+        let response = self.client.request(request).await?;
+        match response.status() {
             StatusCode::OK => {}
             StatusCode::UNAUTHORIZED | StatusCode::NOT_FOUND => return Ok(None),
             status => return Err(format!("it responded with {status}").into()),
         }
-        let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX);
+        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX);
         let body: Body = serde_json::from_slice(&body.collect().await?.to_bytes())?;
         Ok(Some(body.token))
     }
@@ -240,7 +240,7 @@ impl Keystone {
         ApiError::basic_auth(StatusCode::UNAUTHORIZED, text).challenging(challenge)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, TokenCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -22,7 +22,7 @@ pub(crate) struct Peer(pub(crate) IpAddr);
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Identity {
     /// An anonymous caller at a path that needs no credentials.
-    Nobody,
+    Anonymous,
     /// May do everything. Has the user name if authentication is enabled.
     Admin(Option<Box<str>>),
     /// May do what policy grants.
@@ -54,7 +54,7 @@ impl Identity {
     /// Returns the project that the caller's token is scoped to.
     pub(crate) fn project(&self) -> Option<Box<str>> {
         match self {
-            Self::Nobody | Self::Admin(_) => None,
+            Self::Anonymous | Self::Admin(_) => None,
             Self::Person(person) => person.project_id.clone(),
         }
     }
@@ -62,7 +62,7 @@ impl Identity {
     /// Returns the user name for logs and history; `None` without authentication.
     pub(crate) fn user(&self) -> Option<Box<str>> {
         match self {
-            Self::Nobody => None,
+            Self::Anonymous => None,
             Self::Admin(user) => user.clone(),
             Self::Person(person) => person.user_name.clone(),
         }
@@ -93,18 +93,18 @@ impl AuthStrategy {
         match self {
             Self::NoAuth => Ok(Identity::Admin(None)),
             Self::Keystone(keystone) => match request.headers.get("x-auth-token") {
-                None if is_public(request.uri.path()) => Ok(Identity::Nobody),
+                None if is_public(request.uri.path()) => Ok(Identity::Anonymous),
                 token => keystone.person(token).await.map(Identity::Person),
             },
             Self::HttpBasic(users) => {
                 let given = request.headers.get(header::AUTHORIZATION);
                 match given {
-                    None if is_public(request.uri.path()) => Ok(Identity::Nobody),
+                    None if is_public(request.uri.path()) => Ok(Identity::Anonymous),
                     None => Err(unauthorized("Authorization required")),
                     Some(value) => {
                         let (user, password) = credentials(value.as_bytes())?;
                         let from = request.extensions.get::<Peer>().map(|peer| peer.0);
-                        let identity = users.knows(&user, &password, from).await?;
+                        let identity = users.authenticate(&user, &password, from).await?;
                         identity.ok_or_else(|| unauthorized("Incorrect username or password"))
                     }
                 }

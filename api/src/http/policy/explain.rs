@@ -1,12 +1,12 @@
 //! Explains a policy decision: the rule, with the result of each of its parts.
 
 use super::language::{Check, Operand};
-use super::{Asking, Belonging, OF_AGENTS, Person, Policy};
+use super::{OF_AGENTS, Person, Policy, PolicyCaller, ResourceOwnership};
 use baton_config::nearest;
 
 /// A hypothetical request whose policy decision is to be explained.
 #[derive(Clone, Debug, Default)]
-pub struct Case {
+pub struct PolicyCase {
     /// The policy action, such as `baremetal:node:get`.
     pub action: String,
     /// The user's name in Keystone.
@@ -29,7 +29,7 @@ impl Policy {
     ///
     /// # Errors
     /// There is no such action.
-    pub fn explain(&self, case: &Case) -> Result<String, String> {
+    pub fn explain(&self, case: &PolicyCase) -> Result<String, String> {
         let rule = self.rules.get(case.action.as_str());
         let rule = rule.ok_or_else(|| {
             let near = nearest(&case.action, self.actions());
@@ -53,31 +53,31 @@ impl Policy {
             roles: case.roles.iter().map(|role| role.as_str().into()).collect(),
             ..Person::default()
         };
-        let mut of = Belonging::made_by(case.owner.as_deref()).facts;
+        let mut of = ResourceOwnership::made_by(case.owner.as_deref()).facts;
         of.insert("node.lessee", case.lessee.clone());
-        let asking = Asking {
+        let asking = PolicyCaller {
             person: &person,
             is_public_api: OF_AGENTS.contains(&case.action.as_str()),
         };
-        let judge = |check: &Check| check.judge(&self.rules, &asking, &of);
+        let judge = |check: &Check| check.evaluate(&self.rules, &asking, &of);
         let verdict = if judge(rule) == Some(true) {
             "allowed"
         } else {
             "denied"
         };
         let mut lines = format!("{}: {verdict}", case.action);
-        self.tell(rule, 1, &judge, &mut lines);
+        self.write_check(rule, 1, &judge, &mut lines);
         Ok(lines)
     }
 
-    fn tell(
+    fn write_check(
         &self,
         check: &Check,
         depth: usize,
         judge: &dyn Fn(&Check) -> Option<bool>,
         out: &mut String,
     ) {
-        let (words, parts) = match check {
+        let (label, parts) = match check {
             Check::Always(true) => ("everybody".to_owned(), Vec::new()),
             Check::Always(false) => ("nobody".to_owned(), Vec::new()),
             Check::All(parts) => ("all of these".to_owned(), parts.iter().collect()),
@@ -95,15 +95,15 @@ impl Policy {
                 (format!("{of_caller} is {value}"), Vec::new())
             }
         };
-        let answer = match judge(check) {
+        let result = match judge(check) {
             Some(true) => "yes",
             Some(false) => "no ",
             None => "?  ",
         };
         let indent = "  ".repeat(depth);
-        out.push_str(&format!("\n{answer}{indent}{words}"));
+        out.push_str(&format!("\n{result}{indent}{label}"));
         for part in parts {
-            self.tell(part, depth + 1, judge, out);
+            self.write_check(part, depth + 1, judge, out);
         }
     }
 }
@@ -115,12 +115,12 @@ mod tests {
     #[test]
     fn the_part_that_decides_can_be_seen() {
         let policy = Policy::default();
-        let mut case = Case {
+        let mut case = PolicyCase {
             action: "baremetal:node:set_power_state".to_owned(),
             roles: vec!["member".to_owned(), "reader".to_owned()],
             project: Some("p1".to_owned()),
             owner: Some("p1".to_owned()),
-            ..Case::default()
+            ..PolicyCase::default()
         };
         let text = policy.explain(&case).expect("a rule");
         assert!(

@@ -4,7 +4,9 @@
 //! baton refuses to start with such a rule.
 
 use super::language::{Check, DEPTH_MAX, Operand, Rules, constant, parse};
-use super::rules::{ACTIONS, OF_CALLERS, OF_RESOURCES, OF_STEPS, SHARED, WITHOUT_EFFECT};
+use super::rules::{
+    ACTIONS, CALLER_ATTRIBUTES, RESOURCE_ATTRIBUTES, SHARED, STEP_RULE_PREFIX, WITHOUT_EFFECT,
+};
 use baton_config::{Config, nearest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -90,9 +92,9 @@ impl Policy {
             })?;
             let check = parse(&text).map_err(wrong)?;
             check_facts(&check).map_err(wrong)?;
-            if let Some((_, why)) = WITHOUT_EFFECT.iter().find(|(other, _)| *other == &*name) {
+            if let Some((_, reason)) = WITHOUT_EFFECT.iter().find(|(other, _)| *other == &*name) {
                 if all.get(&name) != Some(&check) {
-                    warnings.push(format!("policy rule {name} has no effect: {why}"));
+                    warnings.push(format!("policy rule {name} has no effect: {reason}"));
                 }
             } else if !all.contains_key(&name) && !is_of_step(&name) {
                 unknown.insert(name.clone());
@@ -137,7 +139,7 @@ impl Policy {
 
 /// Whether it is the rule for one step, as in `baremetal:step:execute:deploy.erase_devices`.
 fn is_of_step(name: &str) -> bool {
-    let step = name.strip_prefix(OF_STEPS);
+    let step = name.strip_prefix(STEP_RULE_PREFIX);
     let parts = step.and_then(|step| step.split_once('.'));
     parts.is_some_and(|(interface, step)| !interface.is_empty() && !step.is_empty())
 }
@@ -149,17 +151,17 @@ fn check_facts(rule: &Check) -> Result<(), String> {
         let Check::Equal { of_caller, value } = part else {
             return;
         };
-        if constant(of_caller).is_none() && !OF_CALLERS.contains(&&**of_caller) {
+        if constant(of_caller).is_none() && !CALLER_ATTRIBUTES.contains(&&**of_caller) {
             wrong.get_or_insert_with(|| {
-                let known = OF_CALLERS.join(", ");
+                let known = CALLER_ATTRIBUTES.join(", ");
                 format!("baton does not know the `{of_caller}` of a caller; it knows {known}")
             });
         }
         if let Operand::Resource(name) = value
-            && !OF_RESOURCES.contains(&&**name)
+            && !RESOURCE_ATTRIBUTES.contains(&&**name)
         {
             wrong.get_or_insert_with(|| {
-                let known = OF_RESOURCES.join(", ");
+                let known = RESOURCE_ATTRIBUTES.join(", ");
                 format!("baton does not know `%({name})s`; it knows {known}")
             });
         }
@@ -292,8 +294,8 @@ mod tests {
             ),
         ] {
             let policy = Policy::with(text).expect(text);
-            let said = policy.warnings().join("\n");
-            assert!(said.contains(warning), "{text}: {said}");
+            let warnings = policy.warnings().join("\n");
+            assert!(warnings.contains(warning), "{text}: {warnings}");
         }
         for silent in [
             "show_password: '!'",

@@ -104,18 +104,18 @@ fn take(rest: &mut &[&str], wanted: &str) -> bool {
     }
 }
 
-fn any(rest: &mut &[&str], room: usize) -> Result<Check, String> {
-    let mut checks = vec![all(rest, room)?];
+fn any(rest: &mut &[&str], nesting_left: usize) -> Result<Check, String> {
+    let mut checks = vec![all(rest, nesting_left)?];
     while take(rest, "or") {
-        checks.push(all(rest, room)?);
+        checks.push(all(rest, nesting_left)?);
     }
     Ok(alone(checks).unwrap_or_else(Check::Any))
 }
 
-fn all(rest: &mut &[&str], room: usize) -> Result<Check, String> {
-    let mut checks = vec![one(rest, room)?];
+fn all(rest: &mut &[&str], nesting_left: usize) -> Result<Check, String> {
+    let mut checks = vec![one(rest, nesting_left)?];
     while take(rest, "and") {
-        checks.push(one(rest, room)?);
+        checks.push(one(rest, nesting_left)?);
     }
     Ok(alone(checks).unwrap_or_else(Check::All))
 }
@@ -127,15 +127,15 @@ fn alone(mut checks: Vec<Check>) -> Result<Check, Vec<Check>> {
     }
 }
 
-fn one(rest: &mut &[&str], room: usize) -> Result<Check, String> {
-    let room = room.checked_sub(1).ok_or_else(|| {
+fn one(rest: &mut &[&str], nesting_left: usize) -> Result<Check, String> {
+    let nesting_left = nesting_left.checked_sub(1).ok_or_else(|| {
         format!("more than {NESTING_MAX} nested parentheses or `not`; use further rules")
     })?;
     if take(rest, "not") {
-        return Ok(Check::Not(Box::new(one(rest, room)?)));
+        return Ok(Check::Not(Box::new(one(rest, nesting_left)?)));
     }
     if take(rest, "(") {
-        let inner = any(rest, room)?;
+        let inner = any(rest, nesting_left)?;
         return if take(rest, ")") {
             Ok(inner)
         } else {
@@ -193,7 +193,7 @@ impl Check {
     }
 
     /// Whether the rule allows the caller; `None` if that depends on an unknown attribute.
-    pub(super) fn judge(
+    pub(super) fn evaluate(
         &self,
         rules: &Rules,
         caller: &dyn Caller,
@@ -287,7 +287,7 @@ mod tests {
         ];
         parse(text)
             .expect("valid")
-            .judge(&rules.into(), &Member, &resource.into())
+            .evaluate(&rules.into(), &Member, &resource.into())
     }
 
     #[test]
@@ -404,9 +404,9 @@ mod tests {
         (0..count).map(case).collect()
     }
 
-    struct Drawn<'a>(&'a serde_json::Value);
+    struct RandomCaller<'a>(&'a serde_json::Value);
 
-    impl Caller for Drawn<'_> {
+    impl Caller for RandomCaller<'_> {
         fn fact(&self, name: &str) -> Fact<'_> {
             self.0[name].as_str().map_or(Fact::Nothing, Fact::Is)
         }
@@ -421,16 +421,16 @@ mod tests {
     #[test]
     fn oslo_policy_judges_two_thousand_rules_the_same() {
         let cases = cases(2000);
-        let told = referee::ask(&[], &serde_json::Value::Array(cases.clone()));
-        let told: Vec<bool> = serde_json::from_value(told).expect("a list");
-        assert_eq!(told.len(), cases.len());
+        let verdicts = referee::ask(&[], &serde_json::Value::Array(cases.clone()));
+        let verdicts: Vec<bool> = serde_json::from_value(verdicts).expect("a list");
+        assert_eq!(verdicts.len(), cases.len());
         let mine = parse("project_id:%(node.owner)s").expect("valid");
         let rules = [("mine".into(), mine)].into();
-        for (case, allowed) in cases.iter().zip(told) {
+        for (case, allowed) in cases.iter().zip(verdicts) {
             let owner = case["owner"].as_str().expect("text").to_owned();
             let check = parse(case["rule"].as_str().expect("text")).expect("valid");
             let resource = [("node.owner", Some(owner)), ("node.lessee", None)];
-            let ours = check.judge(&rules, &Drawn(case), &resource.into());
+            let ours = check.evaluate(&rules, &RandomCaller(case), &resource.into());
             assert_eq!(ours, Some(allowed), "{case}");
         }
     }

@@ -13,7 +13,7 @@ mod language;
 mod referee;
 mod rules;
 
-pub use explain::Case;
+pub use explain::PolicyCase;
 pub use file::{Policy, PolicyError};
 
 use super::error::ApiError;
@@ -46,13 +46,13 @@ pub(crate) const TARGETS: Action = "baremetal:volume:view_target_properties";
 
 /// The ownership of a resource, as the attributes that rules use.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Belonging {
+pub(crate) struct ResourceOwnership {
     facts: Resource,
     /// The rule for seeing the resource. If `None`, every caller who is allowed the action sees it.
     see: Option<Action>,
 }
 
-impl Belonging {
+impl ResourceOwnership {
     fn of<const N: usize>(see: Action, known: [(&'static str, Option<&str>); N]) -> Self {
         let known = known.into_iter();
         Self {
@@ -64,7 +64,7 @@ impl Belonging {
     }
 
     /// For a resource that no project can own, such as a chassis.
-    pub(crate) const fn nobodys() -> Self {
+    pub(crate) const fn unowned() -> Self {
         Self {
             facts: Resource::new(),
             see: None,
@@ -115,21 +115,21 @@ pub(crate) struct Access {
     /// The action is allowed only on some resources.
     is_limited: bool,
     /// Some fields may be hidden from the caller.
-    is_kept_from: bool,
+    has_hidden_fields: bool,
     /// The caller is Nova.
     is_compute: bool,
     action: Action,
     /// An alternative action that suffices for the caller's own resources.
-    or: Option<Action>,
+    own_action: Option<Action>,
 }
 
 /// The caller as policy rules see it.
-struct Asking<'a> {
+struct PolicyCaller<'a> {
     person: &'a Person,
     is_public_api: bool,
 }
 
-impl Caller for Asking<'_> {
+impl Caller for PolicyCaller<'_> {
     fn fact(&self, name: &str) -> Fact<'_> {
         let person = self.person;
         let flag = |is_on| Some(if is_on { "True" } else { "False" });
@@ -159,13 +159,13 @@ impl Caller for Asking<'_> {
 impl Policy {
     /// Whether `person` may perform `action` on the resource; `None` if that depends on an unknown
     /// attribute, such as the owner.
-    fn judge(&self, person: &Person, action: &str, of: &Belonging) -> Option<bool> {
-        let asking = Asking {
+    fn evaluate(&self, person: &Person, action: &str, of: &ResourceOwnership) -> Option<bool> {
+        let asking = PolicyCaller {
             person,
             is_public_api: OF_AGENTS.contains(&action),
         };
         let rule = self.rules.get(action)?;
-        rule.judge(&self.rules, &asking, &of.facts)
+        rule.evaluate(&self.rules, &asking, &of.facts)
     }
 }
 
@@ -178,7 +178,7 @@ fn denied(action: &str) -> ApiError {
 
 /// Returns the variant of an action that is restricted to a project's own resources, if there is
 /// one.
-fn to_ones_own(action: Action) -> Option<Action> {
+fn self_owned_action(action: Action) -> Option<Action> {
     Some(match action {
         "baremetal:node:create" => "baremetal:node:create:self_owned_node",
         "baremetal:node:delete" => "baremetal:node:delete:self_owned_node",
@@ -194,23 +194,23 @@ fn to_ones_own(action: Action) -> Option<Action> {
 
 /// How the permission for an action depends on ownership.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Concerns {
+enum ActionTarget {
     /// The action creates a resource that the caller will own.
     New,
     /// The action is on an existing resource, and is checked again after the lookup.
     Owned,
     /// The action is on a resource that no project can own.
-    Nobodys,
+    Unowned,
 }
 
-fn concerns(action: Action) -> Concerns {
+fn action_target(action: Action) -> ActionTarget {
     let mut words = action.split(':').skip(1);
     match (words.next(), words.next()) {
-        (Some("node" | "allocation" | "runbook"), Some("create")) => Concerns::New,
+        (Some("node" | "allocation" | "runbook"), Some("create")) => ActionTarget::New,
         (Some("node" | "port" | "portgroup" | "volume" | "allocation" | "runbook"), _) => {
-            Concerns::Owned
+            ActionTarget::Owned
         }
-        _ => Concerns::Nobodys,
+        _ => ActionTarget::Unowned,
     }
 }
 
@@ -227,49 +227,49 @@ impl Access {
         let is_of_agents = OF_AGENTS.contains(&action);
         let person = match identity {
             Identity::Person(person) => Arc::clone(person),
-            Identity::Nobody if is_of_agents => Arc::default(),
-            Identity::Nobody if action != PUBLIC => return Err(denied(action)),
-            Identity::Admin(_) | Identity::Nobody => return Ok(Self::free(action)),
+            Identity::Anonymous if is_of_agents => Arc::default(),
+            Identity::Anonymous if action != PUBLIC => return Err(denied(action)),
+            Identity::Admin(_) | Identity::Anonymous => return Ok(Self::unrestricted(action)),
         };
         if action == PUBLIC {
-            return Ok(Self::free(action));
+            return Ok(Self::unrestricted(action));
         }
-        let nothing = Belonging::unknown();
-        let may = |action, of: &Belonging| policy.judge(&person, action, of);
+        let nothing = ResourceOwnership::unknown();
+        let may = |action, of: &ResourceOwnership| policy.evaluate(&person, action, of);
         let may_always = |action| may(action, &nothing) == Some(true);
         if is_of_agents {
             return if may_always(action) {
-                Ok(Self::free(action))
+                Ok(Self::unrestricted(action))
             } else {
                 Err(denied(action))
             };
         }
-        let or = to_ones_own(action);
+        let or = self_owned_action(action);
         let access = |is_limited| Self {
             person: Some((Arc::clone(&person), policy.clone())),
             is_limited,
-            is_kept_from: !(may_always(ALL_FIELDS) && may_always(TARGETS)),
+            has_hidden_fields: !(may_always(ALL_FIELDS) && may_always(TARGETS)),
             is_compute: false,
             action,
-            or,
+            own_action: or,
         };
         if may_always(action) && (may_always(SEE) || action.ends_with(":list_all")) {
             return Ok(access(false));
         }
-        let is_possible = match concerns(action) {
-            Concerns::New => {
-                let his = Belonging::made_by(person.project_id.as_deref());
-                may(or.unwrap_or(action), &his) == Some(true)
+        let is_possible = match action_target(action) {
+            ActionTarget::New => {
+                let own = ResourceOwnership::made_by(person.project_id.as_deref());
+                may(or.unwrap_or(action), &own) == Some(true)
             }
-            Concerns::Owned => {
+            ActionTarget::Owned => {
                 let possible = |action| may(action, &nothing) != Some(false);
                 possible(action) || or.is_some_and(possible)
             }
-            Concerns::Nobodys => may_always(action),
+            ActionTarget::Unowned => may_always(action),
         };
         if is_possible {
             Ok(access(true))
-        } else if concerns(action) == Concerns::New && may_always(action) {
+        } else if action_target(action) == ActionTarget::New && may_always(action) {
             Ok(access(false))
         } else {
             Err(denied(or.unwrap_or(action)))
@@ -277,14 +277,14 @@ impl Access {
     }
 
     /// Everything is allowed.
-    const fn free(action: Action) -> Self {
+    const fn unrestricted(action: Action) -> Self {
         Self {
             person: None,
             is_limited: false,
-            is_kept_from: false,
+            has_hidden_fields: false,
             is_compute: false,
             action,
-            or: None,
+            own_action: None,
         }
     }
 
@@ -310,17 +310,17 @@ impl Access {
     }
 
     /// Whether some fields may be hidden or altered for the caller.
-    pub(crate) const fn is_kept_from_fields(&self) -> bool {
-        self.is_kept_from || self.is_compute
+    pub(crate) const fn has_restricted_fields(&self) -> bool {
+        self.has_hidden_fields || self.is_compute
     }
 
     /// Whether the caller may see all fields of a node.
-    pub(crate) fn sees_all_fields(&self, of: impl FnOnce() -> Belonging) -> bool {
+    pub(crate) fn sees_all_fields(&self, of: impl FnOnce() -> ResourceOwnership) -> bool {
         self.check_also(ALL_FIELDS, of).is_ok()
     }
 
     /// Whether the caller may know that the resource exists. `of` is called only if needed.
-    pub(crate) fn sees(&self, of: impl FnOnce() -> Belonging) -> bool {
+    pub(crate) fn sees(&self, of: impl FnOnce() -> ResourceOwnership) -> bool {
         if !self.is_limited {
             return true;
         }
@@ -351,13 +351,13 @@ impl Access {
 
     /// Checks that the caller may perform the request's action on a resource that is visible to the
     /// caller.
-    pub(crate) fn check(&self, of: impl FnOnce() -> Belonging) -> Result<(), ApiError> {
+    pub(crate) fn check(&self, of: impl FnOnce() -> ResourceOwnership) -> Result<(), ApiError> {
         if !self.is_limited {
             return Ok(());
         }
         let of = of();
         let may = self.check_also(self.action, || of.clone());
-        match self.or {
+        match self.own_action {
             Some(or) if may.is_err() => self.check_also(or, || of),
             _ => may,
         }
@@ -367,10 +367,10 @@ impl Access {
     pub(crate) fn check_also(
         &self,
         action: &str,
-        of: impl FnOnce() -> Belonging,
+        of: impl FnOnce() -> ResourceOwnership,
     ) -> Result<(), ApiError> {
         match &self.person {
-            Some((person, policy)) if policy.judge(person, action, &of()) != Some(true) => {
+            Some((person, policy)) if policy.evaluate(person, action, &of()) != Some(true) => {
                 Err(denied(action))
             }
             _ => Ok(()),
@@ -381,9 +381,9 @@ impl Access {
     pub(crate) fn check_step(
         &self,
         step: &str,
-        of: impl FnOnce() -> Belonging,
+        of: impl FnOnce() -> ResourceOwnership,
     ) -> Result<(), ApiError> {
-        let action = [rules::OF_STEPS, step].concat();
+        let action = [rules::STEP_RULE_PREFIX, step].concat();
         match &self.person {
             Some((_, policy)) if policy.rules.contains_key(&*action) => {
                 self.check_also(&action, of)

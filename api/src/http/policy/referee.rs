@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// Runs `tests/policy_referee.py` with JSON input, and returns its output.
-pub(super) fn ask(arguments: &[&str], question: &Value) -> Value {
+pub(super) fn ask(arguments: &[&str], request: &Value) -> Value {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut referee = Command::new(root.join("../.venv/bin/python3"))
         .arg(root.join("tests/policy_referee.py"))
@@ -17,9 +17,9 @@ pub(super) fn ask(arguments: &[&str], question: &Value) -> Value {
         .spawn()
         .expect("run scripts/setup");
     let mut input = referee.stdin.take().expect("piped");
-    let question = serde_json::to_vec(question).expect("JSON");
-    input.write_all(&question).expect("it reads");
+    let request = serde_json::to_vec(request).expect("JSON");
+    input.write_all(&request).expect("it reads");
     drop(input);
-    let told = referee.wait_with_output().expect("it ends").stdout;
-    serde_json::from_slice(&told).expect("JSON")
+    let output = referee.wait_with_output().expect("it ends").stdout;
+    serde_json::from_slice(&output).expect("JSON")
 }

@@ -6,7 +6,7 @@
 /// The caller attributes that rules can check: those of a Keystone token
 /// (`oslo_context/context.py`, `to_policy_values`), except for the additional service token, which
 /// baton does not read.
-pub(super) const OF_CALLERS: &[&str] = &[
+pub(super) const CALLER_ATTRIBUTES: &[&str] = &[
     "role",
     "user_id",
     "user_domain_id",
@@ -22,7 +22,7 @@ pub(super) const OF_CALLERS: &[&str] = &[
 
 /// The resource attributes that rules can check. The last is an Ironic option that baton does not
 /// have; it is treated as in Ironic's default configuration.
-pub(super) const OF_RESOURCES: &[&str] = &[
+pub(super) const RESOURCE_ATTRIBUTES: &[&str] = &[
     "node.owner",
     "node.lessee",
     "allocation.owner",
@@ -33,7 +33,7 @@ pub(super) const OF_RESOURCES: &[&str] = &[
 
 /// Prefix of the rules for single steps. By default there are none, and any caller who may run
 /// steps may run every step.
-pub(super) const OF_STEPS: &str = "baremetal:step:execute:";
+pub(super) const STEP_RULE_PREFIX: &str = "baremetal:step:execute:";
 
 /// Rules of Ironic that baton does not evaluate, with the reason.
 pub(super) const WITHOUT_EFFECT: &[(&str, &str)] = &[

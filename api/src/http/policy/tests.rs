@@ -22,7 +22,11 @@ fn verdict(identity: &Identity, action: Action) -> &'static str {
     let Ok(access) = Access::new(&Policy::default(), identity, action) else {
         return "no";
     };
-    let may = |owner, lessee| access.check(|| Belonging::to(owner, lessee)).is_ok();
+    let may = |owner, lessee| {
+        access
+            .check(|| ResourceOwnership::to(owner, lessee))
+            .is_ok()
+    };
     match (may(None, None), may(Some("p"), None), may(None, Some("p"))) {
         (true, true, true) => "free",
         (false, true, true) => "lent",
@@ -58,7 +62,7 @@ fn roles_and_scopes_get_what_ironic_gives_them() {
             "no",
         ),
         (person(&[], None), "no", "no", "no", "no", "no"),
-        (Identity::Nobody, "no", "no", "no", "no", "no"),
+        (Identity::Anonymous, "no", "no", "no", "no", "no"),
         (
             Identity::Admin(None),
             "free",
@@ -81,7 +85,7 @@ fn roles_and_scopes_get_what_ironic_gives_them() {
 }
 
 #[test]
-fn whoever_has_no_project_makes_nothing_for_one() {
+fn a_caller_without_a_project_cannot_create_project_resources() {
     let domain = Identity::Person(Arc::new(Person {
         roles: ["admin", "member"].map(Into::into).into(),
         ..Person::default()
@@ -100,7 +104,7 @@ fn whoever_has_no_project_makes_nothing_for_one() {
 fn allowed(rules: &str, identity: &Identity, action: Action, owner: Option<&str>) -> bool {
     let policy = Policy::with(rules).expect(rules);
     let access = Access::new(&policy, identity, action);
-    access.is_ok_and(|access| access.check(|| Belonging::to(owner, None)).is_ok())
+    access.is_ok_and(|access| access.check(|| ResourceOwnership::to(owner, None)).is_ok())
 }
 
 #[test]
@@ -147,7 +151,7 @@ fn a_rule_about_the_owner_holds_for_those_who_see_everything() {
 }
 
 #[test]
-fn whoever_is_granted_what_is_nobodys_gets_it() {
+fn a_granted_action_on_an_unowned_resource_is_allowed() {
     let auditor = person(&["auditor"], Some("p"));
     for (action, rule, may) in [
         ("baremetal:chassis:get", "role:auditor", true),
@@ -161,19 +165,20 @@ fn whoever_is_granted_what_is_nobodys_gets_it() {
     ] {
         let policy = Policy::with(&format!("{action}: {rule}")).expect(rule);
         let access = Access::new(&policy, &auditor, action);
-        let access = access.and_then(|access| access.check(Belonging::nobodys).map(|()| access));
+        let access =
+            access.and_then(|access| access.check(ResourceOwnership::unowned).map(|()| access));
         assert_eq!(access.is_ok(), may, "{action}: {rule}");
-        assert!(access.is_ok_and(|access| access.sees(Belonging::nobodys)) == may);
+        assert!(access.is_ok_and(|access| access.sees(ResourceOwnership::unowned)) == may);
     }
 }
 
 #[test]
 fn agents_can_be_kept_out() {
     let action = "baremetal:driver:ipa_lookup";
-    assert!(Access::new(&Policy::default(), &Identity::Nobody, action).is_ok());
+    assert!(Access::new(&Policy::default(), &Identity::Anonymous, action).is_ok());
     for (rule, may) in [("'!'", false), ("rule:public_api", true), ("''", true)] {
         let policy = Policy::with(&format!("{action}: {rule}")).expect(rule);
-        let access = Access::new(&policy, &Identity::Nobody, action);
+        let access = Access::new(&policy, &Identity::Anonymous, action);
         assert_eq!(access.is_ok(), may, "{rule}");
     }
 }
@@ -218,18 +223,19 @@ fn the_default_rules_are_those_of_ironic() {
             "config.service_project_name": "service",
         })
     });
-    let asked = serde_json::json!({"callers": callers, "resources": resources});
-    let told = referee::ask(&["ironic"], &asked);
-    let told: BTreeMap<String, Vec<Vec<bool>>> = serde_json::from_value(told).expect("a map");
-    assert!(told.len() > 100, "{told:?}");
+    let request = serde_json::json!({"callers": callers, "resources": resources});
+    let reference = referee::ask(&["ironic"], &request);
+    let reference: BTreeMap<String, Vec<Vec<bool>>> =
+        serde_json::from_value(reference).expect("a map");
+    assert!(reference.len() > 100, "{reference:?}");
     let policy = Policy::default();
-    for (name, verdicts) in told {
+    for (name, verdicts) in reference {
         assert!(policy.rules.contains_key(&*name), "{name} is missing");
         for (person, verdicts) in people.iter().zip(verdicts) {
             for ((owner, lessee), theirs) in owners.iter().zip(verdicts) {
-                let mut of = Belonging::made_by(Some(owner));
+                let mut of = ResourceOwnership::made_by(Some(owner));
                 of.facts.insert("node.lessee", Some((*lessee).to_owned()));
-                let ours = policy.judge(person, &name, &of) == Some(true);
+                let ours = policy.evaluate(person, &name, &of) == Some(true);
                 let is_wider = ours && WIDER.contains(&&*name);
                 assert!(
                     ours == theirs || is_wider,

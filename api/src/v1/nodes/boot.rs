@@ -6,7 +6,7 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
-use baton_model::machine::{self, Answer, BmcCommand, BootDevice, BootMode, BootOrder};
+use baton_model::machine::{self, BmcCommand, BootDevice, BootMode, BootOrder, CallResponse};
 use baton_model::node::boot;
 use serde_json::json;
 
@@ -18,8 +18,11 @@ pub(crate) async fn device(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     let (device, persistent) = match &*node.interfaces.management {
         "fake" => (Some(BootDevice::Pxe), Some(false)),
         "noop" => (None, None),
-        _ => match cluster.ask(&call, &node, machine::Call::ReadBoot).await? {
-            Answer::Boot(state) => (state.device, state.persistent),
+        _ => match cluster
+            .query_bmc(&call, &node, machine::Call::ReadBoot)
+            .await?
+        {
+            CallResponse::Boot(state) => (state.device, state.persistent),
             _ => return Err(ApiError::unexpected_reply()),
         },
     };
@@ -35,8 +38,8 @@ pub(crate) async fn supported(cluster: Handle, call: Call) -> Result<Reply, ApiE
     let node = cluster.node(&call).await?;
     let devices = boot::devices_of(&node.interfaces.management)
         .ok_or_else(|| boot::unsupported(&node, "get_supported_boot_devices"))?;
-    let words: Vec<&str> = devices.iter().map(|device| device.as_str()).collect();
-    Ok(Reply::of(&json!({ "supported_boot_devices": words })))
+    let names: Vec<&str> = devices.iter().map(|device| device.as_str()).collect();
+    Ok(Reply::of(&json!({ "supported_boot_devices": names })))
 }
 
 /// `PUT …/boot_device`: responds once the BMC has accepted the setting.

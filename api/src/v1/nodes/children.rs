@@ -1,6 +1,6 @@
 //! `GET /v1/nodes/{node}/children`: the nodes whose `parent_node` it is.
 
-use crate::cluster::{Handle, whose};
+use crate::cluster::{Handle, node_tenancy};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
@@ -13,7 +13,7 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     let children: Vec<String> = cluster
         .state()
         .children_of(node)
-        .filter(|child| call.access.sees(|| whose(child)))
+        .filter(|child| call.access.sees(|| node_tenancy(child)))
         .map(|child| child.id.to_string())
         .collect();
     let href = format!("{}/v1/nodes?parent_node={node}", call.base);

@@ -1,7 +1,7 @@
 //! `/v1/nodes/{node}/states/console`, and below it baton's own paths to read, search and type.
 
 use crate::audit::KEYSTROKES;
-use crate::cluster::{Cluster, Handle, whose};
+use crate::cluster::{Cluster, Handle, node_tenancy};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::out::time;
@@ -12,8 +12,8 @@ use baton_model::hardware::check_enabled;
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::record::NodeRecord;
-use baton_model::port::console::{ConsoleAnswer, ConsoleRequest, Cursor, KEYS_MAX};
-use baton_model::port::node::{NodeAnswer, NodeRequest};
+use baton_model::port::console::{ConsoleRequest, ConsoleResponse, Cursor, KEYS_MAX};
+use baton_model::port::node::{NodeRequest, NodeResponse};
 use serde_json::{Value, json};
 
 /// Checks that all conductors support serial consoles, because any of them may take over the node.
@@ -38,12 +38,12 @@ pub(super) fn check_interface(
     }
 }
 
-async fn ask(
+async fn console_request(
     cluster: &Cluster,
     call: &Call,
     node: &NodeRecord,
     request: ConsoleRequest,
-) -> Result<ConsoleAnswer, ApiError> {
+) -> Result<ConsoleResponse, ApiError> {
     if !is_enabled(node) {
         return Err(Refused::no_console(node.id).into());
     }
@@ -55,12 +55,12 @@ async fn ask(
         ));
     }
     check_level(cluster)?;
-    let answer = cluster
+    let response = cluster
         .request(call, node, NodeRequest::Console(request))
         .await?;
     // The node may have got another tenant while the request waited.
-    match (answer, cluster.node(call).await?.id == node.id) {
-        (NodeAnswer::Console(answer), true) => Ok(answer),
+    match (response, cluster.node(call).await?.id == node.id) {
+        (NodeResponse::Console(response), true) => Ok(response),
         (_, false) => Err(Refused::no_such_node(call.segment(0)).into()),
         _ => Err(ApiError::unexpected_reply()),
     }
@@ -86,20 +86,22 @@ fn cursor(text: &str) -> Result<Cursor, ApiError> {
 async fn graphical(cluster: &Cluster, call: &Call, node: &NodeRecord) -> Result<Value, ApiError> {
     // The link and the errors have the address of the BMC.
     const RULE: &str = "baremetal:node:get:driver_info";
-    let viewer = match call.access.check_also(RULE, || whose(node)) {
-        Ok(_) => match ask(cluster, call, node, ConsoleRequest::Viewer).await? {
-            ConsoleAnswer::Viewer(viewer) => viewer,
+    let viewer = match call.access.check_also(RULE, || node_tenancy(node)) {
+        Ok(_) => match console_request(cluster, call, node, ConsoleRequest::Viewer).await? {
+            ConsoleResponse::Viewer(viewer) => viewer,
             _ => return Err(ApiError::unexpected_reply()),
         },
         Err(_) => Err(format!("The link requires the permission {RULE}.")),
     };
     let (link, problem) = (viewer.as_ref().ok(), viewer.as_ref().err());
-    Ok(match ask(cluster, call, node, ConsoleRequest::Url).await? {
-        ConsoleAnswer::Url(Some(port)) => {
-            json!({"type": "vnc", "url": link, "problem": problem, "vnc": port})
-        }
-        _ => json!({"type": "link", "url": link, "problem": problem}),
-    })
+    Ok(
+        match console_request(cluster, call, node, ConsoleRequest::Url).await? {
+            ConsoleResponse::Url(Some(port)) => {
+                json!({"type": "vnc", "url": link, "problem": problem, "vnc": port})
+            }
+            _ => json!({"type": "link", "url": link, "problem": problem}),
+        },
+    )
 }
 
 /// Returns the node with `vnc_host` and `vnc_port` in its `driver_internal_info`, where Nova
@@ -114,12 +116,13 @@ pub(super) async fn with_vnc_port(
         || !node.driver_info.to_map().contains_key("redfish_vnc_port")
         || call
             .access
-            .check_also("baremetal:node:get_console", || whose(node))
+            .check_also("baremetal:node:get_console", || node_tenancy(node))
             .is_err()
     {
         return None;
     }
-    let Ok(ConsoleAnswer::Url(Some(url))) = ask(cluster, call, node, ConsoleRequest::Url).await
+    let Ok(ConsoleResponse::Url(Some(url))) =
+        console_request(cluster, call, node, ConsoleRequest::Url).await
     else {
         return None;
     };
@@ -141,8 +144,8 @@ pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError>
         "" | "no-console" => return Err(unsupported(&node, "console").into()),
         "fake" if node.console_enabled => json!({}),
         IPMI | SSH if node.console_enabled && check_level(&cluster).is_ok() => {
-            match ask(&cluster, &call, &node, ConsoleRequest::Url).await? {
-                ConsoleAnswer::Url(Some(url)) => json!({"type": "socat", "url": url}),
+            match console_request(&cluster, &call, &node, ConsoleRequest::Url).await? {
+                ConsoleResponse::Url(Some(url)) => json!({"type": "socat", "url": url}),
                 // Nova then reports to its user that there is no serial console.
                 _ => json!({"type": "baton", "url": location(&call) + "/output"}),
             }
@@ -187,11 +190,11 @@ pub(crate) async fn output(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     let node = cluster.node(&call).await?;
     call.query.only(&["cursor"])?;
     let after = call.query.get("cursor").map(cursor).transpose()?;
-    let ConsoleAnswer::Read {
+    let ConsoleResponse::Read {
         text,
         cursor,
         mut problem,
-    } = ask(&cluster, &call, &node, ConsoleRequest::Read(after)).await?
+    } = console_request(&cluster, &call, &node, ConsoleRequest::Read(after)).await?
     else {
         return Err(ApiError::unexpected_reply());
     };
@@ -199,7 +202,7 @@ pub(crate) async fn output(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     if problem.is_some()
         && call
             .access
-            .check_also("baremetal:node:get:last_error", || whose(&node))
+            .check_also("baremetal:node:get:last_error", || node_tenancy(&node))
             .is_err()
     {
         problem = Some("no session with the BMC".to_owned());
@@ -215,7 +218,8 @@ pub(crate) async fn history(cluster: Handle, call: Call) -> Result<Reply, ApiErr
     let node = cluster.node(&call).await?;
     call.query.only(&["search"])?;
     let search = ConsoleRequest::Search(call.query.get("search").unwrap_or_default().to_owned());
-    let ConsoleAnswer::Search(lines) = ask(&cluster, &call, &node, search).await? else {
+    let ConsoleResponse::Search(lines) = console_request(&cluster, &call, &node, search).await?
+    else {
         return Err(ApiError::unexpected_reply());
     };
     let lines = lines
@@ -241,7 +245,7 @@ pub(crate) async fn input(cluster: Handle, call: Call) -> Result<Reply, ApiError
             ))
         })?
         .into();
-    ask(
+    console_request(
         &cluster,
         &call,
         &node,

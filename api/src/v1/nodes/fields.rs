@@ -7,7 +7,7 @@
 
 use super::filters::FILTERS;
 use super::node::Node;
-use crate::cluster::{find_node, whose};
+use crate::cluster::{find_node, node_tenancy};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ident::parse_uuid;
@@ -15,7 +15,7 @@ use crate::http::patch::Patch;
 use crate::http::policy::{Access, Action};
 use crate::resource::field::{Field, Show};
 use crate::resource::form::{Form, is_free_name, show, text, wrong_type};
-use crate::resource::table::{Detail, Resource, Wish, actions};
+use crate::resource::table::{Detail, ItemEdit, Resource, actions};
 use baton_model::driver::{console, passwords};
 use baton_model::hardware::Slot;
 use baton_model::ids::NodeId;
@@ -128,10 +128,10 @@ pub(crate) static NODES: Resource<Node> = Resource {
         Row::own("protected", 48, |o, n, _| o.bool(n.protected))
             .stored(Form::Flag, |d, v| d.edit(NodeEdit::Protected(is_true(&v)))).patch(),
         Row::kept("protected_reason", 48, Form::Text(4096)).patch(),
-        Row::own("provision_state", 1, |o, n, look| match n.provision_state {
+        Row::own("provision_state", 1, |o, n, render| match n.provision_state {
             // `available` is the null of clients from before 1.2.
-            ProvisionState::Available if !look.version.has(2) => o.raw("null"),
-            ProvisionState::InspectWait if !look.version.has(39) => o.str(ProvisionState::Inspecting.as_str()),
+            ProvisionState::Available if !render.version.has(2) => o.raw("null"),
+            ProvisionState::InspectWait if !render.version.has(39) => o.str(ProvisionState::Inspecting.as_str()),
             state => o.str(state.as_str()),
         }),
         Row::own("provision_updated_at", 1, |o, n, _| o.opt_time(n.provision_updated_at)),
@@ -154,7 +154,7 @@ pub(crate) static NODES: Resource<Node> = Resource {
         Row::own("allocation_uuid", 52, |o, n, _| o.opt_uuid(n.allocation_uuid)).unsortable(),
         Row::own("chassis_uuid", 1, |o, n, _| o.opt_uuid(n.chassis_uuid))
             .stored(Form::Uuid, |d, v| d.edit(NodeEdit::ChassisUuid(uuid_of(&v)))).settable().unsortable(),
-        Row::own("links", 1, |o, n, look| look.uuid_links(o, n.id.0, "")).shown(Show::Full).unsortable(),
+        Row::own("links", 1, |o, n, render| render.uuid_links(o, n.id.0, "")).shown(Show::Full).unsortable(),
         below!("ports", 1),
         below!("states", 14),
         below!("portgroups", 24),
@@ -169,11 +169,10 @@ pub(crate) static NODES: Resource<Node> = Resource {
 };
 
 fn may(access: &Access, action: Action, node: &Node) -> bool {
-    access.check_also(action, || whose(node)).is_ok()
+    access.check_also(action, || node_tenancy(node)).is_ok()
 }
 
-// --- From checked values to those of the
-// record ---------------------------------------------------
+// --- From checked values to those of the record --------------------------------------------------
 
 fn text_of(value: Value) -> Option<Box<str>> {
     match value {
@@ -224,7 +223,7 @@ fn group(_: &Call, name: &str, value: &Value) -> Result<Value, String> {
 
 /// OpenStack's `network_data.json` has three mandatory lists; an empty object means "none".
 fn network_data(call: &Call, name: &str, value: &Value) -> Result<Value, String> {
-    let data = Form::Object.take(call, name, value)?;
+    let data = Form::Object.validate(call, name, value)?;
     let is_empty = value.as_object().is_some_and(|map| map.is_empty());
     for key in ["links", "networks", "services"] {
         match value.get(key) {
@@ -250,15 +249,15 @@ const RESERVED_NAMES: [&str; 6] = [
     "validate",
 ];
 
-fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
-    check_name(wish)?;
-    check_sizes(wish)?;
-    name_parent(wish)?;
-    let Some(patch) = wish.patch else {
+fn check(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
+    check_name(edit)?;
+    check_sizes(edit)?;
+    name_parent(edit)?;
+    let Some(patch) = edit.patch else {
         return Ok(());
     };
-    if wish.call.query.flag("reset_interfaces")?.is_some() {
-        wish.call.needs(45)?;
+    if edit.call.query.flag("reset_interfaces")?.is_some() {
+        edit.call.require_version(45)?;
         if !patch.roots().contains("driver") {
             return Err(ApiError::bad(
                 "The reset_interfaces parameter can only be used when changing the node's driver.",
@@ -269,16 +268,16 @@ fn check(wish: &mut Wish<'_>) -> Result<(), ApiError> {
     let has_chassis = |fields: &serde_json::Map<String, Value>| {
         fields.get(chassis).is_some_and(|value| !value.is_null())
     };
-    if has_chassis(&wish.before) && !has_chassis(&wish.after) {
-        wish.call.needs(25)?;
+    if has_chassis(&edit.before) && !has_chassis(&edit.after) {
+        edit.call.require_version(25)?;
     }
-    edit_driver_info(wish, patch);
-    check_stored_command(wish)
+    edit_driver_info(edit, patch);
+    check_stored_command(edit)
 }
 
-fn check_name(wish: &Wish<'_>) -> Result<(), ApiError> {
-    let name: &str = match wish.after.get("name") {
-        same if same == wish.before.get("name") => return Ok(()),
+fn check_name(edit: &ItemEdit<'_>) -> Result<(), ApiError> {
+    let name: &str = match edit.after.get("name") {
+        same if same == edit.before.get("name") => return Ok(()),
         Some(Value::Null) => "None",
         Some(Value::String(name))
             if is_free_name(name) && !RESERVED_NAMES.contains(&name.as_str()) =>
@@ -289,7 +288,7 @@ fn check_name(wish: &Wish<'_>) -> Result<(), ApiError> {
         Some(_) | None => return Ok(()),
     };
     let name: String = name.chars().take(255).collect();
-    Err(ApiError::bad(match wish.patch {
+    Err(ApiError::bad(match edit.patch {
         None => format!("Cannot create node with invalid name '{name}'"),
         Some(_) => format!("Cannot change name to invalid name '{name}'"),
     }))
@@ -297,12 +296,12 @@ fn check_name(wish: &Wish<'_>) -> Result<(), ApiError> {
 
 /// Sizes are whole numbers of 0 or more, also as texts (Ironic `objects/node.py`,
 /// `_validate_property_values`).
-fn check_sizes(wish: &Wish<'_>) -> Result<(), ApiError> {
+fn check_sizes(edit: &ItemEdit<'_>) -> Result<(), ApiError> {
     const FIELD: &str = "properties";
-    let Some(after) = wish.after.get(FIELD) else {
+    let Some(after) = edit.after.get(FIELD) else {
         return Ok(());
     };
-    let before = wish.before.get(FIELD).unwrap_or(&Value::Null);
+    let before = edit.before.get(FIELD).unwrap_or(&Value::Null);
     let is_size = |value: &Value| match value {
         Value::Null => true,
         Value::Bool(_) | Value::Array(_) | Value::Object(_) => false,
@@ -324,13 +323,13 @@ fn check_sizes(wish: &Wish<'_>) -> Result<(), ApiError> {
 }
 
 /// Replaces the name of a parent node with its UUID.
-fn name_parent(wish: &mut Wish<'_>) -> Result<(), ApiError> {
-    let Some(Value::String(parent)) = wish.after.get_mut("parent_node") else {
+fn name_parent(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
+    let Some(Value::String(parent)) = edit.after.get_mut("parent_node") else {
         return Ok(());
     };
     if parse_uuid(parent).is_none() {
-        let state = wish.cluster.state();
-        let found = find_node(&state, wish.call, parent);
+        let state = edit.cluster.state();
+        let found = find_node(&state, edit.call, parent);
         *parent = found
             .map_err(|error| ApiError::bad(error.text))?
             .id
@@ -341,20 +340,20 @@ fn name_parent(wish: &mut Wish<'_>) -> Result<(), ApiError> {
 
 /// Requires the password when a stored `redfish_ssh_command` may become active. Versions without
 /// SSH consoles let callers store a command without knowing the password that it would run with.
-fn check_stored_command(wish: &Wish<'_>) -> Result<(), ApiError> {
-    let [before, after] = [&wish.before, &wish.after]
+fn check_stored_command(edit: &ItemEdit<'_>) -> Result<(), ApiError> {
+    let [before, after] = [&edit.before, &edit.after]
         .map(|node| node.get("console_interface").and_then(Value::as_str));
     let may_begin = before != after && after.is_none_or(|name| name == console::SSH);
     let has_command = || {
-        let info = wish.after.get("driver_info").cloned();
-        info.or_else(|| (wish.stored)("driver_info"))
+        let info = edit.after.get("driver_info").cloned();
+        info.or_else(|| (edit.stored)("driver_info"))
             .is_some_and(|info| !info["redfish_ssh_command"].is_null())
     };
     if may_begin
         && has_command()
-        && wish
+        && edit
             .patch
-            .is_some_and(|patch| !patch.gives("driver_info", "redfish_password"))
+            .is_some_and(|patch| !patch.sets_value("driver_info", "redfish_password"))
     {
         return Err(ApiError::bad(
             "The node has a redfish_ssh_command. Check it, and set redfish_password together with the console interface.",
@@ -363,11 +362,11 @@ fn check_stored_command(wish: &Wish<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
-fn edit_driver_info(wish: &mut Wish<'_>, patch: &Patch) {
+fn edit_driver_info(edit: &mut ItemEdit<'_>, patch: &Patch) {
     const FIELD: &str = "driver_info";
     if let (Some(Value::Object(stored)), Some(Value::Object(new))) =
-        (wish.before.get(FIELD), wish.after.get_mut(FIELD))
+        (edit.before.get(FIELD), edit.after.get_mut(FIELD))
     {
-        passwords::edit(stored, new, |key| patch.gives(FIELD, key));
+        passwords::edit(stored, new, |key| patch.sets_value(FIELD, key));
     }
 }

@@ -5,7 +5,7 @@ use crate::cluster::find_node;
 use crate::http::error::ApiError;
 use crate::http::ident::parse_uuid;
 use crate::http::query::parse_flag;
-use crate::resource::filter::{Asked, Filter};
+use crate::resource::filter::{Filter, FilterParam};
 use crate::resource::item::Item;
 use crate::v1::object::contains;
 use baton_model::node::provision::ProvisionState;
@@ -15,78 +15,78 @@ use serde_json::Value;
 use uuid::Uuid;
 
 pub(super) static FILTERS: &[Filter<Node>] = &[
-    Filter::new("associated", 1, |s, asked| {
-        s.flag(asked, |node| node.instance_uuid.is_some())
+    Filter::new("associated", 1, |s, param| {
+        s.flag(param, |node| node.instance_uuid.is_some())
     }),
-    Filter::new("maintenance", 1, |s, asked| {
-        s.flag(asked, |node| node.maintenance)
+    Filter::new("maintenance", 1, |s, param| {
+        s.flag(param, |node| node.maintenance)
     }),
-    Filter::new("retired", 1, |s, asked| s.flag(asked, |node| node.retired)),
-    Filter::new("provision_state", 9, |s, asked| {
-        let wanted = ProvisionState::parse(asked.value).ok_or_else(|| {
-            ApiError::bad(format!("Provision state \"{}\" is not valid", asked.value))
+    Filter::new("retired", 1, |s, param| s.flag(param, |node| node.retired)),
+    Filter::new("provision_state", 9, |s, param| {
+        let wanted = ProvisionState::parse(param.value).ok_or_else(|| {
+            ApiError::bad(format!("Provision state \"{}\" is not valid", param.value))
         })?;
         s.test(move |_, node| node.provision_state == wanted);
         Ok(())
     }),
-    Filter::new("fault", 42, |s, asked| {
+    Filter::new("fault", 42, |s, param| {
         let known = Fault::ALL.into_iter();
-        let wanted = known.clone().find(|fault| fault.as_str() == asked.value);
+        let wanted = known.clone().find(|fault| fault.as_str() == param.value);
         let wanted = wanted.ok_or_else(|| {
             let known: Vec<String> = known
                 .map(|fault| format!("\"{}\"", fault.as_str()))
                 .collect();
             ApiError::bad(format!(
                 "Unrecognized fault \"{}\" is specified, allowed faults are [{}]",
-                asked.value,
+                param.value,
                 known.join(", ")
             ))
         })?;
         s.test(move |_, node| node.fault == Some(wanted));
         Ok(())
     }),
-    Filter::new("driver", 16, |s, asked| {
-        s.text(asked, |node| Some(&node.driver))
+    Filter::new("driver", 16, |s, param| {
+        s.text(param, |node| Some(&node.driver))
     }),
-    Filter::new("resource_class", 21, |s, asked| {
-        s.text(asked, |node| node.resource_class.as_deref())
+    Filter::new("resource_class", 21, |s, param| {
+        s.text(param, |node| node.resource_class.as_deref())
     }),
-    Filter::new("conductor_group", 46, |s, asked| {
-        let wanted = asked.value.to_lowercase();
+    Filter::new("conductor_group", 46, |s, param| {
+        let wanted = param.value.to_lowercase();
         s.test(move |_, node| *node.conductor_group == *wanted);
         Ok(())
     }),
-    Filter::new("conductor", 49, |s, asked| {
-        let mut known = asked.state.conductors().iter();
-        let wanted = known.find(|(_, record)| *record.host == *asked.value);
+    Filter::new("conductor", 49, |s, param| {
+        let mut known = param.state.conductors().iter();
+        let wanted = known.find(|(_, record)| *record.host == *param.value);
         // An unknown conductor matches no node.
         let wanted = wanted.map(|(id, _)| *id);
         s.test(move |state, node| wanted.is_some() && state.owner(node) == wanted);
         Ok(())
     }),
-    Filter::new("owner", 50, |s, asked| {
-        s.text(asked, |node| node.owner.as_deref())
+    Filter::new("owner", 50, |s, param| {
+        s.text(param, |node| node.owner.as_deref())
     }),
-    Filter::new("lessee", 65, |s, asked| {
-        s.text(asked, |node| node.lessee.as_deref())
+    Filter::new("lessee", 65, |s, param| {
+        s.text(param, |node| node.lessee.as_deref())
     }),
-    Filter::new("project", 1, |s, asked| {
-        let project = Some(Box::from(asked.value));
+    Filter::new("project", 1, |s, param| {
+        let project = Some(Box::from(param.value));
         s.test(move |_, node| node.owner == project || node.lessee == project);
         Ok(())
     }),
-    Filter::new("instance_name", 104, |s, asked| {
-        let wanted = Value::from(asked.value).to_string();
+    Filter::new("instance_name", 104, |s, param| {
+        let wanted = Value::from(param.value).to_string();
         s.test(move |_, node| node.kept.get("instance_name") == Some(&wanted));
         Ok(())
     }),
-    Filter::new("description_contains", 1, |s, asked| {
-        let contains = contains(asked);
+    Filter::new("description_contains", 1, |s, param| {
+        let contains = contains(param);
         s.test(move |_, node| contains(node.kept.text("description").as_deref()));
         Ok(())
     }),
-    Filter::new("shard", 82, |s, asked| {
-        let wanted = asked.list().map(|shard| Value::from(shard).to_string());
+    Filter::new("shard", 82, |s, param| {
+        let wanted = param.list().map(|shard| Value::from(shard).to_string());
         let wanted: Vec<String> = wanted.collect();
         s.test(move |_, node| {
             let shard = node.kept.get("shard");
@@ -94,12 +94,12 @@ pub(super) static FILTERS: &[Filter<Node>] = &[
         });
         Ok(())
     }),
-    Filter::new("sharded", 82, |s, asked| {
-        s.flag(asked, |node| node.kept.get("shard").is_some())
+    Filter::new("sharded", 82, |s, param| {
+        s.flag(param, |node| node.kept.get("shard").is_some())
     }),
-    Filter::new("chassis_uuid", 1, |s, asked| {
-        let chassis = uuid(asked)?;
-        if asked.state.objects().get(Kind::Chassis, chassis).is_none() {
+    Filter::new("chassis_uuid", 1, |s, param| {
+        let chassis = uuid(param)?;
+        if param.state.objects().get(Kind::Chassis, chassis).is_none() {
             let text = format!("Chassis {chassis} could not be found.");
             return Err(ApiError::not_found(text));
         }
@@ -107,29 +107,29 @@ pub(super) static FILTERS: &[Filter<Node>] = &[
         Ok(())
     }),
     // Children are hidden unless they are asked for.
-    Filter::<Node>::new("include_children", 83, |s, asked| {
-        let hidden = !parse_flag(asked.key, asked.value)?;
-        if hidden && asked.call.query.get("parent_node").is_none() {
+    Filter::<Node>::new("include_children", 83, |s, param| {
+        let hidden = !parse_flag(param.key, param.value)?;
+        if hidden && param.call.query.get("parent_node").is_none() {
             s.test(|_, node| node.parent_node.is_none());
         }
         Ok(())
     })
     .otherwise("false"),
-    Filter::new("parent_node", 83, |s, asked| {
-        let parent = find_node(asked.state, asked.call, asked.value)?.id;
+    Filter::new("parent_node", 83, |s, param| {
+        let parent = find_node(param.state, param.call, param.value)?.id;
         s.test(move |_, node| node.parent_node == Some(parent));
         Ok(())
     }),
     // At most one node has this instance, so the other filters are ignored.
-    Filter::new("instance_uuid", 1, |s, asked| {
-        let found = asked.state.node_by_instance(uuid(asked)?);
-        let found = found.map(|node| Node::of(asked.state, node.serial, node));
+    Filter::new("instance_uuid", 1, |s, param| {
+        let found = param.state.node_by_instance(uuid(param)?);
+        let found = found.map(|node| Node::of(param.state, node.serial, node));
         s.only = Some(found.into_iter().collect());
         Ok(())
     }),
 ];
 
-fn uuid(asked: &Asked<'_>) -> Result<Uuid, ApiError> {
-    parse_uuid(asked.value)
-        .ok_or_else(|| ApiError::bad(format!("Expected UUID for {}: {}", asked.key, asked.value)))
+fn uuid(param: &FilterParam<'_>) -> Result<Uuid, ApiError> {
+    parse_uuid(param.value)
+        .ok_or_else(|| ApiError::bad(format!("Expected UUID for {}: {}", param.key, param.value)))
 }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 const SHORT: [&str; 3] = ["value", "created_at", "updated_at"];
 
 /// Returns a node's stored settings or components by name, and the object that holds them.
-fn kept(
+fn stored_table(
     cluster: &Cluster,
     node: &NodeRecord,
     kind: Kind,
@@ -28,7 +28,7 @@ fn kept(
 
 /// Returns the BIOS settings of a node, merged with their entries in the BIOS registry.
 fn described(cluster: &Cluster, node: &NodeRecord) -> (Map<String, Value>, Option<Arc<Object>>) {
-    let (mut settings, object) = kept(cluster, node, Kind::Bios);
+    let (mut settings, object) = stored_table(cluster, node, Kind::Bios);
     let find = |id| {
         cluster
             .state()
@@ -156,7 +156,7 @@ pub(crate) async fn bios_setting(cluster: Handle, call: Call) -> Result<Reply, A
 /// `GET …/firmware`.
 pub(crate) async fn components(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?;
-    let (known, object) = kept(&cluster, &node, Kind::Firmware);
+    let (known, object) = stored_table(&cluster, &node, Kind::Firmware);
     let (created, updated) = times(object.as_ref());
     let mut fields = vec!["initial_version", "current_version", "last_version_flashed"];
     if call.version.has(114) {

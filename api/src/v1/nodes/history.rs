@@ -7,18 +7,18 @@ use crate::http::out::Out;
 use crate::http::policy::Access;
 use crate::http::reply::Reply;
 use crate::resource::edit::find;
-use crate::resource::field::Look;
+use crate::resource::field::RenderContext;
 use crate::resource::item::Item;
 use crate::resource::select::Selection;
-use crate::resource::table::{Detail, Resource, actions, anything};
-use crate::v1::object::{CREATED, Row, Source, Thing, UUID, shown};
+use crate::resource::table::{Detail, Resource, actions, no_check};
+use crate::v1::object::{CREATED, ObjectItem, Row, Source, UUID, shown};
 use baton_model::object::Kind;
 use baton_model::url::{MASK, replace_urls};
 
 /// Longest event of a plain list, in characters.
 const EVENT_CHARS: usize = 255;
 
-pub(crate) static HISTORY: Resource<Thing> = Resource {
+pub(crate) static HISTORY: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::History),
     path: "history",
     key: "history",
@@ -27,9 +27,9 @@ pub(crate) static HISTORY: Resource<Thing> = Resource {
         UUID,
         CREATED,
         // One link only, as in Ironic.
-        Row::own("links", 1, |o, row, look| {
+        Row::own("links", 1, |o, row, render| {
             let node = row.node.map(|node| node.to_string()).unwrap_or_default();
-            o.raw("[{\"href\":\"").raw(look.base).raw("/v1/nodes/");
+            o.raw("[{\"href\":\"").raw(render.base).raw("/v1/nodes/");
             o.raw(&node).raw("/history/").raw(&row.ident());
             o.raw("\",\"rel\":\"self\"}]")
         })
@@ -48,21 +48,21 @@ pub(crate) static HISTORY: Resource<Thing> = Resource {
     detail: Detail::Always,
     filters: &[],
     parameters: &[],
-    check: anything,
+    check: no_check,
     actions: actions!("node:history", "get"),
 };
 
-fn write_event<'a>(out: &'a mut Out, row: &Thing, look: &Look<'_>) -> &'a mut Out {
+fn write_event<'a>(out: &'a mut Out, row: &ObjectItem, render: &RenderContext<'_>) -> &'a mut Out {
     let text = row.kept("event").unwrap_or("null");
     let Ok(mut event) = serde_json::from_str::<String>(text) else {
         return out.raw(text);
     };
     // The history outlasts owners and lessees, and the secrecy of an image's URL may be its only
     // protection.
-    if look.access.is_some_and(Access::is_limited) {
+    if render.access.is_some_and(Access::is_limited) {
         event = replace_urls(&event, |_| format!("//{MASK}"));
     }
-    if look.brief {
+    if render.brief {
         // Masks before truncating, because a URL cut within its password looks like a URL without
         // credentials.
         event = replace_urls(&event, |url| url.to_string());
@@ -81,6 +81,6 @@ pub(crate) async fn event(cluster: Handle, call: Call) -> Result<Reply, ApiError
     let row = found.ok_or_else(|| {
         ApiError::not_found(format!("Node history record {event} could not be found."))
     })?;
-    let what = Selection::full(&call, &HISTORY);
-    Ok(Reply::json(what.document(&call, &row)))
+    let selection = Selection::full(&call, &HISTORY);
+    Ok(Reply::json(selection.document(&call, &row)))
 }

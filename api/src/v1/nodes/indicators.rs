@@ -4,7 +4,7 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
-use baton_model::machine::{self, Answer, BmcCommand, Component, IndicatorState};
+use baton_model::machine::{self, BmcCommand, CallResponse, Component, IndicatorState};
 use baton_model::node::boot::unsupported;
 use baton_model::node::record::NodeRecord;
 use serde_json::{Value, json};
@@ -57,17 +57,19 @@ async fn lights(
             fake("led", "system", false, &["blinking", "off", "on"]),
         ]),
         "redfish" => match cluster
-            .ask(call, node, machine::Call::ReadIndicators)
+            .query_bmc(call, node, machine::Call::ReadIndicators)
             .await?
         {
-            Answer::Indicators(lights) => Ok(lights.into_iter().map(Indicator::from).collect()),
+            CallResponse::Indicators(lights) => {
+                Ok(lights.into_iter().map(Indicator::from).collect())
+            }
             _ => Err(ApiError::unexpected_reply()),
         },
         _ => Err(unsupported(node, "get_supported_indicators").into()),
     }
 }
 
-async fn known(
+async fn find_indicator(
     cluster: &Cluster,
     call: &Call,
     node: &NodeRecord,
@@ -108,7 +110,7 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
 /// `GET …/indicators/{indicator}`.
 pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?;
-    let light = known(&cluster, &call, &node, call.segment(1)).await?;
+    let light = find_indicator(&cluster, &call, &node, call.segment(1)).await?;
     Ok(Reply::of(&json!({ "state": light.state })))
 }
 
@@ -117,7 +119,7 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     let arguments = call.arguments(&["state"])?;
     let state = arguments.text("state")?;
     let node = cluster.node(&call).await?;
-    let light = known(&cluster, &call, &node, call.segment(1)).await?;
+    let light = find_indicator(&cluster, &call, &node, call.segment(1)).await?;
     let wanted = light
         .states
         .iter()
@@ -132,9 +134,9 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
         return Err(unsupported(&node, "set_indicator_state").into());
     }
     let id = light.name.rsplit_once('@').map_or("", |(id, _)| id);
-    let wish = Component::parse(light.component).zip(IndicatorState::parse(wanted));
+    let parsed = Component::parse(light.component).zip(IndicatorState::parse(wanted));
     let (component, state) =
-        wish.ok_or_else(|| ApiError::internal("An indicator of an unknown kind."))?;
+        parsed.ok_or_else(|| ApiError::internal("An indicator of an unknown kind."))?;
     let command = BmcCommand::SetIndicator(machine::Indicator {
         component,
         id: id.into(),

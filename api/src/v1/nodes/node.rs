@@ -2,11 +2,11 @@
 //! its record.
 
 use super::console::{check_interface, with_vnc_port};
-use crate::cluster::{Change, Cluster, edited, find_node, whose};
+use crate::cluster::{Change, Cluster, edited, find_node, node_tenancy};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::ident::draw_uuid;
-use crate::http::policy::{Access, Action, Belonging};
+use crate::http::ident::random_uuid;
+use crate::http::policy::{Access, Action, ResourceOwnership};
 use crate::resource::authority::CHOOSE_UUID;
 use crate::resource::item::{Editable, Item};
 use baton_model::command::{Command, DeleteNode};
@@ -17,7 +17,7 @@ use baton_model::node::kept::Kept;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::{Interfaces, NodeRecord};
-use baton_model::outbox::believed;
+use baton_model::outbox::state_shown_to_nova;
 use baton_model::state::{ClusterState, ConductorStatus};
 use serde_json::{Map, Value};
 use std::ops::Deref;
@@ -32,7 +32,7 @@ pub(crate) struct Node {
     pub(crate) reservation: Option<Box<str>>,
     /// The power state to show to Nova, if it differs from the recorded one because of a pending
     /// power event.
-    believed: Option<PowerState>,
+    compute_power_state: Option<PowerState>,
 }
 
 impl Deref for Node {
@@ -50,7 +50,7 @@ impl From<Arc<NodeRecord>> for Node {
             record,
             conductor: None,
             reservation: None,
-            believed: None,
+            compute_power_state: None,
         }
     }
 }
@@ -75,10 +75,10 @@ impl Item for Node {
         Self {
             conductor: state.owner(record).map(|owner| state.host_of(owner)),
             reservation: lock.map(|intent| state.host_of(intent.holder)),
-            believed: record
+            compute_power_state: record
                 .instance_uuid
                 .and_then(|instance| state.outbox_of(instance))
-                .and_then(|event| believed(state, event)),
+                .and_then(|event| state_shown_to_nova(state, event)),
             record: Arc::clone(record),
         }
     }
@@ -110,14 +110,14 @@ impl Item for Node {
         &self.record
     }
 
-    fn whose(_: &ClusterState, node: &Arc<NodeRecord>) -> Belonging {
-        whose(node)
+    fn ownership(_: &ClusterState, node: &Arc<NodeRecord>) -> ResourceOwnership {
+        node_tenancy(node)
     }
 
     fn withheld(&self, field: &str, access: &Access) -> Option<&'static str> {
         let (action, instead) = match field {
             "power_state" if access.is_compute() => {
-                return self.believed.map(|state| match state {
+                return self.compute_power_state.map(|state| match state {
                     PowerState::On => "\"power on\"",
                     PowerState::Off => "\"power off\"",
                     PowerState::Error => "\"error\"",
@@ -144,7 +144,7 @@ impl Item for Node {
             ),
             _ => return None,
         };
-        let whose = || whose(&self.record);
+        let whose = || node_tenancy(&self.record);
         let may = access.sees_all_fields(whose) || access.check_also(action, whose).is_ok();
         (!may).then_some(instead)
     }
@@ -242,7 +242,7 @@ impl Editable for Node {
     }
 
     fn blank(cluster: &Cluster, (): &()) -> Draft {
-        let id = NodeId(draw_uuid(&*cluster.env.entropy));
+        let id = NodeId(random_uuid(&*cluster.env.entropy));
         let mut record = NodeRecord::new(id, "".into(), cluster.env.clock.wall());
         let options = cluster.options();
         record
@@ -323,7 +323,10 @@ impl Node {
     fn check_owner(&self, call: &Call, edits: &[NodeEdit]) -> Result<(), ApiError> {
         let changes = |edit: &NodeEdit| matches!(edit, NodeEdit::Owner(Some(_)));
         let action = "baremetal:node:update_owner_provisioned";
-        let may = || call.access.check_also(action, || whose(&self.record));
+        let may = || {
+            call.access
+                .check_also(action, || node_tenancy(&self.record))
+        };
         if self.provision_state == ProvisionState::Active
             && edits.iter().any(changes)
             && may().is_err()

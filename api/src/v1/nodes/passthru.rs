@@ -7,14 +7,14 @@ use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use axum::http::Method;
 use baton_model::json::Json;
-use baton_model::machine::{self, Answer, BmcCommand};
+use baton_model::machine::{self, BmcCommand, CallResponse};
 use baton_model::node::record::NodeRecord;
 use serde_json::{Map, Value, json};
 
 /// A method of a vendor interface.
-struct Known {
+struct VendorMethod {
     /// The vendor interface that has this method.
-    of: &'static str,
+    interface: &'static str,
     name: &'static str,
     verb: Method,
     /// Whether the response is sent before the method has finished.
@@ -25,15 +25,15 @@ struct Known {
 
 const FAKE: &str = "A method of the fake vendor interface; it needs the argument bar.";
 
-const fn known(
-    of: &'static str,
+const fn vendor_method(
+    interface: &'static str,
     name: &'static str,
     verb: Method,
     is_async: bool,
     description: &'static str,
-) -> Known {
-    Known {
-        of,
+) -> VendorMethod {
+    VendorMethod {
+        interface,
         name,
         verb,
         is_async,
@@ -42,61 +42,61 @@ const fn known(
     }
 }
 
-static METHODS: [Known; 11] = [
-    Known {
-        of: "fake",
+static METHODS: [VendorMethod; 11] = [
+    VendorMethod {
+        interface: "fake",
         name: "fourth_method_shared_lock",
         verb: Method::POST,
         is_async: true,
         exclusive: false,
         description: FAKE,
     },
-    known("fake", "log_passthrough", Method::POST, true, FAKE),
-    known("fake", "second_method", Method::POST, true, FAKE),
-    known("fake", "third_method_sync", Method::POST, false, FAKE),
-    known(
+    vendor_method("fake", "log_passthrough", Method::POST, true, FAKE),
+    vendor_method("fake", "second_method", Method::POST, true, FAKE),
+    vendor_method("fake", "third_method_sync", Method::POST, false, FAKE),
+    vendor_method(
         "ipmitool",
         "bmc_reset",
         Method::POST,
         true,
         "Restarts the BMC. Argument: warm (true or false, default: true).",
     ),
-    known(
+    vendor_method(
         "ipmitool",
         "send_raw",
         Method::POST,
         true,
         "Sends a raw IPMI command. Argument: raw_bytes (network function, command and data, such as 0x00 0x01).",
     ),
-    known(
+    vendor_method(
         "redfish",
         "create_subscription",
         Method::POST,
         false,
         "Creates an event subscription. Arguments: Destination (a URL), Protocol, Context, EventTypes, HttpHeaders.",
     ),
-    known(
+    vendor_method(
         "redfish",
         "delete_subscription",
         Method::DELETE,
         false,
         "Deletes an event subscription. Argument: id.",
     ),
-    known(
+    vendor_method(
         "redfish",
         "eject_vmedia",
         Method::POST,
         true,
         "Ejects virtual media. Argument: boot_device (cd, dvd, usb or floppy; default: all).",
     ),
-    known(
+    vendor_method(
         "redfish",
         "get_all_subscriptions",
         Method::GET,
         false,
         "Lists the event subscriptions.",
     ),
-    known(
+    vendor_method(
         "redfish",
         "get_subscription",
         Method::GET,
@@ -105,9 +105,11 @@ static METHODS: [Known; 11] = [
     ),
 ];
 
-fn methods_of(node: &NodeRecord) -> impl Iterator<Item = &'static Known> {
+fn methods_of(node: &NodeRecord) -> impl Iterator<Item = &'static VendorMethod> {
     let vendor = node.interfaces.vendor.clone();
-    METHODS.iter().filter(move |method| *method.of == *vendor)
+    METHODS
+        .iter()
+        .filter(move |method| *method.interface == *vendor)
 }
 
 /// `GET …/vendor_passthru/methods`.
@@ -167,26 +169,30 @@ pub(crate) async fn call(cluster: Handle, call: Call) -> Result<Reply, ApiError>
         )));
     }
     let given = arguments(&call)?;
-    let asked = Asked {
+    let passthru = PassthruCall {
         cluster: &cluster,
         call: &call,
         node: &node,
         is_async: method.is_async,
     };
-    match (method.of, method.name) {
+    match (method.interface, method.name) {
         ("fake", _) => fake(method, &given),
-        (_, "get_all_subscriptions") => asked.subscriptions().await?.shown("collection"),
-        (_, "get_subscription") => asked.subscription(id_of(&given)?).await,
-        (_, "create_subscription") => asked.subscribe(subscription(given)?).await,
+        (_, "get_all_subscriptions") => passthru.subscriptions().await?.shown("collection"),
+        (_, "get_subscription") => passthru.subscription(id_of(&given)?).await,
+        (_, "create_subscription") => passthru.subscribe(subscription(given)?).await,
         (_, "delete_subscription") => {
             let id = id_of(&given)?.into();
-            asked.does(BmcCommand::Unsubscribe(id)).await
+            passthru.execute(BmcCommand::Unsubscribe(id)).await
         }
-        (_, "eject_vmedia") => asked.does(BmcCommand::EjectMedia(media(&given)?)).await,
-        (_, "send_raw") => asked.does(BmcCommand::SendRaw(raw(&given)?)).await,
+        (_, "eject_vmedia") => {
+            passthru
+                .execute(BmcCommand::EjectMedia(media(&given)?))
+                .await
+        }
+        (_, "send_raw") => passthru.execute(BmcCommand::SendRaw(raw(&given)?)).await,
         (_, "bmc_reset") => {
-            let warm = warmth(&given)?;
-            asked.does(BmcCommand::ResetBmc { warm }).await
+            let warm = is_warm_reset(&given)?;
+            passthru.execute(BmcCommand::ResetBmc { warm }).await
         }
         (_, _) => Err(ApiError::internal(
             "Internal error: the method has no handler.",
@@ -196,7 +202,7 @@ pub(crate) async fn call(cluster: Handle, call: Call) -> Result<Reply, ApiError>
 
 // --- Arguments ----------------------------------------------------------------------------------
 
-fn fake(method: &Known, given: &Map<String, Value>) -> Result<Reply, ApiError> {
+fn fake(method: &VendorMethod, given: &Map<String, Value>) -> Result<Reply, ApiError> {
     let Some(bar) = given.get("bar") else {
         return Err(ApiError::bad(format!(
             "Parameter 'bar' not passed to method '{}'.",
@@ -247,7 +253,7 @@ fn raw(given: &Map<String, Value>) -> Result<Box<str>, ApiError> {
     Ok(bytes.into())
 }
 
-fn warmth(given: &Map<String, Value>) -> Result<bool, ApiError> {
+fn is_warm_reset(given: &Map<String, Value>) -> Result<bool, ApiError> {
     only(given, &["warm"])?;
     match given.get("warm") {
         None | Some(Value::Null) => Ok(true),
@@ -318,11 +324,11 @@ fn subscription(mut given: Map<String, Value>) -> Result<Map<String, Value>, Api
 // --- Work ---------------------------------------------------------------------------------------
 
 /// One passthru call of one node.
-struct Asked<'a> {
+struct PassthruCall<'a> {
     cluster: &'a Cluster,
     call: &'a Call,
     node: &'a NodeRecord,
-    /// See [`Known::is_async`].
+    /// See [`VendorMethod::is_async`].
     is_async: bool,
 }
 
@@ -340,8 +346,8 @@ impl Subscriptions {
     }
 }
 
-impl Asked<'_> {
-    async fn does(&self, command: BmcCommand) -> Result<Reply, ApiError> {
+impl PassthruCall<'_> {
+    async fn execute(&self, command: BmcCommand) -> Result<Reply, ApiError> {
         self.cluster.send(self.call, self.node, command).await?;
         Ok(if self.is_async {
             Reply::accepted(None)
@@ -351,9 +357,13 @@ impl Asked<'_> {
     }
 
     async fn subscriptions(&self) -> Result<Subscriptions, ApiError> {
-        let question = machine::Call::ReadSubscriptions;
-        match self.cluster.ask(self.call, self.node, question).await? {
-            Answer::Subscriptions(all) => Ok(Subscriptions(all.to_map())),
+        let bmc_call = machine::Call::ReadSubscriptions;
+        match self
+            .cluster
+            .query_bmc(self.call, self.node, bmc_call)
+            .await?
+        {
+            CallResponse::Subscriptions(all) => Ok(Subscriptions(all.to_map())),
             _ => Err(ApiError::unexpected_reply()),
         }
     }
@@ -371,10 +381,10 @@ impl Asked<'_> {
     }
 
     /// Creates a subscription, and responds with the BMC's new entry that has the same destination.
-    async fn subscribe(&self, wish: Map<String, Value>) -> Result<Reply, ApiError> {
+    async fn subscribe(&self, request: Map<String, Value>) -> Result<Reply, ApiError> {
         let before = self.subscriptions().await?;
-        let destination = wish.get("Destination").cloned();
-        self.does(BmcCommand::Subscribe(Json::from_map(&wish)))
+        let destination = request.get("Destination").cloned();
+        self.execute(BmcCommand::Subscribe(Json::from_map(&request)))
             .await?;
         let after = self.subscriptions().await?;
         let is_new = |id: &str| before.by_id().is_none_or(|all| !all.contains_key(id));

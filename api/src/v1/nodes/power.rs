@@ -29,17 +29,17 @@ pub(crate) async fn set(
     call: Call,
 ) -> Result<Reply, ApiError> {
     let arguments = call.arguments(&["target", "timeout"])?;
-    let word = arguments.text("target")?;
+    let target = arguments.text("target")?;
     let node = cluster.node(&call).await?;
     // Validates in Ironic's order: version, timeout, target, node state.
-    let request = PowerRequest::parse(word);
+    let request = PowerRequest::parse(target);
     let given = arguments.get("timeout");
     if given.is_some() || request.is_some_and(PowerRequest::is_soft) {
-        call.needs(27)?;
+        call.require_version(27)?;
     }
     let timeout_s = timeout(given)?;
     let request = request.ok_or_else(|| {
-        let refused = Refused::in_state(node.id, word, show(node.power_state));
+        let refused = Refused::in_state(node.id, target, show(node.power_state));
         ApiError::bad(format!("{refused} {KNOWN_REQUESTS}"))
     })?;
     let caller = if call.access.is_compute() {

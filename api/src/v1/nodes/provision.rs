@@ -8,14 +8,14 @@ use super::states_location;
 use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::ident::draw_uuid;
+use crate::http::ident::random_uuid;
 use crate::http::reply::Reply;
 use crate::resource::item::Item as _;
-use crate::v1::object::Thing;
+use crate::v1::object::ObjectItem;
 use crate::v1::runbooks::RUNBOOKS;
 use arguments::check_arguments;
 use baton_config::sections::LesseeSource;
-use baton_model::authority::authors::note_inspection;
+use baton_model::authority::authors::record_inspection_author;
 use baton_model::env::Entropy;
 use baton_model::hardware::check_instance_traits;
 use baton_model::json::Json;
@@ -26,7 +26,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::LESSEE;
 use baton_model::object::{Kind, runbook, volume};
 use baton_model::port::node::NodeRequest;
-use chooser::{Chooser, check_allowed, check_children, check_choice};
+use chooser::{StepSource, check_allowed, check_children, check_choice};
 use serde_json::{Map, Value};
 use sha_crypt::{PasswordHasher as _, ShaCrypt};
 
@@ -56,7 +56,7 @@ pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiErr
     let mut node = cluster.node(&call).await?;
     check_choice(&call, &node, &arguments)?;
     let verb = Verb::parse_target(&word).ok_or_else(|| illegal(&node, &word))?;
-    call.needs(since(verb, &word))?;
+    call.require_version(since(verb, &word))?;
     let deadline = cluster.lock_deadline();
     while let Err(error) = check_move(&call, &node, verb, &word) {
         if node.lock_against_edits(cluster.state().level()).is_none() {
@@ -93,7 +93,12 @@ pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiErr
     }
     if verb == Verb::Inspect {
         let is_by_project = call.access.is_limited();
-        let note = |node: &NodeRecord| Ok(Vec::from_iter(note_inspection(node, is_by_project)));
+        let note = |node: &NodeRecord| {
+            Ok(Vec::from_iter(record_inspection_author(
+                node,
+                is_by_project,
+            )))
+        };
         cluster.edit(&call, note).await?;
     }
     let work = NodeRequest::Provision {
@@ -117,7 +122,7 @@ fn hash(password: &str, entropy: &dyn Entropy) -> Result<String, ApiError> {
         return Err(refuse());
     }
     // crypt(3) reads 16 characters, which hold 12 bytes.
-    let random = draw_uuid(entropy);
+    let random = random_uuid(entropy);
     let salt = &random.as_bytes()[..12];
     let hash = ShaCrypt::SHA512.hash_password_with_salt(password.as_bytes(), salt);
     hash.map(|hash| hash.to_string()).map_err(|_| refuse())
@@ -130,12 +135,12 @@ fn expand(
     node: &NodeRecord,
     verb: Verb,
     arguments: &mut Map<String, Value>,
-) -> Result<Chooser, ApiError> {
-    let mut chooser = Chooser::Caller;
+) -> Result<StepSource, ApiError> {
+    let mut chooser = StepSource::Caller;
     if let Some(Value::String(ident)) = arguments.remove("runbook") {
-        let found = Thing::seen(&cluster.state(), &RUNBOOKS.source, call, &ident)?;
+        let found = ObjectItem::find_visible(&cluster.state(), &RUNBOOKS.source, call, &ident)?;
         let use_it = "baremetal:runbook:use";
-        let of_runbook = || Thing::whose(&cluster.state(), found.record());
+        let of_runbook = || ObjectItem::ownership(&cluster.state(), found.record());
         call.access.check_also(use_it, of_runbook)?;
         let body = found.body.to_map();
         if !runbook::suits(found.record(), node) {
@@ -149,9 +154,9 @@ fn expand(
         let is_of_operators = body.get("owner").is_none_or(Value::is_null)
             || body.get("public") == Some(&Value::Bool(true));
         chooser = if is_of_operators {
-            Chooser::Operators
+            StepSource::Operators
         } else {
-            Chooser::Project
+            StepSource::Project
         };
         chooser.check(call, node, None, &steps)?;
         let key = if verb == Verb::Clean {
@@ -224,9 +229,9 @@ fn check_move(call: &Call, node: &NodeRecord, verb: Verb, word: &str) -> Result<
     let state = node.provision_state;
     if verb == Verb::Abort {
         if state == ProvisionState::InspectWait {
-            call.needs(41)?;
+            call.require_version(41)?;
         } else if state == ProvisionState::WaitCallBack {
-            call.needs(110)?;
+            call.require_version(110)?;
         }
     }
     if state.after(verb).is_some() && verb.is_for_users(state) {

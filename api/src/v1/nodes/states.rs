@@ -27,6 +27,6 @@ const FIELDS: [&str; 11] = [
 pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     let node = item(&cluster, &call, &NODES).await?;
-    let what = Selection::only(&call, &NODES, &FIELDS);
-    Ok(Reply::json(what.document(&call, &node)))
+    let selection = Selection::only(&call, &NODES, &FIELDS);
+    Ok(Reply::json(selection.document(&call, &node)))
 }

@@ -44,8 +44,8 @@ fn report(state: &ClusterState, node: &NodeRecord, options: &ApiOptions) -> Repl
         let name = slot.of(&node.interfaces);
         let verdict = if name.is_empty() || options.enabled.allows(slot, name) {
             match slot {
-                Slot::Deploy if let Err(why) = volume::check(state, node, options.provided) => {
-                    Validation::Bad(why.into())
+                Slot::Deploy if let Err(reason) = volume::check(state, node, options.provided) => {
+                    Validation::Bad(reason.into())
                 }
                 _ => validate(node, slot, options.provided),
             }

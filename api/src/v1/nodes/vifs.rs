@@ -8,11 +8,11 @@ use crate::http::error::ApiError;
 use crate::http::ident::parse_uuid;
 use crate::http::reply::Reply;
 use baton_model::command::Command;
-use baton_model::machine::{self, AgentCall, Answer, Tenant};
+use baton_model::machine::{self, AgentCall, CallResponse, Tenant};
 use baton_model::node::boot::unsupported;
 use baton_model::node::intent::Rewiring;
 use baton_model::node::record::NodeRecord;
-use baton_model::object::vif::{places, vif_of, with_vif};
+use baton_model::object::vif::{ports_and_groups, vif_of, with_vif};
 use baton_model::object::{Kind, Object, ObjectCommand};
 use baton_model::port::node::NodeRequest;
 use baton_model::state::ClusterState;
@@ -25,7 +25,7 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     call.query.only(&[])?;
     let node = cluster.node(&call).await?.id;
     let state = cluster.state();
-    let vifs: Vec<Value> = places(&state, node)
+    let vifs: Vec<Value> = ports_and_groups(&state, node)
         .filter_map(|port| vif_of(port))
         .map(|vif| json!({ "id": vif }))
         .collect();
@@ -34,7 +34,7 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
 }
 
 /// A port or port group, and the VIF attached to it.
-struct Place<'a> {
+struct PortCandidate<'a> {
     port: &'a Arc<Object>,
     vif: Option<String>,
     /// The group of a port.
@@ -44,7 +44,7 @@ struct Place<'a> {
     physical_network: Option<Box<str>>,
 }
 
-impl<'a> Place<'a> {
+impl<'a> PortCandidate<'a> {
     fn of(port: &'a Arc<Object>) -> Self {
         let body = port.body.to_map();
         let group = body.get("portgroup_uuid").and_then(Value::as_str);
@@ -64,14 +64,16 @@ impl<'a> Place<'a> {
 /// Chooses the port or port group for a VIF: the requested one, or a free one. Candidates in the
 /// VIF's `physical` networks come first, then groups, then PXE ports (Ironic
 /// `drivers/modules/network/common.py`, `get_free_port_like_object`).
-fn free_place(
+fn free_port(
     state: &ClusterState,
     node: &NodeRecord,
     vif: &str,
     wanted: Option<(Kind, Uuid)>,
     physical: &[Box<str>],
 ) -> Result<Arc<Object>, ApiError> {
-    let all: Vec<Place<'_>> = places(state, node.id).map(Place::of).collect();
+    let all: Vec<PortCandidate<'_>> = ports_and_groups(state, node.id)
+        .map(PortCandidate::of)
+        .collect();
     if let Some(place) = all.iter().find(|place| place.vif.as_deref() == Some(vif)) {
         return Err(ApiError::conflict(format!(
             "Unable to attach VIF because VIF {vif} is already attached to Ironic {} {}",
@@ -85,7 +87,7 @@ fn free_place(
         let mut places = all.iter();
         places.any(|place| place.port.id == group && place.vif.is_some())
     };
-    let is_free = |place: &&Place<'_>| {
+    let is_free = |place: &&PortCandidate<'_>| {
         let (kind, id) = (place.port.kind, place.port.id);
         let fits = match (kind, place.group) {
             (Kind::Portgroup, _) => members(id).next().is_some() && !in_parts(id),
@@ -96,7 +98,7 @@ fn free_place(
     };
     // Whether the port is in one of the `physical` networks; `None` if unknown. A group defaults to
     // the network of its ports.
-    let reaches = |place: &Place<'_>| {
+    let reaches = |place: &PortCandidate<'_>| {
         let of_ports = || members(place.port.id).find_map(|port| port.physical_network.as_ref());
         let own = place.physical_network.as_ref().or_else(of_ports)?;
         (!physical.is_empty()).then(|| physical.contains(own))
@@ -147,9 +149,9 @@ async fn physical_networks(
         return Ok(Vec::new());
     }
     let tenant = Tenant(Vec::from_iter(call.access.project()?.map(Box::from)));
-    let question = machine::Call::Agent(AgentCall::FindVif(Box::new((vif.into(), tenant))));
-    match cluster.ask(call, node, question).await? {
-        Answer::PhysicalNetworks(names) => Ok(names),
+    let lookup = machine::Call::Agent(AgentCall::FindVif(Box::new((vif.into(), tenant))));
+    match cluster.query_bmc(call, node, lookup).await? {
+        CallResponse::PhysicalNetworks(names) => Ok(names),
         _ => Err(ApiError::unexpected_reply()),
     }
 }
@@ -159,17 +161,19 @@ async fn rewire(
     cluster: &Handle,
     call: &Call,
     node: &NodeRecord,
-    why: Rewiring,
+    rewiring: Rewiring,
 ) -> Result<(), ApiError> {
     let state = node.provision_state;
     // Running work binds the VIFs in the record, but would not unbind a VIF that was removed from
     // it.
     let is_in_work = state.is_working() || state.is_waiting();
-    let may_be_bound = state.is_deployed() || is_in_work && why != Rewiring::Attach;
+    let may_be_bound = state.is_deployed() || is_in_work && rewiring != Rewiring::Attach;
     if !(may_be_bound && cluster.options().provided.has_networks(node)) {
         return Ok(());
     }
-    cluster.work(call, node, NodeRequest::Connect(why)).await
+    cluster
+        .work(call, node, NodeRequest::Connect(rewiring))
+        .await
 }
 
 /// `POST …/vifs`.
@@ -185,7 +189,7 @@ pub(crate) async fn attach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     };
     let given = |key: &str| body.get(key).is_some_and(|value| !value.is_null());
     if given("port_uuid") || given("portgroup_uuid") {
-        call.needs(67)?;
+        call.require_version(67)?;
     }
     if given("port_uuid") && given("portgroup_uuid") {
         return Err(ApiError::bad(
@@ -210,7 +214,7 @@ pub(crate) async fn attach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
             let physical = physical_networks(&cluster, &call, &node, vif).await?;
             cluster
                 .change(format!("ports of node {}", node.id), || {
-                    let port = free_place(&cluster.state(), &node, vif, wanted, &physical)?;
+                    let port = free_port(&cluster.state(), &node, vif, wanted, &physical)?;
                     Ok(Some(bound(&port, Some(vif))))
                 })
                 .await?;
@@ -245,7 +249,7 @@ async fn remove(
 ) -> Result<(), ApiError> {
     let detach = || {
         let state = cluster.state();
-        let mut ports = places(&state, node.id);
+        let mut ports = ports_and_groups(&state, node.id);
         let port = ports.find(|port| vif_of(port).is_some_and(|one| one == vif));
         let port = port.ok_or_else(|| {
             ApiError::bad(format!(

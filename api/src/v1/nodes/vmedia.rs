@@ -5,7 +5,7 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
-use baton_model::machine::{self, Answer, BmcCommand};
+use baton_model::machine::{self, BmcCommand, CallResponse};
 use baton_model::mask::MASK;
 use baton_model::node::boot::unsupported;
 use baton_model::node::record::NodeRecord;
@@ -56,7 +56,10 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     if &*node.interfaces.management != "redfish" {
         return Err(unsupported(&node, "get_virtual_media").into());
     }
-    let Answer::Media(drives) = cluster.ask(&call, &node, machine::Call::ReadMedia).await? else {
+    let CallResponse::Media(drives) = cluster
+        .query_bmc(&call, &node, machine::Call::ReadMedia)
+        .await?
+    else {
         return Err(ApiError::unexpected_reply());
     };
     let id = node.id.to_string();

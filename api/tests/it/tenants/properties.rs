@@ -3,14 +3,14 @@
 //! A project writes its own name into each reference, as in `blue-image-red` for blue's image named
 //! by red. So the records alone show who has named what, without the authors that baton stores.
 
-use super::{ADMIN, BLUE, Machine, RED, Site, ask, bmc, cable, mac, target, vlan};
+use super::{ADMIN, BLUE, Machine, RED, Site, bmc, cable, mac, request_as, target, vlan};
 use axum::http::Method;
 use baton_model::authority::authors::{self, NETWORK_KEYS};
 use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
 use baton_model::machine::Tenant;
 use baton_model::node::record::NodeRecord;
-use baton_model::object::vif::{places, vif_of};
+use baton_model::object::vif::{ports_and_groups, vif_of};
 use baton_model::object::volume::targets;
 use baton_model::object::{Kind, Object};
 use baton_model::pool::MachineKey;
@@ -70,7 +70,7 @@ async fn send(site: &Site, machines: &[Machine], request: Request) {
     let port = async |path: &str, value| site.set(who, &machine.port, path, value).await;
     let post = async |path: &str, body| site.post(who, path, body).await;
     let verb = json!({"target": (["manage", "provide", "active", "deleted"][usize::from(named)])});
-    let answer = match request.kind {
+    let response = match request.kind {
         0 | 1 => node("lessee", json!(project)).await,
         2 => node("instance_info/image_source", json!(reference("image"))).await,
         3 => node(&network, json!(reference("network"))).await,
@@ -123,7 +123,7 @@ async fn send(site: &Site, machines: &[Machine], request: Request) {
                 .await
         }
     };
-    assert!(answer.status.as_u16() < 500, "{request:?}: {answer:?}");
+    assert!(response.status.as_u16() < 500, "{request:?}: {response:?}");
 }
 
 fn has(node: &NodeRecord, project: &str) -> bool {
@@ -147,7 +147,7 @@ fn check_references(state: &ClusterState, node: &NodeRecord) -> Result<(), TestC
     let volumes = targets(state, node).into_iter();
     all.extend(volumes.map(|target| (Some(target.volume.into()), target.tenant)));
     // A VIF is not checked again when it is bound.
-    all.extend(places(state, node.id).map(|port| (vif_of(port), Tenant::default())));
+    all.extend(ports_and_groups(state, node.id).map(|port| (vif_of(port), Tenant::default())));
     for (reference, tenant) in all {
         let Some(reference) = reference else { continue };
         prop_assert!(
@@ -250,8 +250,8 @@ async fn run(requests: Vec<Request>) -> Result<(), TestCaseError> {
             "volume/targets",
         ] {
             let path = format!("/v1/{list}");
-            let answer = ask(&site.0, who, Method::GET, &path, Value::Null).await;
-            let shown = answer.expect(200).json().to_string();
+            let response = request_as(&site.0, who, Method::GET, &path, Value::Null).await;
+            let shown = response.expect(200).json().to_string();
             for node in state.nodes().filter(|node| !has(node, project)) {
                 prop_assert!(!shown.contains(&node.id.to_string()), "{project}: {list}");
             }

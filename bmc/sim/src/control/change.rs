@@ -17,7 +17,7 @@ use std::sync::Arc;
 /// How the control endpoint changes power.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum How {
+enum PowerMethod {
     /// At once, without a command to the BMC.
     #[default]
     BehindTheBack,
@@ -27,7 +27,7 @@ enum How {
 
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum Wanted {
+enum PowerTarget {
     On,
     Off,
 }
@@ -35,9 +35,9 @@ enum Wanted {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct PowerBody {
-    state: Wanted,
+    state: PowerTarget,
     #[serde(default)]
-    how: How,
+    how: PowerMethod,
 }
 
 #[derive(Debug, Deserialize)]
@@ -46,16 +46,21 @@ struct PowerOfBody {
     machines: String,
     #[serde(default)]
     fraction: Option<f64>,
-    state: Wanted,
+    state: PowerTarget,
     #[serde(default)]
-    how: How,
+    how: PowerMethod,
 }
 
-fn change_power(farm: &Shared, machine: u32, state: Wanted, how: How) -> Result<(), Problem> {
-    let on = matches!(state, Wanted::On);
+fn change_power(
+    farm: &Shared,
+    machine: u32,
+    state: PowerTarget,
+    how: PowerMethod,
+) -> Result<(), Problem> {
+    let on = matches!(state, PowerTarget::On);
     with(farm, machine, |bmc, now| match how {
-        How::BehindTheBack => bmc.force_power(now, on),
-        How::Command => {
+        PowerMethod::BehindTheBack => bmc.force_power(now, on),
+        PowerMethod::Command => {
             let action = if on {
                 PowerAction::On
             } else {

@@ -156,13 +156,13 @@ fn router(shared: Arc<Shared>) -> Router {
                 .delete(change::remove_switch),
         )
         .route("/v1/ca", get(read::ca))
-        .fallback(nowhere)
+        .fallback(unknown_route)
         .method_not_allowed_fallback(wrong_method)
         .layer(axum::extract::DefaultBodyLimit::max(BODY_MAX))
         .with_state(shared)
 }
 
-async fn nowhere() -> Problem {
+async fn unknown_route() -> Problem {
     Problem {
         status: StatusCode::NOT_FOUND,
         code: "no-such-route",

@@ -1,8 +1,8 @@
 //! Selects the machines of a request: `all`, `ipmi`, `redfish`, or numbers and ranges such as
 //! `0-99,200`. Optionally only a fraction of them is selected, determined by the farm's seed.
 
-use crate::draw::Draw;
 use crate::farm::Shared;
+use crate::random::SplitMix;
 
 /// Maximum number of ranges in one selection; more need several requests.
 const RANGES_MAX: usize = 1000;
@@ -12,12 +12,12 @@ const SELECTION_SEED: u64 = 0x005e_1ec7;
 /// A parsed selection.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Selection {
-    who: Who,
+    machines: MachineSet,
     fraction: Option<f64>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Who {
+enum MachineSet {
     All,
     Ipmi,
     Redfish,
@@ -32,30 +32,33 @@ impl Selection {
             return Err("`fraction` must be between 0 and 1".into());
         }
         let who = match text.trim() {
-            "all" => Who::All,
-            "ipmi" => Who::Ipmi,
-            "redfish" => Who::Redfish,
-            ranges => Who::Ranges(
+            "all" => MachineSet::All,
+            "ipmi" => MachineSet::Ipmi,
+            "redfish" => MachineSet::Redfish,
+            ranges => MachineSet::Ranges(
                 ranges
                     .split(',')
                     .map(|part| range(part.trim()))
                     .collect::<Result<_, _>>()?,
             ),
         };
-        if matches!(&who, Who::Ranges(ranges) if ranges.len() > RANGES_MAX) {
+        if matches!(&who, MachineSet::Ranges(ranges) if ranges.len() > RANGES_MAX) {
             return Err(format!("`machines` may hold at most {RANGES_MAX} ranges"));
         }
-        Ok(Self { who, fraction })
+        Ok(Self {
+            machines: who,
+            fraction,
+        })
     }
 
     /// Returns the numbers of the selected machines, in order.
     pub(super) fn of<'a>(&'a self, farm: &'a Shared) -> impl Iterator<Item = u32> + 'a {
         (0..farm.total()).filter(move |machine| {
-            let named = match &self.who {
-                Who::All => true,
-                Who::Ipmi => farm.speaks(*machine).0,
-                Who::Redfish => farm.speaks(*machine).1,
-                Who::Ranges(ranges) => ranges
+            let named = match &self.machines {
+                MachineSet::All => true,
+                MachineSet::Ipmi => farm.speaks(*machine).0,
+                MachineSet::Redfish => farm.speaks(*machine).1,
+                MachineSet::Ranges(ranges) => ranges
                     .iter()
                     .any(|(first, last)| (first..=last).contains(&machine)),
             };
@@ -65,7 +68,7 @@ impl Selection {
 
     fn chosen(&self, seed: u64, machine: u32) -> bool {
         self.fraction.is_none_or(|fraction| {
-            Draw::new(seed ^ SELECTION_SEED, u64::from(machine)).happens(fraction)
+            SplitMix::new(seed ^ SELECTION_SEED, u64::from(machine)).happens(fraction)
         })
     }
 }
@@ -94,7 +97,10 @@ mod tests {
     #[test]
     fn reads_ranges() {
         let selection = Selection::parse("0-99, 200", None).unwrap();
-        assert_eq!(selection.who, Who::Ranges(vec![(0, 99), (200, 200)]));
+        assert_eq!(
+            selection.machines,
+            MachineSet::Ranges(vec![(0, 99), (200, 200)])
+        );
         for wrong in ["", "x", "9-3", "1,,2", "-1"] {
             assert!(Selection::parse(wrong, None).is_err(), "{wrong}");
         }

@@ -2,7 +2,7 @@
 
 use crate::bmc::Bmc;
 use crate::farm::Shared;
-use crate::journal::{Entry, What};
+use crate::journal::{Entry, JournalEvent};
 use baton_model::machine::PowerReading;
 use serde_json::{Value, json};
 
@@ -86,9 +86,9 @@ pub(super) fn entry(entry: &Entry) -> Value {
         "user": entry.origin.user.as_deref(), "session": entry.origin.session,
         "remote": entry.origin.remote,
     });
-    match entry.what {
-        What::Edge(edge) => shown["edge"] = json!(edge),
-        What::Command(action, outcome) => {
+    match entry.event {
+        JournalEvent::Edge(edge) => shown["edge"] = json!(edge),
+        JournalEvent::Command(action, outcome) => {
             shown["command"] = action.to_string().into();
             shown["outcome"] = json!(outcome);
         }

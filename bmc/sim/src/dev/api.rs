@@ -16,9 +16,9 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(20);
 
 /// How long a request is retried. A machine with twenty busy programs on two cores takes half a
 /// minute to elect a leader.
-pub(super) const PATIENCE: Duration = Duration::from_secs(180);
+pub(super) const RETRY_TIMEOUT: Duration = Duration::from_secs(180);
 
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A client for an API on a loopback port.
 #[derive(Clone)]
@@ -34,7 +34,7 @@ impl Api {
     }
 
     /// Sends a request, and returns the status and the JSON body (null if empty).
-    pub(super) async fn ask(
+    pub(super) async fn send(
         &self,
         method: &Method,
         path: &str,
@@ -51,24 +51,26 @@ impl Api {
             .header("content-type", "application/json")
             .header("x-openstack-ironic-api-version", "latest")
             .body(Full::new(body))?;
-        let answer = timeout(REQUEST_LIMIT, self.client.request(request)).await??;
-        let status = answer.status().as_u16();
-        let text = timeout(REQUEST_LIMIT, answer.into_body().collect()).await??;
+        let response = timeout(REQUEST_LIMIT, self.client.request(request)).await??;
+        let status = response.status().as_u16();
+        let text = timeout(REQUEST_LIMIT, response.into_body().collect()).await??;
         let value = serde_json::from_slice(&text.to_bytes()).unwrap_or_default();
         Ok((status, value))
     }
 
     /// Sends a request, and retries while it fails or the status is 409 or 503.
-    pub(super) async fn insist(
+    pub(super) async fn send_with_retries(
         &self,
         method: Method,
         path: &str,
         body: Value,
     ) -> Result<(u16, Value), Failure> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + RETRY_TIMEOUT;
         loop {
-            match self.ask(&method, path, &body).await {
-                Ok((409 | 503, _)) | Err(_) if Instant::now() < deadline => sleep(LOOK_EVERY).await,
+            match self.send(&method, path, &body).await {
+                Ok((409 | 503, _)) | Err(_) if Instant::now() < deadline => {
+                    sleep(POLL_INTERVAL).await
+                }
                 outcome => return outcome,
             }
         }

@@ -12,7 +12,7 @@ use tokio::process::{Child, Command};
 const STOP_LIMIT: Duration = Duration::from_secs(15);
 
 /// How often to check whether a conductor has exited.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The enabled interfaces: the defaults plus every fake interface, so that a machine can go through
 /// states for which it has no deploy agent.
@@ -101,7 +101,7 @@ pub(super) struct Conductor {
     log: PathBuf,
     child: Child,
     /// Whether the exit of the process has been reported to the user.
-    is_told: bool,
+    exit_reported: bool,
 }
 
 impl Conductor {
@@ -132,7 +132,7 @@ impl Conductor {
             config,
             log,
             child,
-            is_told: false,
+            exit_reported: false,
         })
     }
 
@@ -161,21 +161,21 @@ impl Conductor {
     pub(super) fn signal(&self, signal: &str) {
         if let Some(pid) = self.child.id() {
             // The shell's `kill` saves a dependency for one system call.
-            let asked = std::process::Command::new("kill")
+            let status = std::process::Command::new("kill")
                 .args([signal, &pid.to_string()])
                 .status();
-            if let Err(error) = asked {
+            if let Err(error) = status {
                 tracing::warn!(conductor = self.number, %error, "could not signal a conductor");
             }
         }
     }
 
     /// Waits for the process to exit, and kills it after `STOP_LIMIT`.
-    pub(super) async fn wait(mut self, say: fn(&str)) {
+    pub(super) async fn wait(mut self, print: fn(&str)) {
         let ended = tokio::time::timeout(STOP_LIMIT, self.child.wait()).await;
         if ended.is_err() {
             let number = self.number;
-            say(&format!(
+            print(&format!(
                 "conductor {number} did not stop in time and is killed"
             ));
         }
@@ -186,13 +186,16 @@ impl Conductor {
 pub(super) async fn watch(
     program: &Path,
     cluster: &mut [Conductor],
-    say: fn(&str),
+    print: fn(&str),
 ) -> Result<(), Failure> {
     loop {
-        for conductor in cluster.iter_mut().filter(|conductor| !conductor.is_told) {
+        for conductor in cluster
+            .iter_mut()
+            .filter(|conductor| !conductor.exit_reported)
+        {
             if let Some(status) = conductor.child.try_wait()? {
-                conductor.is_told = true;
-                say(&format!(
+                conductor.exit_reported = true;
+                print(&format!(
                     "conductor {} ended ({status}); start it again with: {} run --config {}",
                     conductor.number,
                     program.display(),
@@ -200,6 +203,6 @@ pub(super) async fn watch(
                 ));
             }
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -1,7 +1,7 @@
 //! `baton dev --demo`: a scripted scenario. Machines are deployed, BMCs stop responding or refuse
 //! logins, a conductor dies, and a rack loses its power and gets it back.
 
-use super::api::{Api, LOOK_EVERY};
+use super::api::{Api, POLL_INTERVAL};
 use super::images::DevImages;
 use super::{Failure, Ports};
 use hyper::Method;
@@ -30,8 +30,13 @@ fn numbers(machines: &Range<u32>) -> String {
     format!("{}-{}", machines.start, machines.end - 1)
 }
 
-async fn must(api: &Api, method: Method, path: &str, body: Value) -> Result<Value, Failure> {
-    match api.insist(method, path, body).await? {
+async fn expect_success(
+    api: &Api,
+    method: Method,
+    path: &str,
+    body: Value,
+) -> Result<Value, Failure> {
+    match api.send_with_retries(method, path, body).await? {
         (200..300, response) => Ok(response),
         (status, response) => Err(format!("{path} responded with {status}: {response}").into()),
     }
@@ -45,9 +50,10 @@ pub(super) async fn begin(ports: &Ports, images: &DevImages, nodes: u32) -> Resu
     // The Redfish machines boot from virtual media, which is slightly faster.
     for number in rack(RACKS, nodes) {
         let path = format!("/v1/nodes/sim-{number:05}");
-        api.insist(Method::PATCH, &path, source.clone()).await?;
+        api.send_with_retries(Method::PATCH, &path, source.clone())
+            .await?;
         let path = format!("{path}/states/provision");
-        api.insist(Method::PUT, &path, json!({"target": "active"}))
+        api.send_with_retries(Method::PUT, &path, json!({"target": "active"}))
             .await?;
     }
     let broken = rack(1, nodes);
@@ -58,12 +64,12 @@ pub(super) async fn begin(ports: &Ports, images: &DevImages, nodes: u32) -> Resu
     let silent =
         json!({"machines": numbers(&broken), "fraction": 0.3, "faults": [{"kind": "silent"}]});
     let rotated = json!({"machines": "1,2", "username": "admin", "password": "rotated"});
-    must(&machines, Method::PUT, "/v1/faults", silent).await?;
-    must(&machines, Method::PUT, "/v1/credentials", rotated).await?;
+    expect_success(&machines, Method::PUT, "/v1/faults", silent).await?;
+    expect_success(&machines, Method::PUT, "/v1/credentials", rotated).await?;
     // Open sessions survive a password change, so end them.
     for number in [1, 2] {
         let path = format!("/v1/machines/{number}/sessions");
-        must(&machines, Method::DELETE, &path, Value::Null).await?;
+        expect_success(&machines, Method::DELETE, &path, Value::Null).await?;
     }
     Ok(())
 }
@@ -73,11 +79,11 @@ async fn until_selected(admin: &Api, query: &str, count: usize) -> Result<(), Fa
     let path = format!("/admin/v1/fleet?select={query}");
     let reached = async {
         loop {
-            let fleet = must(admin, Method::GET, &path, Value::Null).await?;
+            let fleet = expect_success(admin, Method::GET, &path, Value::Null).await?;
             if fleet["name"].as_array().map(Vec::len) == Some(count) {
                 return Ok(());
             }
-            sleep(LOOK_EVERY * 5).await;
+            sleep(POLL_INTERVAL * 5).await;
         }
     };
     let late = |_| format!("`{query}` did not come to select {count} nodes");
@@ -85,7 +91,7 @@ async fn until_selected(admin: &Api, query: &str, count: usize) -> Result<(), Fa
 }
 
 /// Names the racks, cuts the power of one, and brings back the machines that ran.
-pub(super) async fn outage(ports: &Ports, nodes: u32, say: fn(&str)) -> Result<(), Failure> {
+pub(super) async fn outage(ports: &Ports, nodes: u32, print: fn(&str)) -> Result<(), Failure> {
     let (api, admin) = (Api::new(ports.api(1)), Api::new(ports.admin(1)));
     let machines = Api::new(ports.control());
     let dark = rack(2, nodes);
@@ -97,33 +103,33 @@ pub(super) async fn outage(ports: &Ports, nodes: u32, say: fn(&str)) -> Result<(
         if start < end {
             let select = format!("sim-[{start:05}-{:05}]", end - 1);
             let body = json!({"select": select, "rack": format!("r{number}")});
-            must(&admin, Method::POST, "/admin/v1/racks/assign", body).await?;
+            expect_success(&admin, Method::POST, "/admin/v1/racks/assign", body).await?;
         }
     }
     // Some machines stay off, and must still be off after the outage.
     let running = dark.start..dark.end - (dark.end - dark.start) / 5;
     for number in running.clone() {
         let path = format!("/v1/nodes/sim-{number:05}/states/power");
-        must(&api, Method::PUT, &path, json!({"target": "power on"})).await?;
+        expect_success(&api, Method::PUT, &path, json!({"target": "power on"})).await?;
     }
     let (all, ran) = (dark.len(), running.len());
     until_selected(&admin, "rack=r2+power=on", ran).await?;
 
     let silent = json!({"machines": numbers(&dark), "faults": [{"kind": "silent"}]});
-    must(&machines, Method::PUT, "/v1/faults", silent).await?;
+    expect_success(&machines, Method::PUT, "/v1/faults", silent).await?;
     let off = json!({"machines": numbers(&dark), "state": "off"});
-    must(&machines, Method::PUT, "/v1/power", off).await?;
-    say(&format!(
+    expect_success(&machines, Method::PUT, "/v1/power", off).await?;
+    print(&format!(
         "demo           rack r2 has lost its power; {ran} of its {all} machines were running"
     ));
     until_selected(&admin, "rack=r2+fault=power-failure", all).await?;
-    say("demo           baton has noticed it: the nodes of r2 have the fault `power failure`");
+    print("demo           baton has noticed it: the nodes of r2 have the fault `power failure`");
     sleep(PAUSE / 3).await;
 
     let back = json!({"machines": numbers(&dark), "kinds": ["silent"]});
-    must(&machines, Method::DELETE, "/v1/faults", back).await?;
+    expect_success(&machines, Method::DELETE, "/v1/faults", back).await?;
     until_selected(&admin, "rack=r2+fault=power-failure", 0).await?;
-    say(&format!(
+    print(&format!(
         "demo           the power is back, and {ran} machines wait for a decision. Press Resume on the dashboard, or run\n\
          demo           baton corrections resume --admin 127.0.0.1:{}\n\
          demo           otherwise the demo does it in {} s",
@@ -132,9 +138,9 @@ pub(super) async fn outage(ports: &Ports, nodes: u32, say: fn(&str)) -> Result<(
     ));
     drop(timeout(PAUSE, until_selected(&admin, "rack=r2+held=outage", 0)).await);
     let body = json!({"select": "rack=r2 held=outage"});
-    must(&admin, Method::POST, "/admin/v1/corrections/resume", body).await?;
+    expect_success(&admin, Method::POST, "/admin/v1/corrections/resume", body).await?;
     until_selected(&admin, "rack=r2+power=on", ran).await?;
-    say(&format!(
+    print(&format!(
         "demo           rack r2 has recovered: the same {ran} machines run again"
     ));
     Ok(())

@@ -1,6 +1,6 @@
 //! Enrolls the simulated machines through the public API, several at a time, as any client would.
 
-use super::api::{Api, LOOK_EVERY, PATIENCE};
+use super::api::{Api, POLL_INTERVAL, RETRY_TIMEOUT};
 use super::conductors::Conductor;
 use super::{Failure, Ports};
 use crate::redfish::parts::mac;
@@ -16,16 +16,16 @@ use tokio::time::{Instant, sleep};
 const AT_ONCE: usize = 32;
 
 /// Interval between progress messages while waiting.
-const TELL_EVERY: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Waits until every conductor responds and reports all conductors as alive.
 pub(super) async fn wait_until_ready(
     ports: &Ports,
     cluster: &mut [Conductor],
-    say: fn(&str),
+    print: fn(&str),
 ) -> Result<(), Failure> {
     let begun = Instant::now();
-    let mut told = begun;
+    let mut last_report = begun;
     for number in ports.conductors() {
         let api = Api::new(ports.api(number));
         while let Err(missing) = sees_all(&api, cluster.len()).await {
@@ -33,15 +33,15 @@ pub(super) async fn wait_until_ready(
                 conductor.check()?;
             }
             let what = format!("conductor {number} ({missing})");
-            if begun.elapsed() > PATIENCE {
-                let limit = PATIENCE.as_secs();
+            if begun.elapsed() > RETRY_TIMEOUT {
+                let limit = RETRY_TIMEOUT.as_secs();
                 return Err(format!("waited {limit} s for {what}; see its log").into());
             }
-            if told.elapsed() > TELL_EVERY {
-                told = Instant::now();
-                say(&format!("waiting        for {what}"));
+            if last_report.elapsed() > PROGRESS_INTERVAL {
+                last_report = Instant::now();
+                print(&format!("waiting        for {what}"));
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
     Ok(())
@@ -49,11 +49,11 @@ pub(super) async fn wait_until_ready(
 
 /// Checks that a conductor reports `wanted` live conductors. The error describes what is missing.
 async fn sees_all(api: &Api, wanted: usize) -> Result<(), String> {
-    let answer = api.ask(&Method::GET, "/v1/conductors", &Value::Null).await;
-    let (200, answer) = answer.map_err(|_| "its API does not respond yet")? else {
+    let response = api.send(&Method::GET, "/v1/conductors", &Value::Null).await;
+    let (200, response) = response.map_err(|_| "its API does not respond yet")? else {
         return Err("its API is not ready".to_owned());
     };
-    let all = answer["conductors"].as_array().into_iter().flatten();
+    let all = response["conductors"].as_array().into_iter().flatten();
     let alive = all.filter(|one| one["alive"] == true).count();
     if alive == wanted {
         Ok(())
@@ -75,7 +75,7 @@ pub(super) async fn enroll(
         .collect();
     let mut tasks = JoinSet::new();
     let (mut enrolled, mut problems) = (0, Vec::new());
-    let mut note = |outcome: Result<(), String>| match outcome {
+    let mut record = |outcome: Result<(), String>| match outcome {
         Ok(()) => enrolled += 1,
         Err(problem) => problems.push(problem),
     };
@@ -83,7 +83,7 @@ pub(super) async fn enroll(
         if tasks.len() >= AT_ONCE
             && let Some(done) = tasks.join_next().await
         {
-            note(done?);
+            record(done?);
         }
         let (apis, mut node) = (apis.clone(), node(&machine, ca));
         if farm.boots() {
@@ -100,7 +100,7 @@ pub(super) async fn enroll(
         });
     }
     while let Some(done) = tasks.join_next().await {
-        note(done?);
+        record(done?);
     }
     Ok((enrolled, problems))
 }
@@ -154,28 +154,28 @@ impl Machine {
     /// Brings the node to `available`, using the conductors in turn, starting with index `first`. A
     /// node that somebody has moved to another state since its enrollment is left unchanged.
     async fn enroll(&self, apis: &[Api], first: usize) -> Result<(), String> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + RETRY_TIMEOUT;
         let mut last = "its power state was not read".to_owned();
         for api in apis.iter().cycle().skip(first) {
             if Instant::now() > deadline {
                 break;
             }
-            match self.step(api).await {
+            match self.advance(api).await {
                 Ok(true) => return Ok(()),
                 Ok(false) => {}
                 Err(error) => last = error.to_string(),
             }
-            sleep(LOOK_EVERY / 2).await;
+            sleep(POLL_INTERVAL / 2).await;
         }
-        let (name, limit) = (&self.name, PATIENCE.as_secs());
+        let (name, limit) = (&self.name, RETRY_TIMEOUT.as_secs());
         Err(format!("{name} is not available after {limit} s: {last}"))
     }
 
     /// Makes the next enrollment request, and returns whether the node is finished. A refused
     /// request may succeed at the next attempt.
-    async fn step(&self, api: &Api) -> Result<bool, Failure> {
+    async fn advance(&self, api: &Api) -> Result<bool, Failure> {
         let path = format!("/v1/nodes/{}", self.name);
-        let (status, found) = api.ask(&Method::GET, &path, &Value::Null).await?;
+        let (status, found) = api.send(&Method::GET, &path, &Value::Null).await?;
         if status == 404 {
             self.create(api).await?;
             return Ok(false);
@@ -193,7 +193,7 @@ impl Machine {
             Some(_) => return Ok(true),
         };
         let path = format!("{path}/states/provision");
-        api.ask(&Method::PUT, &path, &json!({ "target": target }))
+        api.send(&Method::PUT, &path, &json!({ "target": target }))
             .await?;
         match found["last_error"].as_str() {
             Some(error) => Err(error.into()),
@@ -202,9 +202,9 @@ impl Machine {
     }
 
     async fn create(&self, api: &Api) -> Result<(), Failure> {
-        let (status, answer) = api.ask(&Method::POST, "/v1/nodes", &self.node).await?;
+        let (status, response) = api.send(&Method::POST, "/v1/nodes", &self.node).await?;
         if status >= 400 {
-            return Err(format!("{status}: {answer}").into());
+            return Err(format!("{status}: {response}").into());
         }
         Ok(())
     }
@@ -216,10 +216,10 @@ impl Machine {
             return Ok(());
         };
         let path = format!("/v1/ports?address={address}");
-        let (_, known) = api.ask(&Method::GET, &path, &Value::Null).await?;
+        let (_, known) = api.send(&Method::GET, &path, &Value::Null).await?;
         if known["ports"].as_array().is_some_and(Vec::is_empty) {
             let port = json!({"node_uuid": node, "address": address});
-            api.ask(&Method::POST, "/v1/ports", &port).await?;
+            api.send(&Method::POST, "/v1/ports", &port).await?;
         }
         Ok(())
     }
@@ -229,10 +229,10 @@ impl Machine {
     /// password to a new address.
     async fn correct_address(&self, api: &Api, path: &str, found: &Value) -> Result<(), Failure> {
         let (wanted, known) = (&self.node["driver_info"], &found["driver_info"]);
-        let places = ["ipmi_port", "redfish_address", "redfish_verify_ca"];
-        if places.iter().any(|name| wanted[*name] != known[*name]) {
+        let keys = ["ipmi_port", "redfish_address", "redfish_verify_ca"];
+        if keys.iter().any(|name| wanted[*name] != known[*name]) {
             let change = json!([{"op": "add", "path": "/driver_info", "value": wanted}]);
-            api.ask(&Method::PATCH, path, &change).await?;
+            api.send(&Method::PATCH, path, &change).await?;
         }
         Ok(())
     }
@@ -246,46 +246,46 @@ mod tests {
 
     /// Serves `requests` requests as an API with one new node, and returns their methods and paths.
     /// The node's port exists as soon as its creation was requested.
-    async fn answer(listener: TcpListener, requests: usize) -> Vec<String> {
-        let mut asked: Vec<String> = Vec::new();
-        while asked.len() < requests {
+    async fn serve_api(listener: TcpListener, requests: usize) -> Vec<String> {
+        let mut received: Vec<String> = Vec::new();
+        while received.len() < requests {
             let (mut stream, _) = listener.accept().await.unwrap();
             let mut request = [0; 4096];
             let length = stream.read(&mut request).await.unwrap();
             let request = String::from_utf8_lossy(&request[..length]);
             let line: Vec<_> = request.split([' ', '?']).take(2).collect();
-            asked.push(line.join(" "));
-            let ports = asked.iter().filter(|one| *one == "POST /v1/ports");
-            let told = json!({
+            received.push(line.join(" "));
+            let ports = received.iter().filter(|one| *one == "POST /v1/ports");
+            let body = json!({
                 "uuid": "1", "provision_state": "enroll", "driver_info": {}, "ports": vec![json!({}); ports.count()],
             });
-            let told = told.to_string();
+            let body = body.to_string();
             let head = format!(
                 "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
-                told.len()
+                body.len()
             );
-            stream.write_all((head + &told).as_bytes()).await.unwrap();
+            stream.write_all((head + &body).as_bytes()).await.unwrap();
         }
-        asked
+        received
     }
 
     #[tokio::test]
     async fn a_port_whose_answer_was_lost_is_not_made_again() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let api = Api::new(listener.local_addr().unwrap().port());
-        let asked = tokio::spawn(answer(listener, 7));
+        let received = tokio::spawn(serve_api(listener, 7));
         let machine = Machine {
             name: "sim-1".to_owned(),
             node: json!({"driver_info": {}}),
             address: Some("02:00:00:00:00:01".to_owned()),
         };
         for _ in 0..2 {
-            assert!(!machine.step(&api).await.unwrap());
+            assert!(!machine.advance(&api).await.unwrap());
         }
         let node = "GET /v1/nodes/sim-1";
         let manage = "PUT /v1/nodes/sim-1/states/provision";
         let ports = "GET /v1/ports";
         let wanted = [node, ports, "POST /v1/ports", manage, node, ports, manage];
-        assert_eq!(asked.await.unwrap(), wanted);
+        assert_eq!(received.await.unwrap(), wanted);
     }
 }

@@ -106,7 +106,7 @@ impl DevArgs {
         self,
         ports: Ports,
         nova: &'a str,
-        say: fn(&str),
+        print: fn(&str),
         stop: BoxFuture<'a, ()>,
     ) -> BoxFuture<'a, Result<(), Failure>> {
         Box::pin(async move {
@@ -116,7 +116,7 @@ impl DevArgs {
                     .map(std::path::absolute)
                     .transpose()?,
             )?;
-            say(&format!("data           {}", data.path.display()));
+            print(&format!("data           {}", data.path.display()));
             let ca = data.path.join("bmc-ca.pem");
             let images = DevImages::write(&data.path)?;
             let machines = self.machines(&ports, &ca);
@@ -124,9 +124,9 @@ impl DevArgs {
             let farm = Farm::start(machines).await?;
             if self.api_port.is_none() && !ports.are_usual() {
                 let (api, usual) = (ports.api(1), Ports::USUAL);
-                say(&format!("ports          from {api} on, not from {usual}"));
+                print(&format!("ports          from {api} on, not from {usual}"));
             }
-            say(&format!(
+            print(&format!(
                 "simulated BMCs {ipmi} IPMI, {redfish} Redfish; control http://127.0.0.1:{control}/"
             ));
             let program = match &self.program {
@@ -150,11 +150,11 @@ impl DevArgs {
                     config = conductors::for_any_version(&config);
                 }
                 let conductor = Conductor::start(&program, number, &data.path, &config)?;
-                say(&conductor.describe());
+                print(&conductor.describe());
                 cluster.push(conductor);
             }
             let up = async {
-                bring_up(&ports, &farm, &ca, &images, &mut cluster, say).await?;
+                bring_up(&ports, &farm, &ca, &images, &mut cluster, print).await?;
                 if self.demo {
                     demo::begin(&ports, &images, self.nodes).await?;
                     // A majority has to remain.
@@ -163,14 +163,14 @@ impl DevArgs {
                 }
                 let outage = async {
                     if self.demo
-                        && let Err(error) = demo::outage(&ports, self.nodes, say).await
+                        && let Err(error) = demo::outage(&ports, self.nodes, print).await
                     {
-                        say(&format!("demo           has stopped: {error}"));
+                        print(&format!("demo           has stopped: {error}"));
                     }
                     std::future::pending().await
                 };
                 tokio::select! {
-                    outcome = conductors::watch(&program, &mut cluster, say) => outcome,
+                    outcome = conductors::watch(&program, &mut cluster, print) => outcome,
                     never = Box::pin(outage) => never,
                 }
             };
@@ -183,18 +183,18 @@ impl DevArgs {
                 conductor.signal("-TERM");
             }
             for conductor in cluster {
-                conductor.wait(say).await;
+                conductor.wait(print).await;
             }
             farm.stop().await;
             for number in ports.conductors() {
                 let admin = ("127.0.0.1", ports.admin(number));
                 if TcpStream::connect(admin).await.is_ok() {
-                    say(&format!(
+                    print(&format!(
                         "conductor {number} was started again by hand and still runs: stop it where it was started"
                     ));
                 }
             }
-            say("everything has stopped");
+            print("everything has stopped");
             outcome
         })
     }
@@ -239,18 +239,18 @@ async fn bring_up(
     ca: &Path,
     images: &DevImages,
     cluster: &mut [Conductor],
-    say: fn(&str),
+    print: fn(&str),
 ) -> Result<(), Failure> {
-    enroll::wait_until_ready(ports, cluster, say).await?;
+    enroll::wait_until_ready(ports, cluster, print).await?;
     for number in ports.conductors() {
-        say(&format!("conductor {number}    {}", ports.describe(number)));
+        print(&format!("conductor {number}    {}", ports.describe(number)));
     }
     let (enrolled, problems) = enroll::enroll(ports, farm, ca).await?;
     for problem in problems {
-        say(&format!("machine        {problem}"));
+        print(&format!("machine        {problem}"));
     }
     let (api, admin) = (ports.api(1), ports.admin(1));
-    say(&format!(
+    print(&format!(
         "machines       {enrolled} enrolled, their power states read\n\
          dashboard      http://127.0.0.1:{admin}/\n\
          API            http://127.0.0.1:{api}/\n\
@@ -302,17 +302,17 @@ mod tests {
     use clap::Parser;
 
     #[derive(Parser)]
-    struct Alone {
+    struct TestCli {
         #[command(flatten)]
         args: DevArgs,
     }
 
     #[test]
     fn it_starts_three_conductors_and_sixty_machines_unless_told_otherwise() {
-        let args = Alone::try_parse_from(["dev"]).map(|alone| alone.args);
+        let args = TestCli::try_parse_from(["dev"]).map(|alone| alone.args);
         let args = args.unwrap();
         assert_eq!((args.nodes, args.api_port, args.conductors), (60, None, 3));
-        assert!(Alone::try_parse_from(["dev", "--conductors", "0"]).is_err());
-        assert!(Alone::try_parse_from(["dev", "--nodes", "-1"]).is_err());
+        assert!(TestCli::try_parse_from(["dev", "--conductors", "0"]).is_err());
+        assert!(TestCli::try_parse_from(["dev", "--nodes", "-1"]).is_err());
     }
 }

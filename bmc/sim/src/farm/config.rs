@@ -115,7 +115,7 @@ pub struct FarmConfig {
     /// The initial power state.
     pub initial: Initial,
     /// Entries kept in the journal and in the activity of each machine; one takes about 100 bytes.
-    pub journal_room: u16,
+    pub journal_capacity: u16,
     /// A simulated network switch that limits the traffic of all BMCs.
     pub switch: Option<SwitchLimits>,
     /// The same seed gives the same session ids, losses and delays.
@@ -150,7 +150,7 @@ impl Default for FarmConfig {
             limits: Limits::default(),
             timing: Timing::INSTANT,
             initial: Initial::default(),
-            journal_room: 64,
+            journal_capacity: 64,
             switch: None,
             seed: 1,
             guests: None,

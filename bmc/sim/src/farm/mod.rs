@@ -2,9 +2,9 @@
 //! no IPMI, Redfish or power logic. The state of each BMC is behind one lock, which is held briefly
 //! and never across an await.
 
+mod addressing;
 pub mod config;
 mod http;
-mod place;
 mod shared;
 mod ssh;
 mod tls;
@@ -17,10 +17,10 @@ use super::fault::{Fault, FaultError};
 use super::guest;
 use super::redfish::tree::TreeError;
 use super::switch::SwitchLimits;
+use addressing::MachineCounts;
 use baton_model::env::Mono;
 use baton_model::machine::PowerReading;
 use config::{FarmConfig, Initial};
-use place::Census;
 pub use shared::MachineInfo;
 pub(crate) use shared::Shared;
 use std::io;
@@ -122,9 +122,9 @@ impl Farm {
     /// # Errors
     /// The configuration is invalid, a socket cannot be bound, or the CA file cannot be written.
     pub async fn start(config: FarmConfig) -> Result<Self, FarmError> {
-        let census = Census::of(&config)?;
-        place::check(config.ipmi_layout, census.ipmi(), "ipmi")?;
-        place::check(config.redfish_layout, census.redfish(), "redfish")?;
+        let census = MachineCounts::of(&config)?;
+        addressing::check(config.ipmi_layout, census.ipmi(), "ipmi")?;
+        addressing::check(config.redfish_layout, census.redfish(), "redfish")?;
         if config.personalities.is_empty() {
             return Err(FarmError::Config("no personality is given".into()));
         }
@@ -147,9 +147,9 @@ impl Farm {
         };
         let shared = Arc::new(Shared {
             bmcs: build(&config, census),
-            census,
-            ipmi: udp.place(),
-            redfish: tcp.place(),
+            counts: census,
+            ipmi: udp.endpoints(),
+            redfish: tcp.endpoints(),
             tls: config.tls,
             ca_pem: tls.as_ref().map(|tls| tls.ca_pem().to_owned()),
             started: Instant::now(),
@@ -157,7 +157,7 @@ impl Farm {
             switched: AtomicBool::new(false),
             switch: Mutex::new(None),
         });
-        ssh::announce(&shared);
+        ssh::assign_ports(&shared);
         shared.set_switch(config.switch);
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
@@ -285,7 +285,7 @@ impl Drop for Farm {
     }
 }
 
-fn build(config: &FarmConfig, census: Census) -> Box<[Mutex<Bmc>]> {
+fn build(config: &FarmConfig, census: MachineCounts) -> Box<[Mutex<Bmc>]> {
     let mut blueprint = Blueprint {
         accounts: config.accounts.clone().into(),
         kg: config.kg.as_ref().map(|kg| kg.expose().as_slice().into()),
@@ -293,7 +293,7 @@ fn build(config: &FarmConfig, census: Census) -> Box<[Mutex<Bmc>]> {
         limits: config.limits,
         timing: config.timing,
         on: false,
-        journal_room: config.journal_room,
+        journal_capacity: config.journal_capacity,
         seed: config.seed,
     };
     (0..census.total())
@@ -313,7 +313,7 @@ fn build(config: &FarmConfig, census: Census) -> Box<[Mutex<Bmc>]> {
             };
             let bmc = Bmc::new(number, &blueprint);
             Mutex::new(match tree {
-                Some(tree) => bmc.playing(Arc::clone(tree)),
+                Some(tree) => bmc.replaying(Arc::clone(tree)),
                 None => bmc,
             })
         })

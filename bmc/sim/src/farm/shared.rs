@@ -1,7 +1,7 @@
 //! The state that the sockets, the control endpoint and the `Farm` handle share: the BMCs, their
 //! addresses, the clock and the switch.
 
-use super::place::{Census, Place};
+use super::addressing::{BoundEndpoints, MachineCounts};
 use crate::bmc::Bmc;
 use crate::core::Counters;
 use crate::switch::{Passage, Switch, SwitchLimits};
@@ -32,9 +32,9 @@ pub struct MachineInfo {
 /// The state that sockets, control endpoint and handle share.
 pub(crate) struct Shared {
     pub(super) bmcs: Box<[Mutex<Bmc>]>,
-    pub(super) census: Census,
-    pub(super) ipmi: Place,
-    pub(super) redfish: Place,
+    pub(super) counts: MachineCounts,
+    pub(super) ipmi: BoundEndpoints,
+    pub(super) redfish: BoundEndpoints,
     pub(super) tls: bool,
     pub(super) ca_pem: Option<String>,
     pub(super) started: Instant,
@@ -56,7 +56,7 @@ impl Shared {
     }
 
     pub(crate) const fn total(&self) -> u32 {
-        self.census.total()
+        self.counts.total()
     }
 
     pub(crate) fn ca_pem(&self) -> Option<&str> {
@@ -65,23 +65,25 @@ impl Shared {
 
     pub(crate) fn speaks(&self, machine: u32) -> (bool, bool) {
         (
-            self.census.ipmi_ordinal(machine).is_some(),
-            self.census.redfish_ordinal(machine).is_some(),
+            self.counts.ipmi_ordinal(machine).is_some(),
+            self.counts.redfish_ordinal(machine).is_some(),
         )
     }
 
     pub(crate) fn info(&self, number: u32) -> Option<MachineInfo> {
         let personality = self.bmc(number)?.core.personality;
         let ipmi = self
-            .census
+            .counts
             .ipmi_ordinal(number)
             .and_then(|ordinal| self.ipmi.of(ordinal));
-        let redfish = self.census.redfish_ordinal(number).and_then(|ordinal| {
+        let redfish = self.counts.redfish_ordinal(number).and_then(|ordinal| {
             let at = self.redfish.of(ordinal)?;
             let scheme = if self.tls { "https" } else { "http" };
             let prefix = match &self.redfish {
-                Place::Paths { .. } => format!("/bmc/{number}"),
-                Place::Nowhere | Place::Addresses { .. } | Place::Ports { .. } => String::new(),
+                BoundEndpoints::Paths { .. } => format!("/bmc/{number}"),
+                BoundEndpoints::Nowhere
+                | BoundEndpoints::Addresses { .. }
+                | BoundEndpoints::Ports { .. } => String::new(),
             };
             Some((format!("{scheme}://{at}"), prefix))
         });

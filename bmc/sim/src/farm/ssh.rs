@@ -1,7 +1,7 @@
 //! The SSH server of a simulated Redfish BMC. It shares the port of Redfish, so that a farm needs
 //! no more sockets.
 
-use super::place::Place;
+use super::addressing::BoundEndpoints;
 use super::shared::Shared;
 use crate::serial::Shell;
 use russh::keys::ssh_key::private::Ed25519Keypair;
@@ -11,10 +11,10 @@ use std::sync::Arc;
 use tokio::net::TcpStream;
 
 /// Stores the SSH port in each BMC. BMCs that are distinguished by path have no SSH port.
-pub(super) fn announce(shared: &Shared) {
+pub(super) fn assign_ports(shared: &Shared) {
     for machine in 0..shared.total() {
-        if !matches!(shared.redfish, Place::Paths { .. })
-            && let Some(ordinal) = shared.census.redfish_ordinal(machine)
+        if !matches!(shared.redfish, BoundEndpoints::Paths { .. })
+            && let Some(ordinal) = shared.counts.redfish_ordinal(machine)
             && let Some(mut bmc) = shared.bmc(machine)
         {
             bmc.core.ssh_port = shared.redfish.of(ordinal).map(|at| at.port());
@@ -24,7 +24,7 @@ pub(super) fn announce(shared: &Shared) {
 
 /// Whether the first byte from the client is the `S` of `SSH-`. Neither TLS nor an HTTP method of
 /// Redfish begins with that byte.
-pub(super) async fn is_spoken(stream: &TcpStream) -> bool {
+pub(super) async fn is_ssh_client(stream: &TcpStream) -> bool {
     let mut first = [0];
     stream.peek(&mut first).await.is_ok() && first == *b"S"
 }
@@ -46,23 +46,26 @@ pub(super) async fn serve(
             .bmc(machine)
             .map_or("", |bmc| bmc.core.personality.file),
     );
-    let visit = Visit {
+    let handler = SshConnection {
         shared,
         machine,
         shell,
         is_one_command: false,
     };
-    start_stream(Arc::new(config), stream, visit).await?.1.await
+    start_stream(Arc::new(config), stream, handler)
+        .await?
+        .1
+        .await
 }
 
-struct Visit {
+struct SshConnection {
     shared: Arc<Shared>,
     machine: u32,
     shell: Shell,
     is_one_command: bool,
 }
 
-impl Handler for Visit {
+impl Handler for SshConnection {
     type Error = Error;
 
     async fn auth_password(&mut self, user: &str, password: &str) -> Result<Auth, Error> {

@@ -2,8 +2,8 @@
 //! kernel reports the destination address of each datagram (`IP_PKTINFO`), and the response is sent
 //! from that address. With one port per BMC, each BMC has a small socket and a task.
 
+use super::addressing::{BoundEndpoints, ordinal_of};
 use super::config::Layout;
-use super::place::{Place, ordinal_of};
 use super::{FarmError, Shared};
 use crate::bmc::Reaction;
 use baton_bmc::ipmi::wire::DATAGRAM_MAX;
@@ -116,14 +116,14 @@ pub(super) fn only_loopback(socket: &Socket) {
 }
 
 impl Udp {
-    pub(super) fn place(&self) -> Place {
+    pub(super) fn endpoints(&self) -> BoundEndpoints {
         match self {
-            Self::Nothing => Place::Nowhere,
-            Self::Lanes { first, port, .. } => Place::Addresses {
+            Self::Nothing => BoundEndpoints::Nowhere,
+            Self::Lanes { first, port, .. } => BoundEndpoints::Addresses {
                 first: *first,
                 port: *port,
             },
-            Self::Ports { address, sockets } => Place::Ports {
+            Self::Ports { address, sockets } => BoundEndpoints::Ports {
                 address: *address,
                 ports: sockets.iter().map(|(port, _)| *port).collect(),
             },
@@ -167,7 +167,7 @@ impl Udp {
             }
             Self::Ports { sockets, .. } => {
                 for ((_, socket), ordinal) in sockets.into_iter().zip(0..) {
-                    let Some(machine) = shared.census.ipmi_machine(ordinal) else {
+                    let Some(machine) = shared.counts.ipmi_machine(ordinal) else {
                         continue;
                     };
                     let port = Arc::new(Port {
@@ -205,7 +205,7 @@ fn deliver(
         return None;
     };
     match bmc.datagram(shared.now(), remote, datagram, clear, out) {
-        Reaction::Answer((), delay) | Reaction::Cut((), delay) => Some(delay + queued),
+        Reaction::Respond((), delay) | Reaction::Cut((), delay) => Some(delay + queued),
         Reaction::Silence | Reaction::Hangup => None,
     }
 }
@@ -235,7 +235,7 @@ struct Lane {
 }
 
 /// Buffers for receiving datagrams and building responses.
-struct Room {
+struct DatagramBuffers {
     slots: Vec<u8>,
     clear: Vec<u8>,
     out: Vec<u8>,
@@ -243,7 +243,7 @@ struct Room {
 
 impl Lane {
     async fn run(self: Arc<Self>) {
-        let mut room = Room {
+        let mut buffers = DatagramBuffers {
             slots: vec![0; BATCH_SIZE * SLOT],
             clear: Vec::with_capacity(256),
             out: Vec::with_capacity(256),
@@ -253,15 +253,15 @@ impl Lane {
                 tracing::error!(%error, "a socket of a simulated BMC failed");
                 return;
             }
-            self.drain(&mut room);
+            self.drain(&mut buffers);
         }
     }
 
     /// Receives one batch of datagrams and responds to them.
-    fn drain(self: &Arc<Self>, room: &mut Room) {
+    fn drain(self: &Arc<Self>, buffers: &mut DatagramBuffers) {
         let mut metas = [RecvMeta::default(); BATCH_SIZE];
         let got = {
-            let mut chunks = room.slots.chunks_exact_mut(SLOT);
+            let mut chunks = buffers.slots.chunks_exact_mut(SLOT);
             let mut slices: [IoSliceMut<'_>; BATCH_SIZE] =
                 std::array::from_fn(|_| IoSliceMut::new(chunks.next().unwrap_or_default()));
             self.socket.try_io(Interest::READABLE, || {
@@ -278,13 +278,13 @@ impl Lane {
                 return;
             }
         };
-        let Room { slots, clear, out } = room;
+        let DatagramBuffers { slots, clear, out } = buffers;
         for (meta, slot) in metas.iter().take(got).zip(slots.chunks_exact(SLOT)) {
             let Some(IpAddr::V4(address)) = meta.dst_ip else {
                 continue;
             };
             let machine = ordinal_of(self.first, address)
-                .and_then(|ordinal| self.shared.census.ipmi_machine(ordinal));
+                .and_then(|ordinal| self.shared.counts.ipmi_machine(ordinal));
             let (Some(machine), Some(bytes)) = (machine, slot.get(..meta.len)) else {
                 continue;
             };
@@ -329,7 +329,7 @@ struct Port {
 
 thread_local! {
     /// Buffers for the sockets of all ports that this thread serves: idle sockets own none.
-    static ROOM: RefCell<Room> = RefCell::new(Room {
+    static ROOM: RefCell<DatagramBuffers> = RefCell::new(DatagramBuffers {
         slots: vec![0; SLOT],
         clear: Vec::with_capacity(256),
         out: Vec::with_capacity(256),
@@ -348,8 +348,8 @@ impl Port {
     }
 
     /// Receives one datagram and responds to it.
-    fn take(self: &Arc<Self>, room: &mut Room) {
-        let Room { slots, clear, out } = room;
+    fn take(self: &Arc<Self>, buffers: &mut DatagramBuffers) {
+        let DatagramBuffers { slots, clear, out } = buffers;
         let (length, remote) = match self.socket.try_recv_from(slots) {
             Ok(got) => got,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,

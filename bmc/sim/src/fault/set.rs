@@ -2,7 +2,7 @@
 
 use super::{FAULT_MS_MAX, Fault, FaultKind, Part, Repeated, Spread};
 use crate::account::Lockout;
-use crate::draw::Draw;
+use crate::random::SplitMix;
 use baton_model::env::Mono;
 use baton_model::machine::PowerReading;
 use std::time::Duration;
@@ -82,7 +82,7 @@ impl Faults {
     }
 
     /// Returns a random delay for the next response.
-    pub fn delay(&self, draw: &mut Draw) -> Duration {
+    pub fn delay(&self, rng: &mut SplitMix) -> Duration {
         for (fault, _) in &self.set {
             if let Fault::Slow {
                 min_ms,
@@ -92,8 +92,8 @@ impl Faults {
             {
                 let span = max_ms.saturating_sub(min_ms);
                 let extra = match spread {
-                    Spread::Uniform => draw.below(span.saturating_add(1)),
-                    Spread::LongTail => long_tail(draw, span),
+                    Spread::Uniform => rng.below(span.saturating_add(1)),
+                    Spread::LongTail => long_tail(rng, span),
                 };
                 return Duration::from_millis(min_ms.saturating_add(extra));
             }
@@ -144,7 +144,7 @@ impl Faults {
 
     /// How long power-on is refused after a power-off.
     #[must_use]
-    pub fn rest_after_off(&self) -> Duration {
+    pub fn power_on_delay(&self) -> Duration {
         self.find(|fault| match fault {
             Fault::RestsAfterOff { for_ms } => Some(Duration::from_millis(for_ms)),
             _ => None,
@@ -208,8 +208,8 @@ impl Faults {
     clippy::cast_precision_loss,
     reason = "a delay of at most a day in milliseconds is exact in an f64 and never negative"
 )]
-fn long_tail(draw: &mut Draw, span_ms: u64) -> u64 {
+fn long_tail(rng: &mut SplitMix, span_ms: u64) -> u64 {
     let span = span_ms.min(FAULT_MS_MAX) as f64;
-    let exponential = -(1.0 - draw.unit()).ln();
+    let exponential = -(1.0 - rng.unit()).ln();
     (exponential * span / 5.0).min(span) as u64
 }

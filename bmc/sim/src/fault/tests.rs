@@ -2,7 +2,7 @@
 
 use super::set::Faults;
 use super::*;
-use crate::draw::Draw;
+use crate::random::SplitMix;
 use baton_model::env::Mono;
 
 #[test]
@@ -45,7 +45,7 @@ fn flapping_claims_both_in_turn() {
 
 #[test]
 fn delays_stay_within_their_bounds() {
-    let mut draw = Draw::new(1, 1);
+    let mut rng = SplitMix::new(1, 1);
     for spread in [Spread::Uniform, Spread::LongTail] {
         let mut faults = Faults::default();
         faults.set(
@@ -57,7 +57,7 @@ fn delays_stay_within_their_bounds() {
             },
         );
         for _ in 0..1000 {
-            let delay = faults.delay(&mut draw).as_millis();
+            let delay = faults.delay(&mut rng).as_millis();
             assert!((10..=20).contains(&delay), "{delay} ms of {spread:?}");
         }
     }

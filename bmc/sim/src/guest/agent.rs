@@ -7,7 +7,7 @@ mod version;
 pub use version::AgentVersion;
 
 use super::Guest;
-use super::boot::{Kernel, ask};
+use super::boot::{Kernel, send_request};
 use crate::activity::Event;
 use api::Agent;
 use hyper::Method;
@@ -51,8 +51,8 @@ pub(super) async fn run(
     let url = format!("{api}/v1/heartbeat/{node}");
     tokio::select! {
         () = agent.serve(listener, guest) => Ok(()),
-        () = agent.carry_out(guest) => Ok(()),
-        () = call(&agent, &url, &heartbeat) => Ok(()),
+        () = agent.run_commands(guest) => Ok(()),
+        () = send_heartbeats(&agent, &url, &heartbeat) => Ok(()),
         () = agent.locked_down() => Ok(()),
     }
 }
@@ -89,7 +89,7 @@ async fn inspect(
             json!([{"vendor_id": "10de", "product_id": "1eb8", "bus": "0000:3b:00.0"}]);
     }
     let declares = version.declares_inventory();
-    let (_, body) = ask(Method::POST, url, Some(&inventory), declares)
+    let (_, body) = send_request(Method::POST, url, Some(&inventory), declares)
         .await
         .ok()?;
     let found: Value = serde_json::from_slice(&body).ok()?;
@@ -108,7 +108,7 @@ async fn look_up(
     }
     let mut problem = String::new();
     for _ in 0..LOOKUPS_MAX {
-        match ask(Method::GET, &url, None, true).await {
+        match send_request(Method::GET, &url, None, true).await {
             Ok((200, body)) => {
                 let found: Value = serde_json::from_slice(&body).unwrap_or_default();
                 let node = found["node"]["uuid"]
@@ -129,10 +129,10 @@ async fn look_up(
 }
 
 /// Sends heartbeats: at once, whenever a command has ended, and otherwise every 90 s.
-async fn call(agent: &Agent, url: &str, heartbeat: &Value) {
+async fn send_heartbeats(agent: &Agent, url: &str, heartbeat: &Value) {
     loop {
         while !matches!(
-            ask(Method::POST, url, Some(heartbeat), true).await,
+            send_request(Method::POST, url, Some(heartbeat), true).await,
             Ok((202, _))
         ) {
             sleep(RETRY_AFTER).await;

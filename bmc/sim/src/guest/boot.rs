@@ -13,7 +13,7 @@ use std::time::Duration;
 /// Largest file that a simulated machine loads. Tests and `baton dev` have small ones.
 const FILE_BYTES_MAX: usize = 256 << 20;
 /// Timeout of one request.
-const PATIENCE: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for the initial script in the first round, after which the next server is tried. A
 /// paused server accepts connections and never responds.
 const FIRST_TRY: Duration = Duration::from_secs(2);
@@ -38,7 +38,7 @@ impl Kernel {
 }
 
 /// Sends a request, and returns the status and the body. `declares` adds a JSON `Content-Type`.
-pub(super) async fn ask(
+pub(super) async fn send_request(
     method: Method,
     url: &str,
     body: Option<&Value>,
@@ -55,13 +55,13 @@ pub(super) async fn ask(
         .header("x-openstack-ironic-api-version", "1.68")
         .body(Full::new(text))
         .map_err(|error| format!("{url}: {error}"))?;
-    let asking = async {
-        let answer = client
+    let exchange = async {
+        let response = client
             .request(request)
             .await
             .map_err(|error| format!("{url}: {error}"))?;
-        let status = answer.status().as_u16();
-        let body = Limited::new(answer.into_body(), FILE_BYTES_MAX);
+        let status = response.status().as_u16();
+        let body = Limited::new(response.into_body(), FILE_BYTES_MAX);
         let body = body
             .collect()
             .await
@@ -69,13 +69,13 @@ pub(super) async fn ask(
         Ok((status, body.to_bytes()))
     };
     let late = |_| Err(format!("{url}: no answer"));
-    tokio::time::timeout(PATIENCE, asking)
+    tokio::time::timeout(REQUEST_TIMEOUT, exchange)
         .await
         .unwrap_or_else(late)
 }
 
 async fn get(url: &str) -> Result<Bytes, String> {
-    match ask(Method::GET, url, None, true).await? {
+    match send_request(Method::GET, url, None, true).await? {
         (200, body) => Ok(body),
         (status, body) => Err(format!(
             "{url}: {status} {}",
@@ -102,7 +102,7 @@ pub(super) async fn from_medium(image: &str) -> Result<Kernel, String> {
 /// kernel and the ramdisk.
 pub(super) async fn from_network(scripts: &[String], macs: &[String]) -> Result<Kernel, String> {
     let mut problem = "no DHCP server names a script".to_owned();
-    for limit in [FIRST_TRY, PATIENCE] {
+    for limit in [FIRST_TRY, REQUEST_TIMEOUT] {
         for first in scripts {
             match tokio::time::timeout(limit, get(first)).await {
                 Ok(Ok(_)) => return chained(first, macs).await,
@@ -126,8 +126,8 @@ async fn chained(first: &str, macs: &[String]) -> Result<Kernel, String> {
     let file = |command: &str| {
         let line = script.lines().find(|line| line.starts_with(command))?;
         // `kernel --name kernel FILE parameters…`
-        let mut words = line.split_ascii_whitespace().skip(3);
-        Some((format!("{folder}/{}", words.next()?), line))
+        let mut fields = line.split_ascii_whitespace().skip(3);
+        Some((format!("{folder}/{}", fields.next()?), line))
     };
     let (kernel, line) = file("kernel ").ok_or("there is nothing to boot from the network")?;
     let (ramdisk, _) = file("initrd ").ok_or("the script names no ramdisk")?;

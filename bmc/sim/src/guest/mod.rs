@@ -24,7 +24,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Interval at which the machines' power states are polled. Each poll locks every BMC once.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Machines that load their files at the same time; each holds a boot medium in memory.
 const LOADING_MAX: usize = 16;
 
@@ -43,7 +43,7 @@ pub(crate) async fn run(shared: Arc<Shared>, config: Guests, stop: CancellationT
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
         for (number, (seen, guard)) in (0..).zip(&mut running) {
             let now = shared.now();
@@ -79,7 +79,7 @@ pub(crate) async fn run(shared: Arc<Shared>, config: Guests, stop: CancellationT
                 tokio::select! {
                     biased;
                     () = end.cancelled() => {}
-                    outcome = guest.live(&config, source, &loading) => if let Err(error) = outcome {
+                    outcome = guest.boot_and_run(&config, source, &loading) => if let Err(error) = outcome {
                         tracing::info!(machine = number, error, "a simulated machine did not boot what it was told");
                     }
                 }
@@ -119,7 +119,7 @@ impl Guest {
     }
 
     /// Runs until the machine is switched off.
-    async fn live(
+    async fn boot_and_run(
         &self,
         guests: &Guests,
         source: Option<BootSource>,
@@ -138,12 +138,12 @@ impl Guest {
             // A boot from disk starts nothing that accepts connections.
             return Ok(());
         };
-        let place = loading.acquire().await;
+        let permit = loading.acquire().await;
         let kernel = match &source {
             BootSource::Media(image) => boot::from_medium(image).await,
             BootSource::Network => boot::from_network(scripts, &self.macs()).await,
         };
-        drop(place);
+        drop(permit);
         agent::run(self, &kernel?, address, version, step).await
     }
 

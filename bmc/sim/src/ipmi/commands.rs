@@ -10,7 +10,7 @@ use baton_bmc::ipmi::wire::code::CompletionCode;
 use baton_bmc::ipmi::wire::command::{
     AuthCapabilities, ChassisStatus, Command, ControlAction, DeviceId, PrivilegeNumber,
 };
-use baton_bmc::ipmi::wire::crypto::SuiteFacts;
+use baton_bmc::ipmi::wire::crypto::SuiteParameters;
 use baton_bmc::ipmi::wire::message::{NetFn, Request};
 use baton_model::driver::ipmi::Privilege;
 use baton_model::env::Mono;
@@ -33,7 +33,7 @@ const RESETS: [u8; 2] = [0x02, 0x03];
 
 /// A response in a fixed-size buffer, so that no command allocates.
 #[derive(Clone, Copy)]
-pub(super) struct Answer {
+pub(super) struct CommandResponse {
     pub(super) code: CompletionCode,
     bytes: [u8; DATA_MAX],
     length: usize,
@@ -41,7 +41,7 @@ pub(super) struct Answer {
     pub(super) closes: Option<u32>,
 }
 
-impl Answer {
+impl CommandResponse {
     pub(super) const fn code(code: CompletionCode) -> Self {
         Self {
             code,
@@ -52,12 +52,12 @@ impl Answer {
     }
 
     pub(super) fn data_of(data: &[u8]) -> Self {
-        let mut answer = Self::code(CompletionCode::OK);
-        if let Some(room) = answer.bytes.get_mut(..data.len()) {
-            room.copy_from_slice(data);
-            answer.length = data.len();
+        let mut response = Self::code(CompletionCode::OK);
+        if let Some(target) = response.bytes.get_mut(..data.len()) {
+            target.copy_from_slice(data);
+            response.length = data.len();
         }
-        answer
+        response
     }
 
     pub(super) fn data(&self) -> &[u8] {
@@ -66,14 +66,14 @@ impl Answer {
 }
 
 /// The session and the address from which a request came.
-pub(super) struct Asker {
+pub(super) struct SessionClient {
     pub(super) session: u32,
     pub(super) remote: SocketAddr,
 }
 
 /// Handles a command outside of a session (§22.13 to §22.15; table G-1 marks the commands that need
 /// no session).
-pub(super) fn outside(core: &Core, request: &Request<'_>) -> Answer {
+pub(super) fn outside(core: &Core, request: &Request<'_>) -> CommandResponse {
     match Command::decode(request.netfn, request.command, request.data) {
         Ok(Command::GetAuthCapabilities { .. }) => {
             let null_user = core.accounts.iter().any(|one| one.name.is_empty());
@@ -87,18 +87,18 @@ pub(super) fn outside(core: &Core, request: &Request<'_>) -> Answer {
                 rmcp_plus: true,
                 v15: false,
             };
-            Answer::data_of(&capabilities.encode())
+            CommandResponse::data_of(&capabilities.encode())
         }
         Ok(Command::GetCipherSuites { index, .. }) => cipher_suites(index),
-        Ok(Command::GetSystemGuid) => Answer::data_of(&core.guid()),
-        Ok(_needs_a_session) => Answer::code(CompletionCode::INSUFFICIENT_PRIVILEGE),
-        Err(code) => Answer::code(code),
+        Ok(Command::GetSystemGuid) => CommandResponse::data_of(&core.guid()),
+        Ok(_needs_a_session) => CommandResponse::code(CompletionCode::INSUFFICIENT_PRIVILEGE),
+        Err(code) => CommandResponse::code(code),
     }
 }
 
 /// Get Channel Cipher Suites, list by cipher suite (§22.15.1): records of start C0h, id, and the
 /// tagged algorithms (table 22-18), 16 bytes a page.
-fn cipher_suites(page: u8) -> Answer {
+fn cipher_suites(page: u8) -> CommandResponse {
     const PAGE: usize = 16;
     let mut records = Vec::with_capacity(SUITES.len() * 5);
     for suite in SUITES {
@@ -113,7 +113,7 @@ fn cipher_suites(page: u8) -> Answer {
     }
     let mut data = vec![CHANNEL];
     data.extend(records.iter().skip(usize::from(page) * PAGE).take(PAGE));
-    Answer::data_of(&data)
+    CommandResponse::data_of(&data)
 }
 
 /// Handles a command inside a session.
@@ -122,79 +122,81 @@ pub(super) fn inside(
     now: Mono,
     request: &Request<'_>,
     active: &mut Active,
-    asker: &Asker,
+    client: &SessionClient,
     boot_flags: &mut [u8; 5],
-) -> Answer {
+) -> CommandResponse {
     if core.faults.busy().is_some() {
-        return Answer::code(CompletionCode::NODE_BUSY);
+        return CommandResponse::code(CompletionCode::NODE_BUSY);
     }
     if request.netfn == NetFn::CHASSIS {
         match (request.command, request.data) {
             (SET_BOOT_OPTIONS, _) => return set_boot_options(active, request.data, boot_flags),
             (GET_BOOT_OPTIONS, [BOOT_FLAGS, ..]) => {
                 let [a, b, c, d, e] = *boot_flags;
-                return Answer::data_of(&[0x01, BOOT_FLAGS, a, b, c, d, e]);
+                return CommandResponse::data_of(&[0x01, BOOT_FLAGS, a, b, c, d, e]);
             }
-            (GET_BOOT_OPTIONS, _) => return Answer::code(CompletionCode(0x80)), // no such parameter
+            (GET_BOOT_OPTIONS, _) => return CommandResponse::code(CompletionCode(0x80)), // no such parameter
             _other => {}
         }
     }
     if let Some(data) =
-        sensors::answer(core, now, request).or_else(|| event_log::answer(core, request))
+        sensors::handle(core, now, request).or_else(|| event_log::handle(core, request))
     {
-        return Answer::data_of(&data);
+        return CommandResponse::data_of(&data);
     }
     if request.netfn == NetFn::APP && RESETS.contains(&request.command) {
         // The simulated restart takes no time and is only counted.
         return if allowed(active, Privilege::Administrator) {
             core.counters.bmc_restarts += 1;
-            Answer::code(CompletionCode::OK)
+            CommandResponse::code(CompletionCode::OK)
         } else {
-            Answer::code(CompletionCode::INSUFFICIENT_PRIVILEGE)
+            CommandResponse::code(CompletionCode::INSUFFICIENT_PRIVILEGE)
         };
     }
     let command = match Command::decode(request.netfn, request.command, request.data) {
         Ok(command) => command,
-        Err(code) => return Answer::code(code),
+        Err(code) => return CommandResponse::code(code),
     };
     match command {
         Command::GetChassisStatus => chassis_status(core, now),
         Command::ChassisControl(action) => {
             if !allowed(active, Privilege::Operator) {
-                return Answer::code(CompletionCode::INSUFFICIENT_PRIVILEGE);
+                return CommandResponse::code(CompletionCode::INSUFFICIENT_PRIVILEGE);
             }
             let origin = Origin {
                 via: Via::Ipmi,
                 user: Some(Arc::clone(&active.user)),
-                session: Some(asker.session),
-                remote: Some(asker.remote),
+                session: Some(client.session),
+                remote: Some(client.remote),
             };
             match core.command(now, power_action(action), origin) {
                 Outcome::Started | Outcome::AlreadyThere | Outcome::Ignored => {
-                    Answer::code(CompletionCode::OK)
+                    CommandResponse::code(CompletionCode::OK)
                 }
-                Outcome::NeedsPower | Outcome::Refused => Answer::code(CompletionCode::WRONG_STATE),
-                Outcome::Busy => Answer::code(CompletionCode::NODE_BUSY),
+                Outcome::NeedsPower | Outcome::Refused => {
+                    CommandResponse::code(CompletionCode::WRONG_STATE)
+                }
+                Outcome::Busy => CommandResponse::code(CompletionCode::NODE_BUSY),
             }
         }
-        Command::SetPrivilege(asked) => {
-            if asked.number() > active.privilege_max.number() {
+        Command::SetPrivilege(requested) => {
+            if requested.number() > active.privilege_max.number() {
                 // §22.18: the requested level exceeds the channel's or the user's limit.
-                return Answer::code(CompletionCode(0x81));
+                return CommandResponse::code(CompletionCode(0x81));
             }
-            active.privilege = asked;
-            Answer::data_of(&[asked.number()])
+            active.privilege = requested;
+            CommandResponse::data_of(&[requested.number()])
         }
-        Command::GetPrivilege => Answer::data_of(&[active.privilege.number()]),
+        Command::GetPrivilege => CommandResponse::data_of(&[active.privilege.number()]),
         // §22.19: only an administrator ends the sessions of others.
         Command::CloseSession(id)
-            if id != asker.session && !allowed(active, Privilege::Administrator) =>
+            if id != client.session && !allowed(active, Privilege::Administrator) =>
         {
-            Answer::code(CompletionCode::INSUFFICIENT_PRIVILEGE)
+            CommandResponse::code(CompletionCode::INSUFFICIENT_PRIVILEGE)
         }
-        Command::CloseSession(id) => Answer {
+        Command::CloseSession(id) => CommandResponse {
             closes: Some(id),
-            ..Answer::code(CompletionCode::OK)
+            ..CommandResponse::code(CompletionCode::OK)
         },
         Command::GetDeviceId => {
             let device = DeviceId {
@@ -206,7 +208,7 @@ pub(super) fn inside(
                 manufacturer: core.personality.iana,
                 product: core.personality.product,
             };
-            Answer::data_of(&device.encode())
+            CommandResponse::data_of(&device.encode())
         }
         Command::GetAuthCapabilities { .. }
         | Command::GetCipherSuites { .. }
@@ -216,15 +218,15 @@ pub(super) fn inside(
         | Command::GetBootFlags
         | Command::GetSessionChallenge { .. }
         | Command::ActivateSession { .. }
-        | Command::Raw(_) => Answer::code(CompletionCode::INVALID_COMMAND),
+        | Command::Raw(_) => CommandResponse::code(CompletionCode::INVALID_COMMAND),
     }
 }
 
-fn chassis_status(core: &mut Core, now: Mono) -> Answer {
+fn chassis_status(core: &mut Core, now: Mono) -> CommandResponse {
     let power_on = match core.reported(now) {
         PowerReading::On | PowerReading::PoweringOff => true,
         PowerReading::Off | PowerReading::PoweringOn => false,
-        PowerReading::Unknown => return Answer::code(CompletionCode::INITIALIZING),
+        PowerReading::Unknown => return CommandResponse::code(CompletionCode::INITIALIZING),
     };
     let broken = core.faults.broken();
     let status = ChassisStatus {
@@ -235,20 +237,20 @@ fn chassis_status(core: &mut Core, now: Mono) -> Answer {
         cooling_fault: matches!(broken, Some(Part::Fan | Part::Cooling)),
         ..ChassisStatus::default()
     };
-    Answer::data_of(&status.encode())
+    CommandResponse::data_of(&status.encode())
 }
 
-fn set_boot_options(active: &Active, data: &[u8], boot_flags: &mut [u8; 5]) -> Answer {
+fn set_boot_options(active: &Active, data: &[u8], boot_flags: &mut [u8; 5]) -> CommandResponse {
     if !allowed(active, Privilege::Operator) {
-        return Answer::code(CompletionCode::INSUFFICIENT_PRIVILEGE);
+        return CommandResponse::code(CompletionCode::INSUFFICIENT_PRIVILEGE);
     }
     match *data {
         [parameter, a, b, c, d, e] if parameter & 0x7F == BOOT_FLAGS => {
             *boot_flags = [a, b, c, d, e];
-            Answer::code(CompletionCode::OK)
+            CommandResponse::code(CompletionCode::OK)
         }
-        [] => Answer::code(CompletionCode::LENGTH_INVALID),
-        _ => Answer::code(CompletionCode::OK), // another parameter: accepted and of no effect here
+        [] => CommandResponse::code(CompletionCode::LENGTH_INVALID),
+        _ => CommandResponse::code(CompletionCode::OK), // another parameter: accepted and of no effect here
     }
 }
 

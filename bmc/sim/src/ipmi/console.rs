@@ -84,7 +84,7 @@ impl Serial {
             PayloadType::Console,
             session.console_id,
             active.sequence,
-            core.draw.bytes16(),
+            core.rng.bytes16(),
             &echo,
         );
     }

@@ -8,7 +8,7 @@ use baton_bmc::ipmi::wire::sensor::{SPECIFIC, THRESHOLD};
 
 /// Handles a System Event Log command, and returns the response data; `None` for another command or
 /// an unknown entry.
-pub(super) fn answer(core: &mut Core, request: &Request<'_>) -> Option<Vec<u8>> {
+pub(super) fn handle(core: &mut Core, request: &Request<'_>) -> Option<Vec<u8>> {
     let log = &mut core.log.0;
     let count = u8::try_from(log.len()).ok()?;
     match (request.netfn, request.command, request.data) {

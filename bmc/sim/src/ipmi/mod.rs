@@ -32,7 +32,7 @@ const SUITES: [CipherSuite; 2] = [CipherSuite::Seventeen, CipherSuite::Three];
 
 /// The IPMI service of one BMC.
 #[derive(Default)]
-pub struct IpmiFace {
+pub struct IpmiService {
     sessions: Sessions,
     serial: console::Serial,
     boot_flags: [u8; 5],
@@ -50,7 +50,7 @@ pub struct Exchange<'a> {
     pub out: &'a mut Vec<u8>,
 }
 
-impl IpmiFace {
+impl IpmiService {
     /// Handles one datagram, and returns the simulated processing time. The response, if any, is in
     /// `exchange.out`.
     pub fn receive(
@@ -129,7 +129,7 @@ impl IpmiFace {
     }
 
     /// Ends every session, as a restart of the BMC does.
-    pub fn forget_sessions(&mut self) {
+    pub fn clear_sessions(&mut self) {
         self.sessions.clear();
     }
 
@@ -142,8 +142,8 @@ impl IpmiFace {
         let Ok(request) = Request::decode(packet.payload) else {
             return;
         };
-        let answer = commands::outside(core, &request);
-        let response = request.respond(answer.code, answer.data());
+        let reply = commands::outside(core, &request);
+        let response = request.respond(reply.code, reply.data());
         packet::encode_v15(exchange.out, AuthType::None, 0, 0, |_| [0; 16], &response);
     }
 
@@ -154,8 +154,8 @@ impl IpmiFace {
         let Ok(request) = Request::decode(packet.payload) else {
             return;
         };
-        let answer = commands::outside(core, &request);
-        let response = request.respond(answer.code, answer.data());
+        let reply = commands::outside(core, &request);
+        let response = request.respond(reply.code, reply.data());
         packet::encode_setup(exchange.out, PayloadType::Ipmi, &response);
     }
 
@@ -207,41 +207,44 @@ impl IpmiFace {
         let (id, console_id) = (*id, *console_id);
         let (work, repeated) = core.faults.command_time();
         let key = (request.sequence, request.command);
-        active.at_work.retain(|(_, _, until)| *until > now);
+        active.in_progress.retain(|(_, _, until)| *until > now);
         if repeated == Repeated::Refused
             && active
-                .at_work
+                .in_progress
                 .iter()
                 .any(|(number, command, _)| (*number, *command) == key)
         {
-            let answer = commands::Answer::code(CompletionCode::DUPLICATE);
-            seal(core, active, console_id, &request, &answer, exchange.out);
+            let reply = commands::CommandResponse::code(CompletionCode::DUPLICATE);
+            seal(core, active, console_id, &request, &reply, exchange.out);
             return Duration::ZERO;
         }
         if !work.is_zero() {
-            active.at_work.push((key.0, key.1, now + work));
+            active.in_progress.push((key.0, key.1, now + work));
         }
-        let asker = commands::Asker {
+        let client = commands::SessionClient {
             session: id,
             remote: exchange.remote,
         };
-        let mut answer = match self.serial.command(id, &request) {
-            Some(outcome) => outcome.map_or_else(commands::Answer::code, commands::Answer::data_of),
-            None => commands::inside(core, now, &request, active, &asker, &mut self.boot_flags),
+        let mut reply = match self.serial.command(id, &request) {
+            Some(outcome) => outcome.map_or_else(
+                commands::CommandResponse::code,
+                commands::CommandResponse::data_of,
+            ),
+            None => commands::inside(core, now, &request, active, &client, &mut self.boot_flags),
         };
-        if let Some(closing) = answer.closes
+        if let Some(closing) = reply.closes
             && self.sessions.find_mut(closing).is_none()
         {
-            answer = commands::Answer::code(CompletionCode::INVALID_SESSION_ID);
+            reply = commands::CommandResponse::code(CompletionCode::INVALID_SESSION_ID);
         }
         if let Some(Session {
             phase: Phase::Active(active),
             ..
         }) = self.sessions.find_mut(id)
         {
-            seal(core, active, console_id, &request, &answer, exchange.out);
+            seal(core, active, console_id, &request, &reply, exchange.out);
         }
-        if let Some(closing) = answer.closes {
+        if let Some(closing) = reply.closes {
             self.sessions.remove(closing);
             core.counters.sessions_closed += 1;
         }
@@ -254,7 +257,7 @@ fn seal(
     active: &mut Active,
     console_id: u32,
     request: &Request<'_>,
-    answer: &commands::Answer,
+    reply: &commands::CommandResponse,
     out: &mut Vec<u8>,
 ) {
     active.sequence = active.sequence.wrapping_add(1).max(1);
@@ -263,8 +266,8 @@ fn seal(
         PayloadType::Ipmi,
         console_id,
         active.sequence,
-        core.draw.bytes16(),
-        &request.respond(answer.code, answer.data()),
+        core.rng.bytes16(),
+        &request.respond(reply.code, reply.data()),
     );
 }
 

@@ -7,13 +7,13 @@
 //! failed login, as in OpenBMC (phosphor-net-ipmid, `command/rakp12.cpp` and `command/rakp34.cpp`).
 
 use super::session::{Active, Phase, Proof, Session};
-use super::{Exchange, IpmiFace};
+use super::{Exchange, IpmiService};
 use crate::core::Core;
 use crate::fault::FaultKind;
 use baton_bmc::ipmi::wire::Encode;
 use baton_bmc::ipmi::wire::code::RmcpStatus;
 use baton_bmc::ipmi::wire::command::PrivilegeNumber;
-use baton_bmc::ipmi::wire::crypto::{self, SuiteFacts};
+use baton_bmc::ipmi::wire::crypto::{self, SuiteParameters};
 use baton_bmc::ipmi::wire::packet::{PayloadType, encode_setup};
 use baton_bmc::ipmi::wire::rakp::{
     OpenGranted, OpenRequest, OpenResponse, Rakp1, Rakp2, Rakp2Granted, Rakp3, Rakp4,
@@ -22,7 +22,7 @@ use baton_bmc::ipmi::wire::window::SequenceWindow;
 use baton_model::driver::ipmi::{CipherSuite, Privilege};
 use std::sync::Arc;
 
-impl IpmiFace {
+impl IpmiService {
     // --- Open Session ---------------------------------------------------------------------------
 
     pub(super) fn open_request(
@@ -78,7 +78,7 @@ impl IpmiFace {
             return Err(RmcpStatus::NO_RESOURCES);
         }
         let id = loop {
-            let id = core.draw.nonzero_u32();
+            let id = core.rng.nonzero_u32();
             if self.sessions.find_mut(id).is_none() {
                 break id;
             }
@@ -118,12 +118,12 @@ impl IpmiFace {
             Phase::Proving(proof) => proof.suite,
             Phase::Active(_) => return,
         };
-        let bmc_random = core.draw.bytes16();
+        let bmc_random = core.rng.bytes16();
         session.last_seen = exchange.now;
         match prove(core, exchange, &message, console_id, suite, bmc_random) {
             Ok((code, proof)) => {
                 session.phase = Phase::Proving(Box::new(proof));
-                let answer = Rakp2 {
+                let response = Rakp2 {
                     tag: message.tag,
                     console_id,
                     result: Ok(Rakp2Granted {
@@ -132,7 +132,7 @@ impl IpmiFace {
                         code: code.as_bytes(),
                     }),
                 };
-                encode_setup(exchange.out, PayloadType::Rakp2, &answer);
+                encode_setup(exchange.out, PayloadType::Rakp2, &response);
             }
             Err(status) => {
                 self.sessions.remove(message.bmc_id);
@@ -195,12 +195,12 @@ impl IpmiFace {
             );
             return;
         }
-        let answer = Rakp4 {
+        let response = Rakp4 {
             tag: message.tag,
             console_id,
             result: Ok(proof.keys.check.as_bytes()),
         };
-        encode_setup(exchange.out, PayloadType::Rakp4, &answer);
+        encode_setup(exchange.out, PayloadType::Rakp4, &response);
         if matches!(session.phase, Phase::Proving(_)) {
             core.good_login();
             session.last_seen = exchange.now;
@@ -212,7 +212,7 @@ impl IpmiFace {
                 window: SequenceWindow::new(),
                 sequence: 0,
                 opening: Some(proof),
-                at_work: Vec::new(),
+                in_progress: Vec::new(),
             }));
         }
     }
@@ -239,11 +239,11 @@ fn prove(
         core.bad_login(exchange.now);
         return Err(RmcpStatus::UNAUTHORIZED_NAME);
     };
-    let asked = match message.role & 0x0F {
+    let requested = match message.role & 0x0F {
         0 => account.privilege,
         role => Privilege::from_number(role).ok_or(RmcpStatus::INVALID_ROLE)?,
     };
-    if asked.number() > account.privilege.number() {
+    if requested.number() > account.privilege.number() {
         return Err(RmcpStatus::UNAUTHORIZED_ROLE);
     }
     let password = account.password.expose().as_bytes();
@@ -260,7 +260,7 @@ fn prove(
     let proof = Proof {
         suite,
         user: Arc::clone(&account.name),
-        privilege: asked,
+        privilege: requested,
         expected: exchange.rakp3_code(password),
         keys: exchange.session_keys(password, core.kg.as_deref()),
     };

@@ -28,7 +28,7 @@ const SCANNED: u8 = 0xC0;
 
 /// Handles a sensor or SDR command, and returns the response data; `None` for another command or an
 /// unknown sensor.
-pub(super) fn answer(core: &mut Core, now: Mono, request: &Request<'_>) -> Option<Vec<u8>> {
+pub(super) fn handle(core: &mut Core, now: Mono, request: &Request<'_>) -> Option<Vec<u8>> {
     let count = u8::try_from(GAUGES.len() + SLOTS.len()).ok()?;
     match (request.netfn, request.command, request.data) {
         (NetFn::STORAGE, GET_INFO, _) => Some([&[VERSION, count][..], &[0; 11], &[0x02]].concat()),

@@ -39,7 +39,7 @@ pub(super) struct Active {
     /// received it.
     pub(super) opening: Option<Box<Proof>>,
     /// The requests being processed: sequence number, command and completion time.
-    pub(super) at_work: Vec<(u8, u8, Mono)>,
+    pub(super) in_progress: Vec<(u8, u8, Mono)>,
 }
 
 /// The progress of a session's handshake.

@@ -9,7 +9,7 @@ use crate::machine::Timing;
 use crate::redfish::personality::IDRAC;
 use baton_bmc::ipmi::wire::code::{CompletionCode, RmcpStatus};
 use baton_bmc::ipmi::wire::command::{AuthCapabilities, ChassisStatus, Command, ControlAction};
-use baton_bmc::ipmi::wire::crypto::{self, SuiteFacts, TrafficKeys};
+use baton_bmc::ipmi::wire::crypto::{self, SuiteParameters, TrafficKeys};
 use baton_bmc::ipmi::wire::message::{CONSOLE_ADDRESS, Request, Response};
 use baton_bmc::ipmi::wire::packet::{self, AuthType, Packet, Packet20, PayloadType};
 use baton_bmc::ipmi::wire::rakp::{OpenRequest, OpenResponse, Rakp1, Rakp2, Rakp3, Rakp4};
@@ -39,7 +39,7 @@ fn bmc() -> Bmc {
             },
             timing: Timing::INSTANT,
             on: true,
-            journal_room: 16,
+            journal_capacity: 16,
             seed: 1,
         },
     )
@@ -52,11 +52,11 @@ fn remote() -> SocketAddr {
 fn send(bmc: &mut Bmc, now: Mono, datagram: &[u8]) -> Option<Vec<u8>> {
     let (mut clear, mut out) = (Vec::new(), Vec::new());
     let reaction = bmc.datagram(now, remote(), datagram, &mut clear, &mut out);
-    matches!(reaction, Reaction::Answer(..)).then_some(out)
+    matches!(reaction, Reaction::Respond(..)).then_some(out)
 }
 
-fn setup<'a>(answer: &'a [u8], kind: PayloadType) -> Packet20<'a> {
-    let Ok(Packet::V20(packet)) = packet::decode(answer) else {
+fn setup<'a>(datagram: &'a [u8], kind: PayloadType) -> Packet20<'a> {
+    let Ok(Packet::V20(packet)) = packet::decode(datagram) else {
         panic!("not RMCP+ format");
     };
     assert_eq!(packet.kind, kind);
@@ -72,8 +72,8 @@ fn open(bmc: &mut Bmc, now: Mono, suite: CipherSuite, console_id: u32) -> Result
     };
     let mut datagram = Vec::new();
     packet::encode_setup(&mut datagram, PayloadType::OpenRequest, &request);
-    let answer = send(bmc, now, &datagram).unwrap();
-    let response = OpenResponse::decode(setup(&answer, PayloadType::OpenResponse).payload).unwrap();
+    let reply = send(bmc, now, &datagram).unwrap();
+    let response = OpenResponse::decode(setup(&reply, PayloadType::OpenResponse).payload).unwrap();
     assert_eq!((response.tag, response.console_id), (1, console_id));
     response.result.map(|granted| granted.bmc_id)
 }
@@ -118,8 +118,8 @@ fn login(
         PayloadType::Rakp1,
         &rakp1(bmc_id, role, user),
     );
-    let answer = send(bmc, now, &datagram).unwrap();
-    let packet = setup(&answer, PayloadType::Rakp2);
+    let reply = send(bmc, now, &datagram).unwrap();
+    let packet = setup(&reply, PayloadType::Rakp2);
     let granted = Rakp2::decode(packet.payload)
         .unwrap()
         .result
@@ -150,18 +150,18 @@ fn login(
         result,
     };
     packet::encode_setup(&mut datagram, PayloadType::Rakp3, &rakp3);
-    let Some(answer) = send(bmc, now, &datagram) else {
+    let Some(reply) = send(bmc, now, &datagram) else {
         return Err(Refusal::Rakp2Code);
     };
     let again = send(bmc, now, &datagram);
-    let packet = setup(&answer, PayloadType::Rakp4);
+    let packet = setup(&reply, PayloadType::Rakp4);
     let check = Rakp4::decode(packet.payload)
         .unwrap()
         .result
         .map_err(Refusal::Rakp4)?;
     assert_eq!(
         again.as_deref(),
-        Some(answer.as_slice()),
+        Some(reply.as_slice()),
         "a repeated RAKP 3"
     );
     let keys = exchange.session_keys(password.as_bytes(), None);
@@ -208,15 +208,15 @@ impl Console {
         datagram
     }
 
-    fn ask(
+    fn request(
         &mut self,
         bmc: &mut Bmc,
         now: Mono,
         command: Command,
     ) -> Option<(CompletionCode, Vec<u8>)> {
         let datagram = self.packet(command);
-        let answer = send(bmc, now, &datagram)?;
-        let packet = setup(&answer, PayloadType::Ipmi);
+        let reply = send(bmc, now, &datagram)?;
+        let packet = setup(&reply, PayloadType::Ipmi);
         assert_eq!(packet.session, self.console_id);
         let mut clear = Vec::new();
         self.keys.open(&packet, &mut clear).unwrap();
@@ -226,7 +226,7 @@ impl Console {
     }
 
     fn is_on(&mut self, bmc: &mut Bmc) -> bool {
-        let (code, data) = self.ask(bmc, AT, Command::GetChassisStatus).unwrap();
+        let (code, data) = self.request(bmc, AT, Command::GetChassisStatus).unwrap();
         assert_eq!(code, CompletionCode::OK);
         ChassisStatus::decode(&data).unwrap().power_on
     }
@@ -240,20 +240,20 @@ fn a_session_of_each_suite_reads_and_commands() {
         assert!(console.is_on(&mut bmc));
         let off = Command::ChassisControl(ControlAction::PowerDown);
         assert_eq!(
-            console.ask(&mut bmc, AT, off).unwrap().0,
+            console.request(&mut bmc, AT, off).unwrap().0,
             CompletionCode::INSUFFICIENT_PRIVILEGE,
             "a session starts as user"
         );
         let raise = Command::SetPrivilege(Privilege::Administrator);
-        assert_eq!(console.ask(&mut bmc, AT, raise).unwrap().1, vec![4]);
+        assert_eq!(console.request(&mut bmc, AT, raise).unwrap().1, vec![4]);
         assert_eq!(
-            console.ask(&mut bmc, AT, off).unwrap().0,
+            console.request(&mut bmc, AT, off).unwrap().0,
             CompletionCode::OK
         );
         assert!(!console.is_on(&mut bmc));
         let reset = Command::ChassisControl(ControlAction::HardReset);
         assert_eq!(
-            console.ask(&mut bmc, AT, reset).unwrap().0,
+            console.request(&mut bmc, AT, reset).unwrap().0,
             CompletionCode::WRONG_STATE
         );
         let journal = bmc.core.machine.journal(AT);
@@ -271,12 +271,12 @@ fn a_closed_session_is_silent() {
     let mut console = Console::admin(&mut bmc, CipherSuite::Three);
     let close = Command::CloseSession(console.bmc_id);
     assert_eq!(
-        console.ask(&mut bmc, AT, close).unwrap().0,
+        console.request(&mut bmc, AT, close).unwrap().0,
         CompletionCode::OK
     );
     assert!(
         console
-            .ask(&mut bmc, AT, Command::GetChassisStatus)
+            .request(&mut bmc, AT, Command::GetChassisStatus)
             .is_none()
     );
     assert_eq!(bmc.core.counters.sessions_closed, 1);
@@ -289,22 +289,22 @@ fn an_administrator_ends_the_session_of_another() {
     let mut owner = Console::admin(&mut bmc, CipherSuite::Seventeen);
     let close = Command::CloseSession(fenced.bmc_id);
     assert_eq!(
-        owner.ask(&mut bmc, AT, close).unwrap().0,
+        owner.request(&mut bmc, AT, close).unwrap().0,
         CompletionCode::INSUFFICIENT_PRIVILEGE,
         "a session starts as user"
     );
     let raise = Command::SetPrivilege(Privilege::Administrator);
-    owner.ask(&mut bmc, AT, raise).unwrap();
-    fenced.ask(&mut bmc, AT, raise).unwrap();
+    owner.request(&mut bmc, AT, raise).unwrap();
+    fenced.request(&mut bmc, AT, raise).unwrap();
     assert_eq!(
-        owner.ask(&mut bmc, AT, close).unwrap().0,
+        owner.request(&mut bmc, AT, close).unwrap().0,
         CompletionCode::OK
     );
     let off = Command::ChassisControl(ControlAction::PowerDown);
-    assert!(fenced.ask(&mut bmc, AT, off).is_none(), "it is fenced");
+    assert!(fenced.request(&mut bmc, AT, off).is_none(), "it is fenced");
     assert!(owner.is_on(&mut bmc));
     assert_eq!(
-        owner.ask(&mut bmc, AT, close).unwrap().0,
+        owner.request(&mut bmc, AT, close).unwrap().0,
         CompletionCode::INVALID_SESSION_ID,
         "it has ended already"
     );
@@ -360,8 +360,8 @@ fn wrong_credentials_are_refused_as_clients_expect() {
         result: Ok(&[0; 20]),
     };
     packet::encode_setup(&mut datagram, PayloadType::Rakp3, &rakp3);
-    let answer = send(&mut raw, AT, &datagram).unwrap();
-    let rakp4 = Rakp4::decode(setup(&answer, PayloadType::Rakp4).payload).unwrap();
+    let reply = send(&mut raw, AT, &datagram).unwrap();
+    let rakp4 = Rakp4::decode(setup(&reply, PayloadType::Rakp4).payload).unwrap();
     assert_eq!(rakp4.result, Err(RmcpStatus::INVALID_CHECK_VALUE));
 }
 
@@ -397,8 +397,8 @@ fn each_rakp_1_draws_a_new_random_number() {
     };
     datagram.clear();
     packet::encode_setup(&mut datagram, PayloadType::Rakp3, &rakp3);
-    let answer = send(&mut bmc, AT, &datagram).unwrap();
-    let rakp4 = Rakp4::decode(setup(&answer, PayloadType::Rakp4).payload).unwrap();
+    let reply = send(&mut bmc, AT, &datagram).unwrap();
+    let rakp4 = Rakp4::decode(setup(&reply, PayloadType::Rakp4).payload).unwrap();
     assert_eq!(rakp4.result, Err(RmcpStatus::INVALID_CHECK_VALUE));
     assert_eq!(bmc.core.counters.logins_refused, 1);
 }
@@ -409,7 +409,7 @@ fn slow_commands_queue_or_refuse_their_repetitions() {
         let datagram = console.packet(Command::GetChassisStatus);
         let (mut clear, mut out) = (Vec::new(), Vec::new());
         match bmc.datagram(AT, remote(), &datagram, &mut clear, &mut out) {
-            Reaction::Answer((), delay) => delay.as_millis(),
+            Reaction::Respond((), delay) => delay.as_millis(),
             other => panic!("{other:?}"),
         }
     };
@@ -428,19 +428,19 @@ fn slow_commands_queue_or_refuse_their_repetitions() {
 }
 
 #[test]
-fn a_machine_rests_after_it_was_switched_off() {
+fn power_on_is_refused_for_a_while_after_power_off() {
     let mut bmc = bmc();
     let mut console = Console::admin(&mut bmc, CipherSuite::Three);
-    let mut tell = |now, command| console.ask(&mut bmc, now, command).unwrap().0;
-    tell(AT, Command::SetPrivilege(Privilege::Administrator));
+    let mut run = |now, command| console.request(&mut bmc, now, command).unwrap().0;
+    run(AT, Command::SetPrivilege(Privilege::Administrator));
     bmc.inject(AT, Fault::RestsAfterOff { for_ms: 500 });
-    let mut tell = |now, command| console.ask(&mut bmc, now, command).unwrap().0;
+    let mut run = |now, command| console.request(&mut bmc, now, command).unwrap().0;
     let [on, off] = [ControlAction::PowerUp, ControlAction::PowerDown].map(Command::ChassisControl);
-    assert_eq!(tell(AT, off), CompletionCode::OK);
+    assert_eq!(run(AT, off), CompletionCode::OK);
     let soon = AT + Duration::from_millis(499);
-    assert_eq!(tell(soon, on), CompletionCode::NODE_BUSY);
+    assert_eq!(run(soon, on), CompletionCode::NODE_BUSY);
     let later = AT + Duration::from_millis(500);
-    assert_eq!(tell(later, on), CompletionCode::OK);
+    assert_eq!(run(later, on), CompletionCode::OK);
 }
 
 #[test]
@@ -487,7 +487,7 @@ fn the_session_table_is_bounded_and_expires() {
     let mut console = Console::admin(&mut bmc, suite);
     assert!(
         console
-            .ask(
+            .request(
                 &mut bmc,
                 AT + Duration::from_millis(900),
                 Command::GetDeviceId
@@ -496,7 +496,7 @@ fn the_session_table_is_bounded_and_expires() {
     );
     assert!(
         console
-            .ask(
+            .request(
                 &mut bmc,
                 AT + Duration::from_millis(1800),
                 Command::GetDeviceId
@@ -505,7 +505,7 @@ fn the_session_table_is_bounded_and_expires() {
     );
     assert!(
         console
-            .ask(
+            .request(
                 &mut bmc,
                 AT + Duration::from_millis(2800),
                 Command::GetDeviceId
@@ -528,8 +528,8 @@ fn unknown_suites_are_refused() {
     };
     let mut datagram = Vec::new();
     packet::encode_setup(&mut datagram, PayloadType::OpenRequest, &request);
-    let answer = send(&mut bmc, AT, &datagram).unwrap();
-    let response = OpenResponse::decode(setup(&answer, PayloadType::OpenResponse).payload).unwrap();
+    let reply = send(&mut bmc, AT, &datagram).unwrap();
+    let response = OpenResponse::decode(setup(&reply, PayloadType::OpenResponse).payload).unwrap();
     assert_eq!(response.result, Err(RmcpStatus::NO_CIPHER_SUITE));
 }
 
@@ -551,14 +551,14 @@ fn faults_show_on_the_wire() {
         },
     );
     let (code, _) = console
-        .ask(&mut bmc, AT, Command::GetChassisStatus)
+        .request(&mut bmc, AT, Command::GetChassisStatus)
         .unwrap();
     assert_eq!(code, CompletionCode::INITIALIZING);
     bmc.core.faults.clear_all();
 
     bmc.inject(AT, Fault::IgnoresCommands);
     console
-        .ask(
+        .request(
             &mut bmc,
             AT,
             Command::SetPrivilege(Privilege::Administrator),
@@ -566,7 +566,7 @@ fn faults_show_on_the_wire() {
         .unwrap();
     let off = Command::ChassisControl(ControlAction::PowerDown);
     assert_eq!(
-        console.ask(&mut bmc, AT, off).unwrap().0,
+        console.request(&mut bmc, AT, off).unwrap().0,
         CompletionCode::OK
     );
     assert!(console.is_on(&mut bmc));
@@ -579,7 +579,7 @@ fn faults_show_on_the_wire() {
         },
     );
     assert_eq!(
-        console.ask(&mut bmc, AT, off).unwrap().0,
+        console.request(&mut bmc, AT, off).unwrap().0,
         CompletionCode::NODE_BUSY
     );
     bmc.core.faults.clear_all();
@@ -592,14 +592,14 @@ fn faults_show_on_the_wire() {
     bmc.core.faults.clear_all();
 
     bmc.inject(AT, Fault::Silent);
-    assert!(console.ask(&mut bmc, AT, off).is_none());
+    assert!(console.request(&mut bmc, AT, off).is_none());
     bmc.core.faults.clear_all();
 
     bmc.inject(AT, Fault::Reboot { for_ms: 10 });
-    assert!(console.ask(&mut bmc, AT, off).is_none());
+    assert!(console.request(&mut bmc, AT, off).is_none());
     let later = AT + Duration::from_millis(10);
     assert!(
-        console.ask(&mut bmc, later, off).is_none(),
+        console.request(&mut bmc, later, off).is_none(),
         "the session is lost"
     );
     assert!(open(&mut bmc, later, CipherSuite::Three, 9).is_ok());
@@ -625,8 +625,8 @@ fn discovery_needs_no_session() {
     };
     let mut datagram = Vec::new();
     packet::encode_v15(&mut datagram, AuthType::None, 0, 0, |_| [0; 16], &request);
-    let answer = send(&mut bmc, AT, &datagram).unwrap();
-    let Ok(Packet::V15(packet)) = packet::decode(&answer) else {
+    let reply = send(&mut bmc, AT, &datagram).unwrap();
+    let Ok(Packet::V15(packet)) = packet::decode(&reply) else {
         panic!("not IPMI 1.5 format");
     };
     let response = Response::decode(packet.payload).unwrap();

@@ -111,7 +111,7 @@ fn soft_off_can_be_ignored_or_refused() {
 }
 
 #[test]
-fn behind_the_back_is_at_once_and_says_so() {
+fn a_forced_power_change_is_immediate_and_journaled_as_such() {
     let mut machine = Machine::new(true, slow(), 8);
     machine.command(Mono(0), PowerAction::SoftOff, user("a"));
     machine.force(Mono(1), false, Origin::BEHIND_THE_BACK);

@@ -2,7 +2,7 @@
 //! `ServerBoot`.
 
 use super::ROOT;
-use super::message::{Answer, Request};
+use super::message::{RedfishResponse, Request};
 use crate::core::Core;
 use hyper::Method;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ pub struct FirstDevice {
     /// order.
     pub is_virtual: bool,
     /// Whether the setting applies to every boot, instead of only the next one.
-    pub stays: bool,
+    pub is_persistent: bool,
 }
 
 /// Returns the path of the `DellAttributes` resource.
@@ -28,7 +28,7 @@ pub(super) fn path(core: &Core, prefix: &str) -> String {
 }
 
 impl FirstDevice {
-    pub(super) fn answer(&mut self, core: &Core, request: &Request<'_>) -> Answer {
+    pub(super) fn handle(&mut self, core: &Core, request: &Request<'_>) -> RedfishResponse {
         match *request.method {
             Method::GET | Method::HEAD => {
                 let body = json!({
@@ -37,10 +37,10 @@ impl FirstDevice {
                     "Id": core.personality.manager, "Name": "OEMAttributeRegistry",
                     "Attributes": {
                         DEVICE: if self.is_virtual { VIRTUAL } else { "Normal" },
-                        ONCE: if self.stays { "Disabled" } else { "Enabled" },
+                        ONCE: if self.is_persistent { "Disabled" } else { "Enabled" },
                     },
                 });
-                Answer::ok(body.to_string().into_bytes())
+                RedfishResponse::ok(body.to_string().into_bytes())
             }
             Method::PATCH => {
                 let body: Value = serde_json::from_slice(request.body).unwrap_or(Value::Null);
@@ -49,11 +49,11 @@ impl FirstDevice {
                     self.is_virtual = device == VIRTUAL;
                 }
                 if let Some(once) = text(ONCE) {
-                    self.stays = once == "Disabled";
+                    self.is_persistent = once == "Disabled";
                 }
-                Answer::empty(200)
+                RedfishResponse::empty(200)
             }
-            _ => Answer::method_not_allowed("GET, HEAD, PATCH"),
+            _ => RedfishResponse::method_not_allowed("GET, HEAD, PATCH"),
         }
     }
 }

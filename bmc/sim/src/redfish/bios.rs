@@ -2,7 +2,7 @@
 //! the reset to factory defaults.
 
 use super::ROOT;
-use super::message::{Answer, Request};
+use super::message::{RedfishResponse, Request};
 use super::resource::only_get;
 use crate::core::Core;
 use hyper::Method;
@@ -66,23 +66,25 @@ impl Bios {
     }
 
     /// Handles `Systems/{id}/Bios` and its subresources.
-    pub(super) fn answer(
+    pub(super) fn handle(
         &mut self,
         core: &Core,
         request: &Request<'_>,
         mode: &str,
         below: (Option<&str>, Option<&str>),
-    ) -> Answer {
+    ) -> RedfishResponse {
         self.settle(core);
         match below {
             (None, None) => only_get(request, || self.show(core, request.prefix, mode)),
             (Some("Settings"), None) => self.pending_settings(core, request, mode),
             (Some("Actions"), Some("Bios.ResetBios")) if request.method == Method::POST => {
                 self.pending = Some(Box::new((Pending::Reset, core.machine.starts())));
-                Answer::empty(204)
+                RedfishResponse::empty(204)
             }
-            (Some("Actions"), Some("Bios.ResetBios")) => Answer::method_not_allowed("POST"),
-            _nowhere => Answer::not_found(request.path),
+            (Some("Actions"), Some("Bios.ResetBios")) => {
+                RedfishResponse::method_not_allowed("POST")
+            }
+            _nowhere => RedfishResponse::not_found(request.path),
         }
     }
 
@@ -104,7 +106,12 @@ impl Bios {
         })
     }
 
-    fn pending_settings(&mut self, core: &Core, request: &Request<'_>, mode: &str) -> Answer {
+    fn pending_settings(
+        &mut self,
+        core: &Core,
+        request: &Request<'_>,
+        mode: &str,
+    ) -> RedfishResponse {
         let etag = format!("\"bios-{}\"", self.version);
         match *request.method {
             Method::GET | Method::HEAD => {
@@ -121,24 +128,24 @@ impl Bios {
                     "@odata.type": "#Bios.v1_2_0.Bios",
                     "Id": "Settings", "Name": "Pending BIOS Settings", "Attributes": settings,
                 });
-                Answer {
+                RedfishResponse {
                     etag: Some(etag),
-                    ..Answer::ok(body.to_string().into_bytes())
+                    ..RedfishResponse::ok(body.to_string().into_bytes())
                 }
             }
             Method::PATCH if request.if_match.is_some_and(|wanted| wanted != etag) => {
-                Answer::outdated()
+                RedfishResponse::outdated()
             }
             Method::PATCH => self.change(core, request.body, mode),
-            _ => Answer::method_not_allowed("GET, HEAD, PATCH"),
+            _ => RedfishResponse::method_not_allowed("GET, HEAD, PATCH"),
         }
     }
 
     /// Validates a change and stores it as pending; an invalid attribute rejects the whole change.
-    fn change(&mut self, core: &Core, body: &[u8], mode: &str) -> Answer {
+    fn change(&mut self, core: &Core, body: &[u8], mode: &str) -> RedfishResponse {
         let body: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
         let Some(new) = body.get("Attributes").and_then(Value::as_object) else {
-            return Answer::complain(
+            return RedfishResponse::error(
                 400,
                 "Base.1.8.PropertyMissing",
                 "The property Attributes is a required property.",
@@ -150,7 +157,7 @@ impl Bios {
                 .get(name)
                 .is_some_and(|old| std::mem::discriminant(old) == std::mem::discriminant(value));
             if !fits {
-                return Answer::complain(
+                return RedfishResponse::error(
                     400,
                     "Base.1.8.PropertyValueTypeError",
                     &format!(
@@ -164,6 +171,6 @@ impl Bios {
             Pending::Change(new.clone()),
             core.machine.starts(),
         )));
-        Answer::empty(204)
+        RedfishResponse::empty(204)
     }
 }

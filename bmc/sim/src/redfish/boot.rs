@@ -1,7 +1,7 @@
 //! The boot override of a simulated system: what `PATCH` may set and `GET` shows.
 
-use super::habits::Habits;
-use super::message::Answer;
+use super::message::RedfishResponse;
+use super::quirks::RedfishQuirks;
 use serde_json::Value;
 
 const ENABLED: &[&str] = &["Disabled", "Once", "Continuous"];
@@ -38,44 +38,53 @@ impl Default for Boot {
 
 impl Boot {
     /// Applies a `PATCH` body, all of it or nothing.
-    pub(super) fn patched(&self, body: &[u8], habits: &Habits) -> Result<Self, Box<Answer>> {
+    pub(super) fn patched(
+        &self,
+        body: &[u8],
+        quirks: &RedfishQuirks,
+    ) -> Result<Self, Box<RedfishResponse>> {
         let Ok(Value::Object(patch)) = serde_json::from_slice::<Value>(body) else {
-            return Err(Box::new(Answer::malformed()));
+            return Err(Box::new(RedfishResponse::malformed()));
         };
         let mut boot = self.clone();
         for (key, value) in &patch {
             match (key.as_str(), value) {
                 ("Boot", Value::Object(fields)) => {
-                    if let Some(mode) = habits.mode_default {
+                    if let Some(mode) = quirks.mode_default {
                         boot.mode = mode;
                     }
                     for (field, value) in fields {
-                        boot.set(field, value, habits)?;
+                        boot.set(field, value, quirks)?;
                     }
                 }
-                ("IndicatorLED", value) => boot.set(key, value, habits)?,
-                _other => return Err(Answer::unknown_property(key).into()),
+                ("IndicatorLED", value) => boot.set(key, value, quirks)?,
+                _other => return Err(RedfishResponse::unknown_property(key).into()),
             }
         }
         Ok(boot)
     }
 
-    fn set(&mut self, field: &str, value: &Value, habits: &Habits) -> Result<(), Box<Answer>> {
+    fn set(
+        &mut self,
+        field: &str,
+        value: &Value,
+        quirks: &RedfishQuirks,
+    ) -> Result<(), Box<RedfishResponse>> {
         let (slot, list) = match field {
-            "HttpBootUri" if habits.boot_targets.contains(&"UefiHttp") => {
+            "HttpBootUri" if quirks.boot_targets.contains(&"UefiHttp") => {
                 self.http_uri = value.as_str().map(Into::into);
                 return Ok(());
             }
-            "BootSourceOverrideTarget" => (&mut self.target, habits.boot_targets),
+            "BootSourceOverrideTarget" => (&mut self.target, quirks.boot_targets),
             "BootSourceOverrideEnabled" => (&mut self.enabled, ENABLED),
             "BootSourceOverrideMode" => (&mut self.mode, MODES),
             "IndicatorLED" => (&mut self.led, LEDS),
-            _other => return Err(Answer::unknown_property(field).into()),
+            _other => return Err(RedfishResponse::unknown_property(field).into()),
         };
         match list.iter().find(|one| value.as_str() == Some(one)) {
             Some(one) => *slot = one,
             None => {
-                return Err(Box::new(Answer::not_in_list(field, value)));
+                return Err(Box::new(RedfishResponse::not_in_list(field, value)));
             }
         }
         Ok(())

@@ -2,7 +2,7 @@
 //! `$skip`.
 
 use super::ROOT;
-use super::message::{Answer, Request};
+use super::message::{RedfishResponse, Request};
 use super::personality::Personality;
 use super::resource::{collection, only_get};
 use crate::core::Core;
@@ -18,14 +18,14 @@ impl Personality {
 }
 
 /// Handles a request for `rest`, a path below the service root.
-pub(super) fn answer(core: &mut Core, request: &Request<'_>, rest: &str) -> Answer {
-    let person = core.personality;
-    let (parent, owner, id) = match person.vendor {
-        _ if person.logs_at_manager() => ("Managers", person.manager, "Sel"),
-        "HPE" => ("Systems", person.system, "IML"),
-        "Lenovo" => ("Systems", person.system, "PlatformLog"),
-        "Supermicro" => ("Systems", person.system, "Log1"),
-        _ => ("Systems", person.system, "EventLog"),
+pub(super) fn handle(core: &mut Core, request: &Request<'_>, rest: &str) -> RedfishResponse {
+    let personality = core.personality;
+    let (parent, owner, id) = match personality.vendor {
+        _ if personality.logs_at_manager() => ("Managers", personality.manager, "Sel"),
+        "HPE" => ("Systems", personality.system, "IML"),
+        "Lenovo" => ("Systems", personality.system, "PlatformLog"),
+        "Supermicro" => ("Systems", personality.system, "Log1"),
+        _ => ("Systems", personality.system, "EventLog"),
     };
     let services = format!("{parent}/{owner}/LogServices");
     let path = format!("{}{ROOT}/{services}/{id}", request.prefix);
@@ -43,9 +43,9 @@ pub(super) fn answer(core: &mut Core, request: &Request<'_>, rest: &str) -> Answ
         Some("/Entries") => only_get(request, || entries(core, &format!("{path}/Entries"))),
         Some("/Actions/LogService.ClearLog") if request.method == Method::POST => {
             core.log.0.clear();
-            Answer::empty(204)
+            RedfishResponse::empty(204)
         }
-        _ => Answer::not_found(request.path),
+        _ => RedfishResponse::not_found(request.path),
     }
 }
 

@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 /// Parses the milliseconds after a key such as `takes_ms=` in a file.
-pub(crate) fn duration(file: &[u8], word: &str) -> Option<Duration> {
+pub(crate) fn duration(file: &[u8], key: &str) -> Option<Duration> {
     let text = String::from_utf8_lossy(file);
     let digits = text
-        .split_once(word)?
+        .split_once(key)?
         .1
         .split(|c: char| !c.is_ascii_digit())
         .next()?;

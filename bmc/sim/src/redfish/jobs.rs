@@ -7,7 +7,7 @@
 
 use super::ROOT;
 use super::firmware;
-use super::message::{Answer, Request};
+use super::message::{RedfishResponse, Request};
 use super::parts::collection;
 use super::raid::{Change, Raid};
 use super::resource::only_get;
@@ -20,10 +20,10 @@ use std::time::Duration;
 
 /// Duration of a task unless its file contains `takes_ms=`: long enough to kill a conductor
 /// meanwhile.
-const TAKES: Duration = Duration::from_secs(2);
+const DEFAULT_DURATION: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug)]
-enum Work {
+enum JobKind {
     Bios(String),
     Bmc(String),
     Nic(String),
@@ -31,7 +31,7 @@ enum Work {
     Invalid,
 }
 
-impl Work {
+impl JobKind {
     fn of_file(address: &str) -> Self {
         // The version is inserted into JSON without escaping.
         let is_plain = |c: char| c.is_ascii_alphanumeric() || ".-".contains(c);
@@ -73,7 +73,7 @@ enum State {
 
 #[derive(Clone, Debug)]
 struct Task {
-    work: Work,
+    work: JobKind,
     state: State,
     /// The machine's boot count when the task was last updated.
     starts: u32,
@@ -107,12 +107,12 @@ impl Task {
 
     /// Runs the task, or schedules it for the next boot, once its file is available.
     fn begin(&mut self, core: &mut Core, now: Mono, file: &[u8]) {
-        self.takes = firmware::duration(file, "takes_ms=").unwrap_or(TAKES);
+        self.takes = firmware::duration(file, "takes_ms=").unwrap_or(DEFAULT_DURATION);
         core.machine.settle(now);
         self.starts = core.machine.starts();
         let is_at_once = matches!(
             self.work,
-            Work::Bmc(_) | Work::Invalid | Work::Volume(Change::ClearForeign)
+            JobKind::Bmc(_) | JobKind::Invalid | JobKind::Volume(Change::ClearForeign)
         );
         if Raid::needs_restart(core) && !is_at_once {
             self.state = State::Scheduled;
@@ -147,22 +147,22 @@ impl Jobs {
             (State::Running { until, .. }, work) if now >= until => {
                 task.state = State::Completed;
                 match work {
-                    Work::Invalid => task.state = State::Failed("The image is not valid."),
-                    Work::Volume(change) => self.raid.apply(core, change, self.count),
-                    Work::Bios(version) if Raid::needs_restart(core) => {
+                    JobKind::Invalid => task.state = State::Failed("The image is not valid."),
+                    JobKind::Volume(change) => self.raid.apply(core, change, self.count),
+                    JobKind::Bios(version) if Raid::needs_restart(core) => {
                         self.bios = Some(version.clone())
                     }
-                    Work::Nic(version) if Raid::needs_restart(core) => {
+                    JobKind::Nic(version) if Raid::needs_restart(core) => {
                         self.nic = Some(version.clone())
                     }
-                    Work::Bios(_) | Work::Nic(_) => {}
-                    Work::Bmc(version) => (self.bmc, self.task) = (Some(version.clone()), None),
+                    JobKind::Bios(_) | JobKind::Nic(_) => {}
+                    JobKind::Bmc(version) => (self.bmc, self.task) = (Some(version.clone()), None),
                 }
             }
-            (State::Completed, Work::Bios(version)) if has_started => {
+            (State::Completed, JobKind::Bios(version)) if has_started => {
                 self.bios = Some(version.clone())
             }
-            (State::Completed, Work::Nic(version)) if has_started => {
+            (State::Completed, JobKind::Nic(version)) if has_started => {
                 self.nic = Some(version.clone())
             }
             _ => {}
@@ -193,9 +193,9 @@ impl Jobs {
         core: &mut Core,
         now: Mono,
         request: &Request<'_>,
-        work: Work,
+        work: JobKind,
         download: Option<&str>,
-    ) -> Answer {
+    ) -> RedfishResponse {
         let accepted = !self.task.as_ref().is_some_and(|task| {
             matches!(
                 task.state,
@@ -206,7 +206,7 @@ impl Jobs {
         core.activity
             .write(now, Event::JobReceived { job, accepted });
         if !accepted {
-            return Answer::complain(
+            return RedfishResponse::error(
                 400,
                 "Base.1.8.GeneralError",
                 "Another task is not finished.",
@@ -217,7 +217,7 @@ impl Jobs {
             work,
             state: State::Fetching,
             starts: core.machine.starts(),
-            takes: TAKES,
+            takes: DEFAULT_DURATION,
             payload: String::from_utf8_lossy(request.body).into_owned(),
         }));
         match download {
@@ -228,30 +228,30 @@ impl Jobs {
             "{}{ROOT}/TaskService/Tasks/{}",
             request.prefix, self.count
         ));
-        Answer {
+        RedfishResponse {
             location,
-            ..Answer::empty(202)
+            ..RedfishResponse::empty(202)
         }
     }
 
     /// Handles a request if the path `rest` is a RAID, network adapter, update or task resource.
-    pub(super) fn answer(
+    pub(super) fn handle(
         &mut self,
         core: &mut Core,
         now: Mono,
         request: &Request<'_>,
         rest: &str,
-    ) -> Option<Answer> {
+    ) -> Option<RedfishResponse> {
         if let Some(below) = Raid::below(core, rest) {
             return Some(match self.raid.change(core, request, below) {
-                Some(change) => self.start(core, now, request, Work::Volume(change), None),
+                Some(change) => self.start(core, now, request, JobKind::Volume(change), None),
                 None => {
                     if [Method::POST, Method::DELETE].contains(request.method) {
                         let (job, accepted) = (format!("{} {below}", request.method), false);
                         core.activity
                             .write(now, Event::JobReceived { job, accepted });
                     }
-                    self.raid.answer(core, request, below)
+                    self.raid.handle(core, request, below)
                 }
             });
         }
@@ -279,8 +279,8 @@ impl Jobs {
             "/UpdateService/update" if is_post && !fetches => {
                 return Some(
                     match firmware::uploaded(&String::from_utf8_lossy(request.body)) {
-                        Some(name) => self.start(core, now, request, Work::of_file(name), None),
-                        None => Answer::complain(
+                        Some(name) => self.start(core, now, request, JobKind::of_file(name), None),
+                        None => RedfishResponse::error(
                             400,
                             "Base.1.8.GeneralError",
                             "The form or its Targets are not valid.",
@@ -291,7 +291,13 @@ impl Jobs {
             "/UpdateService/Actions/UpdateService.SimpleUpdate" if is_post && fetches => {
                 let body: Value = serde_json::from_slice(request.body).unwrap_or_default();
                 let address = body["ImageURI"].as_str().unwrap_or_default();
-                return Some(self.start(core, now, request, Work::of_file(address), Some(address)));
+                return Some(self.start(
+                    core,
+                    now,
+                    request,
+                    JobKind::of_file(address),
+                    Some(address),
+                ));
             }
             "/TaskService" => json!({
                 "@odata.id": here(), "@odata.type": "#TaskService.v1_1_0.TaskService", "Id": "TaskService", "Name": "Task Service",
@@ -317,10 +323,10 @@ impl Jobs {
                         "IDRAC.2.8.RED006",
                         "Unable to download Update Package.",
                     ),
-                    State::NotFetched(why) => (
+                    State::NotFetched(reason) => (
                         "Exception",
                         "Base.1.8.CouldNotEstablishConnection",
-                        why.as_str(),
+                        reason.as_str(),
                     ),
                     State::Scheduled => ("Starting", "IDRAC.2.8.JCP001", "The task is scheduled."),
                     State::Running { .. } => (
@@ -333,7 +339,7 @@ impl Jobs {
                         "TaskEvent.1.0.TaskCompletedOK",
                         "The task has completed.",
                     ),
-                    State::Failed(why) => ("Exception", "TaskEvent.1.0.TaskAborted", *why),
+                    State::Failed(reason) => ("Exception", "TaskEvent.1.0.TaskAborted", *reason),
                 };
                 json!({
                     "@odata.id": here(), "@odata.type": "#Task.v1_4_3.Task", "Id": id, "Name": "Task", "TaskState": state,

@@ -1,8 +1,8 @@
 //! The virtual drives of a simulated BMC. Only one medium is inserted at a time.
 
 use super::ROOT;
-use super::habits::Drive;
-use super::message::{Answer, Request};
+use super::message::{RedfishResponse, Request};
+use super::quirks::Drive;
 use super::resource::only_get;
 use crate::activity::Event;
 use crate::core::Core;
@@ -27,11 +27,11 @@ struct Change {
 }
 
 /// Returns the error for a missing action parameter (DSP0268, Base registry).
-pub(super) fn missing(parameter: &str) -> Answer {
+pub(super) fn missing(parameter: &str) -> RedfishResponse {
     let text = format!(
         "The action VirtualMedia.InsertMedia requires the parameter {parameter} to be present in the request body."
     );
-    Answer::complain(400, "Base.1.12.ActionParameterMissing", &text)
+    RedfishResponse::error(400, "Base.1.12.ActionParameterMissing", &text)
 }
 
 impl Media {
@@ -48,17 +48,17 @@ impl Media {
     }
 
     /// Handles `Managers/{id}/VirtualMedia` and its subresources.
-    pub(super) fn answer(
+    pub(super) fn handle(
         &mut self,
         core: &mut Core,
         now: Mono,
         request: &Request<'_>,
         below: [Option<&str>; 3],
-    ) -> Answer {
-        let (person, drives) = (core.personality, core.personality.habits.drives);
+    ) -> RedfishResponse {
+        let (personality, drives) = (core.personality, core.personality.quirks.drives);
         let base = format!(
             "{}{ROOT}/Managers/{}/VirtualMedia",
-            request.prefix, person.manager
+            request.prefix, personality.manager
         );
         let [id, actions, action] = below;
         let Some(id) = id else {
@@ -75,21 +75,21 @@ impl Media {
             });
         };
         let Some(drive) = drives.iter().find(|drive| drive.id == id) else {
-            return Answer::not_found(request.path);
+            return RedfishResponse::not_found(request.path);
         };
         match (actions, action) {
             (None, _) => only_get(request, || self.show(drive, &base, now)),
             (Some("Actions"), Some(_)) if request.method != Method::POST || !drive.has_actions => {
-                Answer::method_not_allowed("GET, HEAD")
+                RedfishResponse::method_not_allowed("GET, HEAD")
             }
             (Some("Actions"), Some("VirtualMedia.EjectMedia")) => {
                 self.change(core, now, drive, None);
-                Answer::empty(204)
+                RedfishResponse::empty(204)
             }
             (Some("Actions"), Some("VirtualMedia.InsertMedia")) => {
                 self.insert(core, now, drive, request.body)
             }
-            _nowhere => Answer::not_found(request.path),
+            _nowhere => RedfishResponse::not_found(request.path),
         }
     }
 
@@ -115,22 +115,28 @@ impl Media {
         shown
     }
 
-    fn insert(&mut self, core: &mut Core, now: Mono, drive: &Drive, body: &[u8]) -> Answer {
+    fn insert(
+        &mut self,
+        core: &mut Core,
+        now: Mono,
+        drive: &Drive,
+        body: &[u8],
+    ) -> RedfishResponse {
         let body: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
         let Some(image) = body.get("Image").and_then(Value::as_str) else {
             return missing("Image");
         };
         if let Some(refusal) = drive.refusal {
-            return Answer::vendor(refusal);
+            return RedfishResponse::vendor(refusal);
         }
-        let needs = core.personality.habits.image_needs.iter();
+        let needs = core.personality.quirks.image_needs.iter();
         if let Some(parameter) = needs.copied().find(|one| body.get(one).is_none()) {
             return missing(parameter);
         }
         let last = self.last.as_ref();
         if last.is_some_and(|change| change.image.is_none() && change.done > now) {
             // Dell's BMC returns this error while it ejects (Ironic, story 2008504).
-            return Answer::complain(
+            return RedfishResponse::error(
                 500,
                 "Base.1.8.InternalError",
                 "The request failed due to an internal service error. The service is still operational.",
@@ -138,7 +144,7 @@ impl Media {
         }
         let is_late = core.faults.media_delay().is_some();
         self.change(core, now, drive, Some(image));
-        Answer::empty(if is_late { 202 } else { 204 })
+        RedfishResponse::empty(if is_late { 202 } else { 204 })
     }
 
     fn change(&mut self, core: &mut Core, now: Mono, drive: &Drive, image: Option<&str>) {

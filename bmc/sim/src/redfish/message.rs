@@ -1,7 +1,7 @@
 //! Redfish requests and responses without sockets, and the JSON bodies that several resources
 //! share.
 
-use super::habits::Complaint;
+use super::quirks::VendorErrorResponse;
 use hyper::Method;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -32,7 +32,7 @@ pub struct Request<'a> {
 
 /// An HTTP response of a simulated Redfish service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Answer {
+pub struct RedfishResponse {
     /// The status.
     pub status: u16,
     /// JSON, or nothing.
@@ -49,7 +49,7 @@ pub struct Answer {
     pub allow: Option<&'static str>,
 }
 
-impl Answer {
+impl RedfishResponse {
     /// 200 with this body.
     pub(super) fn ok(body: Vec<u8>) -> Self {
         Self {
@@ -71,7 +71,7 @@ impl Answer {
     pub(super) fn method_not_allowed(allow: &'static str) -> Self {
         Self {
             allow: Some(allow),
-            ..Self::complain(
+            ..Self::error(
                 405,
                 "Base.1.8.OperationNotAllowed",
                 "The HTTP method is not allowed on this resource.",
@@ -81,7 +81,7 @@ impl Answer {
 
     /// 404.
     pub(super) fn not_found(path: &str) -> Self {
-        Self::complain(
+        Self::error(
             404,
             "Base.1.8.ResourceMissingAtURI",
             &format!("The resource at the URI {path} was not found."),
@@ -89,7 +89,7 @@ impl Answer {
     }
 
     /// A Redfish error (DSP0266 "Error responses").
-    pub(super) fn complain(status: u16, id: &str, text: &str) -> Self {
+    pub(super) fn error(status: u16, id: &str, text: &str) -> Self {
         let body = json!({"error": {
             "code": "Base.1.8.GeneralError",
             "message": "A general error has occurred. See ExtendedInfo for more information.",
@@ -109,14 +109,14 @@ impl Answer {
     /// 400: the body is not a JSON object.
     pub(super) fn malformed() -> Self {
         let text = "The request body was not a JSON object.";
-        Self::complain(400, "Base.1.8.MalformedJSON", text)
+        Self::error(400, "Base.1.8.MalformedJSON", text)
     }
 
     /// 400: the resource has no such property.
     pub(super) fn unknown_property(name: &str) -> Self {
         let text =
             format!("The property {name} is not in the list of valid properties for the resource.");
-        Self::complain(400, "Base.1.8.PropertyUnknown", &text)
+        Self::error(400, "Base.1.8.PropertyUnknown", &text)
     }
 
     /// 400: the property cannot have this value.
@@ -124,23 +124,23 @@ impl Answer {
         let text = format!(
             "The value {value} for the property {name} is not in the list of acceptable values."
         );
-        Self::complain(400, "Base.1.8.PropertyValueNotInList", &text)
+        Self::error(400, "Base.1.8.PropertyValueNotInList", &text)
     }
 
     /// 412: the resource has changed since it was read.
     pub(super) fn outdated() -> Self {
         let text = "The ETag supplied did not match the ETag required to change this resource.";
-        Self::complain(412, "Base.1.8.PreconditionFailed", text)
+        Self::error(412, "Base.1.8.PreconditionFailed", text)
     }
 
     /// A vendor's error.
-    pub(super) fn vendor(complaint: Complaint) -> Self {
-        Self::complain(complaint.status, complaint.id, complaint.text)
+    pub(super) fn vendor(error: VendorErrorResponse) -> Self {
+        Self::error(error.status, error.id, error.text)
     }
 }
 
-impl From<Complaint> for Answer {
-    fn from(complaint: Complaint) -> Self {
-        Self::vendor(complaint)
+impl From<VendorErrorResponse> for RedfishResponse {
+    fn from(error: VendorErrorResponse) -> Self {
+        Self::vendor(error)
     }
 }

@@ -10,14 +10,13 @@ mod attributes;
 mod bios;
 pub mod boot;
 mod event_log;
-pub mod extras;
 pub(crate) mod firmware;
-pub mod habits;
 mod jobs;
 pub mod media;
 pub mod message;
 pub mod parts;
 pub mod personality;
+pub mod quirks;
 mod raid;
 pub mod recorded;
 mod registry;
@@ -25,6 +24,7 @@ mod resets;
 mod resource;
 mod sensors;
 pub mod session;
+pub mod subscriptions;
 mod system;
 #[cfg(test)]
 mod tests;
@@ -40,17 +40,17 @@ use base64::prelude::BASE64_STANDARD;
 use baton_model::env::Mono;
 use bios::Bios;
 use boot::Boot;
-use extras::Extras;
-use habits::MediaBoot;
 use hyper::Method;
 use media::Media;
-use message::{Answer, Request};
+use message::{RedfishResponse, Request};
+use quirks::MediaBoot;
 use recorded::Recorded;
 use resource::{collection, manager, only_get, service_root, session_body, session_path, versions};
 use serde_json::{Value, json};
 use session::Sessions;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use subscriptions::EventSubscriptions;
 use system::reset;
 
 /// The service root.
@@ -61,7 +61,7 @@ const SESSIONS: &str = "/SessionService/Sessions";
 
 /// The Redfish service of one BMC.
 #[derive(Clone, Debug, Default)]
-pub struct RedfishFace {
+pub struct RedfishService {
     /// Open sessions.
     pub sessions: Sessions,
     /// Boot override.
@@ -74,7 +74,7 @@ pub struct RedfishFace {
     /// The secure boot keys were deleted.
     has_no_keys: bool,
     /// Event subscriptions.
-    pub extras: Extras,
+    pub subscriptions: EventSubscriptions,
     /// The content of the virtual drives.
     pub media: Media,
     /// The first boot device in Dell's manager attributes.
@@ -103,24 +103,29 @@ impl From<Caller> for Origin {
     }
 }
 
-impl RedfishFace {
+impl RedfishService {
     /// Handles one request.
-    pub fn answer(&mut self, core: &mut Core, now: Mono, request: &Request<'_>) -> Answer {
-        let person = core.personality;
-        let habits = &person.habits;
-        let answer = match vendor_responses::redirect(habits, request) {
+    pub fn handle(&mut self, core: &mut Core, now: Mono, request: &Request<'_>) -> RedfishResponse {
+        let personality = core.personality;
+        let quirks = &personality.quirks;
+        let response = match vendor_responses::redirect(quirks, request) {
             Some(elsewhere) => elsewhere,
-            None => self.plain_answer(core, now, request),
+            None => self.standard_response(core, now, request),
         };
-        vendor_responses::dress(habits, answer)
+        vendor_responses::apply_quirks(quirks, response)
     }
 
-    fn plain_answer(&mut self, core: &mut Core, now: Mono, request: &Request<'_>) -> Answer {
+    fn standard_response(
+        &mut self,
+        core: &mut Core,
+        now: Mono,
+        request: &Request<'_>,
+    ) -> RedfishResponse {
         core.counters.sessions_expired += self.sessions.expire(now, core.limits.redfish_idle);
         if let Some(retry_after_s) = core.faults.busy() {
-            return Answer {
+            return RedfishResponse {
                 retry_after_s,
-                ..Answer::vendor(core.personality.busy)
+                ..RedfishResponse::vendor(core.personality.busy)
             };
         }
         let path = request.path.trim_end_matches('/');
@@ -128,7 +133,7 @@ impl RedfishFace {
             "/redfish" => return versions(request),
             _below => match path.strip_prefix(ROOT) {
                 Some(rest) => rest,
-                None => return Answer::not_found(path),
+                None => return RedfishResponse::not_found(path),
             },
         };
         let opens_sessions = match &self.recorded {
@@ -144,10 +149,10 @@ impl RedfishFace {
         }
         let caller = match self.caller(core, now, request) {
             Ok(caller) => caller,
-            Err(answer) => return *answer,
+            Err(response) => return *response,
         };
-        if request.method == Method::GET && core.stumbles() {
-            return Answer::complain(
+        if request.method == Method::GET && core.fails_request() {
+            return RedfishResponse::error(
                 500,
                 "Base.1.8.InternalError",
                 "The request failed due to an internal service error. The service is still operational.",
@@ -155,11 +160,11 @@ impl RedfishFace {
         }
         match (&mut self.recorded, rest.strip_prefix(SESSIONS)) {
             (Some(_), Some(id)) if id.len() > 1 => self.session(core, request, &id[1..]),
-            (Some(recorded), _) => recorded.answer(core, now, request, caller),
+            (Some(recorded), _) => recorded.handle(core, now, request, caller),
             (None, _) => {
                 self.jobs.settle(core, now);
-                let answer = self.jobs.answer(core, now, request, rest);
-                answer.unwrap_or_else(|| self.resource(core, now, request, rest, caller))
+                let response = self.jobs.handle(core, now, request, rest);
+                response.unwrap_or_else(|| self.resource(core, now, request, rest, caller))
             }
         }
     }
@@ -171,102 +176,108 @@ impl RedfishFace {
         request: &Request<'_>,
         rest: &str,
         caller: Caller,
-    ) -> Answer {
-        let person = core.personality;
+    ) -> RedfishResponse {
+        let personality = core.personality;
         let prefix = request.prefix;
         let mut parts = rest.split('/').skip(1);
-        let place = (parts.next().unwrap_or(""), parts.next(), parts.next());
+        let segments = (parts.next().unwrap_or(""), parts.next(), parts.next());
         let action = (parts.next(), parts.next());
         let last = parts.next();
-        let settings = person.habits.boot_settings.map(|settings| settings.id);
-        match (place, action) {
-            (("Systems", Some(id), None), (None, None)) if id == person.system => {
+        let settings = personality.quirks.boot_settings.map(|settings| settings.id);
+        match (segments, action) {
+            (("Systems", Some(id), None), (None, None)) if id == personality.system => {
                 self.system(core, now, request, false)
             }
             (("Systems", Some(id), below @ Some(_)), (None, None))
-                if id == person.system && below == settings =>
+                if id == personality.system && below == settings =>
             {
                 self.system(core, now, request, true)
             }
             (("Systems", Some(id), Some("Bios" | "SecureBoot")), _)
-                if id == person.system && person.habits.unlicensed.is_some() =>
+                if id == personality.system && personality.quirks.unlicensed.is_some() =>
             {
-                person
-                    .habits
+                personality
+                    .quirks
                     .unlicensed
-                    .map_or_else(Answer::default, Answer::from)
+                    .map_or_else(RedfishResponse::default, RedfishResponse::from)
             }
-            (("Systems", Some(id), Some("Bios")), below) if id == person.system => {
+            (("Systems", Some(id), Some("Bios")), below) if id == personality.system => {
                 core.machine.settle(now);
-                self.bios.answer(core, request, self.boot.mode, below)
+                self.bios.handle(core, request, self.boot.mode, below)
             }
             (("Systems", Some(id), Some(place)), (one, two))
-                if id == person.system && parts::COLLECTIONS.contains(&place) =>
+                if id == personality.system && parts::COLLECTIONS.contains(&place) =>
             {
-                parts::answer(core, request, place, (one, two, last))
+                parts::handle(core, request, place, (one, two, last))
             }
-            ((_, _, Some("LogServices")), _) => event_log::answer(core, request, rest),
+            ((_, _, Some("LogServices")), _) => event_log::handle(core, request, rest),
             (("Registries", file, language), (None, None)) => {
-                registry::answer(request, (file, language))
+                registry::handle(request, (file, language))
             }
-            (("EventService", one, two), (None, None)) => self.extras.events(request, (one, two)),
-            (("Managers", Some(id), Some("VirtualMedia")), (one, two)) if id == person.manager => {
-                self.media.answer(core, now, request, [one, two, last])
+            (("EventService", one, two), (None, None)) => {
+                self.subscriptions.events(request, (one, two))
+            }
+            (("Managers", Some(id), Some("VirtualMedia")), (one, two))
+                if id == personality.manager =>
+            {
+                self.media.handle(core, now, request, [one, two, last])
             }
             (("Managers", Some(id), Some("Oem")), (Some("Dell"), Some("DellAttributes")))
-                if id == person.manager
+                if id == personality.manager
                     && last == Some(id)
-                    && person.habits.media_boot == MediaBoot::Attribute =>
+                    && personality.quirks.media_boot == MediaBoot::Attribute =>
             {
-                let answer = self.first_device.answer(core, request);
+                let response = self.first_device.handle(core, request);
                 if self.first_device.is_virtual {
                     // The attribute and the override set the same first boot device in the
                     // firmware.
                     (self.boot.target, self.boot.enabled) = ("None", "Disabled");
                 }
-                answer
+                response
             }
-            (("Systems", Some(id), Some("SecureBoot")), (None, None)) if id == person.system => {
+            (("Systems", Some(id), Some("SecureBoot")), (None, None))
+                if id == personality.system =>
+            {
                 self.secure_boot(core, request)
             }
             (("Systems", Some(id), Some("Actions")), (Some("ComputerSystem.Reset"), None))
-                if id == person.system =>
+                if id == personality.system =>
             {
                 reset(core, now, request, caller, |word| {
-                    person.resets.contains(&word)
+                    personality.resets.contains(&word)
                 })
             }
             (
                 ("Systems", Some(id), Some("SecureBoot")),
                 (Some("Actions"), Some("SecureBoot.ResetKeys")),
-            ) if id == person.system => self.reset_part(core, request, "ResetKeysType"),
+            ) if id == personality.system => self.reset_part(core, request, "ResetKeysType"),
             (("Managers", Some(id), Some("Actions")), (Some("Manager.Reset"), None))
-                if id == person.manager =>
+                if id == personality.manager =>
             {
                 self.reset_part(core, request, "ResetType")
             }
             (("Systems", None, None), _) => only_get(request, || {
-                collection(prefix, "ComputerSystem", "Systems", person.system)
+                collection(prefix, "ComputerSystem", "Systems", personality.system)
             }),
             (("Managers", Some(id), Some("NetworkProtocol")), (None, None))
-                if id == person.manager =>
+                if id == personality.manager =>
             {
                 only_get(request, || resource::protocols(core, prefix))
             }
             (("Managers", None, None), _) => only_get(request, || {
-                collection(prefix, "Manager", "Managers", person.manager)
+                collection(prefix, "Manager", "Managers", personality.manager)
             }),
             (("Chassis", None, None), _) => only_get(request, || {
-                collection(prefix, "Chassis", "Chassis", person.chassis)
+                collection(prefix, "Chassis", "Chassis", personality.chassis)
             }),
-            (("Managers", Some(id), None), (None, None)) if id == person.manager => {
+            (("Managers", Some(id), None), (None, None)) if id == personality.manager => {
                 only_get(request, || manager(core, prefix, self.jobs.bmc.as_deref()))
             }
-            (("Chassis", Some(id), None), (None, None)) if id == person.chassis => {
+            (("Chassis", Some(id), None), (None, None)) if id == personality.chassis => {
                 self.chassis(core, now, request)
             }
             (("Chassis", Some(id), Some(name @ ("Thermal" | "Power"))), (None, None))
-                if id == person.chassis =>
+                if id == personality.chassis =>
             {
                 only_get(request, || sensors::resource(core, now, prefix, name))
             }
@@ -298,16 +309,16 @@ impl RedfishFace {
             (("SessionService", Some("Sessions"), Some(id)), (None, None)) => {
                 self.session(core, request, id)
             }
-            _nowhere => Answer::not_found(request.path),
+            _nowhere => RedfishResponse::not_found(request.path),
         }
     }
 
-    fn session(&mut self, core: &mut Core, request: &Request<'_>, id: &str) -> Answer {
+    fn session(&mut self, core: &mut Core, request: &Request<'_>, id: &str) -> RedfishResponse {
         let Some(session) = self.sessions.find(id) else {
-            return Answer::not_found(request.path);
+            return RedfishResponse::not_found(request.path);
         };
         match *request.method {
-            Method::GET | Method::HEAD => Answer::ok(
+            Method::GET | Method::HEAD => RedfishResponse::ok(
                 session_body(request.prefix, session.id, &session.user)
                     .to_string()
                     .into_bytes(),
@@ -315,19 +326,19 @@ impl RedfishFace {
             Method::DELETE => {
                 self.sessions.close(id);
                 core.counters.sessions_closed += 1;
-                Answer::empty(204)
+                RedfishResponse::empty(204)
             }
-            _ => Answer::method_not_allowed("GET, HEAD, DELETE"),
+            _ => RedfishResponse::method_not_allowed("GET, HEAD, DELETE"),
         }
     }
 
     // --- Login ----------------------------------------------------------------------------------
 
-    fn login(&mut self, core: &mut Core, now: Mono, request: &Request<'_>) -> Answer {
+    fn login(&mut self, core: &mut Core, now: Mono, request: &Request<'_>) -> RedfishResponse {
         let body: Value = serde_json::from_slice(request.body).unwrap_or(Value::Null);
         let field = |name| body.get(name).and_then(Value::as_str);
         let (Some(name), Some(password)) = (field("UserName"), field("Password")) else {
-            return Answer::complain(
+            return RedfishResponse::error(
                 400,
                 "Base.1.8.PropertyMissing",
                 "The properties UserName and Password are required strings.",
@@ -344,19 +355,19 @@ impl RedfishFace {
             || self.sessions.len() >= usize::from(core.limits.redfish_sessions_max);
         if full {
             core.counters.sessions_refused += 1;
-            return Answer::vendor(core.personality.session_full);
+            return RedfishResponse::vendor(core.personality.session_full);
         }
         core.good_login();
-        let id = core.draw.nonzero_u32();
-        let token = core.draw.bytes16();
+        let id = core.rng.nonzero_u32();
+        let token = core.rng.bytes16();
         let body = session_body(request.prefix, id, &user);
         let token = self.sessions.open(now, id, token, user);
-        Answer {
+        RedfishResponse {
             status: 201,
             body: body.to_string().into_bytes(),
             location: Some(session_path(request.prefix, id)),
             token: Some(token),
-            ..Answer::default()
+            ..RedfishResponse::default()
         }
     }
 
@@ -365,7 +376,7 @@ impl RedfishFace {
         core: &mut Core,
         now: Mono,
         request: &Request<'_>,
-    ) -> Result<Caller, Box<Answer>> {
+    ) -> Result<Caller, Box<RedfishResponse>> {
         let remote = request.remote;
         if let Some(token) = request.token {
             return match self.sessions.touch(now, token) {
@@ -374,7 +385,7 @@ impl RedfishFace {
                     session: Some(session.id),
                     remote,
                 }),
-                None => Err(Box::new(Answer::complain(
+                None => Err(Box::new(RedfishResponse::error(
                     401,
                     "Base.1.8.NoValidSession",
                     "There is no valid session established with the implementation.",
@@ -418,16 +429,16 @@ fn basic(core: &Core, authorization: &str) -> Option<Arc<str>> {
     check(core, name, password)
 }
 
-fn unauthorized() -> Answer {
-    Answer::complain(
+fn unauthorized() -> RedfishResponse {
+    RedfishResponse::error(
         401,
         "Base.1.8.ResourceAtUriUnauthorized",
         "While accessing the resource, the service received an authorization error: invalid username or password.",
     )
 }
 
-fn locked() -> Answer {
-    Answer::complain(
+fn locked() -> RedfishResponse {
+    RedfishResponse::error(
         401,
         "Base.1.8.ResourceAtUriUnauthorized",
         "While accessing the resource, the service received an authorization error: the account is locked after too many failed logins.",

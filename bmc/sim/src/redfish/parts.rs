@@ -2,7 +2,7 @@
 //! only in serial numbers and MAC addresses.
 
 use super::ROOT;
-use super::message::{Answer, Request};
+use super::message::{RedfishResponse, Request};
 use super::resource::only_get;
 use crate::core::Core;
 use crate::fault::Part;
@@ -25,12 +25,12 @@ pub fn mac(machine: u32, interface: u32) -> String {
 pub(super) const COLLECTIONS: [&str; 3] = ["Processors", "EthernetInterfaces", "Storage"];
 
 /// Handles a hardware collection below `Systems/{id}`, one of its members, or a drive.
-pub(super) fn answer(
+pub(super) fn handle(
     core: &Core,
     request: &Request<'_>,
     place: &str,
     below: (Option<&str>, Option<&str>, Option<&str>),
-) -> Answer {
+) -> RedfishResponse {
     let base = format!(
         "{}{ROOT}/Systems/{}/{place}",
         request.prefix, core.personality.system
@@ -71,7 +71,7 @@ pub(super) fn answer(
     };
     match body {
         Some(body) => only_get(request, || body),
-        None => Answer::not_found(request.path),
+        None => RedfishResponse::not_found(request.path),
     }
 }
 

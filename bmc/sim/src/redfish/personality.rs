@@ -6,7 +6,7 @@ mod models;
 
 pub use models::{AMI, CISCO, HUAWEI, IDRAC9_5, IDRAC10, ILO6, SUPERMICRO_UNLICENSED};
 
-use super::habits::{Complaint, Habits, MediaBoot, STANDARD};
+use super::quirks::{MediaBoot, RedfishQuirks, STANDARD, VendorErrorResponse};
 
 /// The properties and behaviour of one vendor's firmware.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,15 +36,15 @@ pub struct Personality {
     /// Whether ETags are weak (`W/"..."`).
     pub etag_weak: bool,
     /// The error for a reset to the current power state; `None` if such a reset succeeds.
-    pub already: Option<Complaint>,
+    pub already: Option<VendorErrorResponse>,
     /// The error for a reset that requires the machine to be on.
-    pub needs_power: Complaint,
+    pub needs_power: VendorErrorResponse,
     /// The error for a login when all sessions are in use.
-    pub session_full: Complaint,
+    pub session_full: VendorErrorResponse,
     /// The error for any request while the BMC is busy.
-    pub busy: Complaint,
+    pub busy: VendorErrorResponse,
     /// The deviations from the standard.
-    pub habits: Habits,
+    pub quirks: RedfishQuirks,
 }
 
 impl Personality {
@@ -77,22 +77,22 @@ pub const GENERIC: Personality = Personality {
     ],
     etag_weak: false,
     already: None,
-    needs_power: Complaint {
+    needs_power: VendorErrorResponse {
         status: 409,
         id: "Base.1.8.ResourceInUse",
         text: "The machine is powered off.",
     },
-    session_full: Complaint {
+    session_full: VendorErrorResponse {
         status: 503,
         id: "Base.1.8.SessionLimitExceeded",
         text: "The session establishment failed due to the number of simultaneous sessions exceeding the limit of the implementation.",
     },
-    busy: Complaint {
+    busy: VendorErrorResponse {
         status: 503,
         id: "Base.1.8.ServiceTemporarilyUnavailable",
         text: "The service is temporarily unavailable.",
     },
-    habits: STANDARD,
+    quirks: STANDARD,
 };
 
 /// Dell iDRAC. `PSU501` with 409: dell/dellemc-openmanage-ansible-modules#132; `RAC0218` with 503:
@@ -119,28 +119,28 @@ pub const IDRAC: Personality = Personality {
         "PowerCycle",
     ],
     etag_weak: true,
-    already: Some(Complaint {
+    already: Some(VendorErrorResponse {
         status: 409,
         id: "IDRAC.2.8.PSU501",
         text: "Server is already in the requested power state.",
     }),
-    needs_power: Complaint {
+    needs_power: VendorErrorResponse {
         status: 409,
         id: "IDRAC.2.8.PSU502",
         text: "Server is already powered OFF.",
     },
-    session_full: Complaint {
+    session_full: VendorErrorResponse {
         status: 503,
         id: "IDRAC.2.8.RAC0218",
         text: "The maximum number of user sessions is reached.",
     },
-    busy: Complaint {
+    busy: VendorErrorResponse {
         status: 503,
         id: "IDRAC.2.8.SYS518",
         text: "iDRAC is not ready to take the request.",
     },
     // Sushy release note fix-extended-info-error-handling.
-    habits: Habits {
+    quirks: RedfishQuirks {
         one_message: true,
         ..STANDARD
     },
@@ -168,27 +168,27 @@ pub const ILO: Personality = Personality {
         "GracefulRestart",
     ],
     etag_weak: true,
-    already: Some(Complaint {
+    already: Some(VendorErrorResponse {
         status: 400,
         id: "iLO.2.14.InvalidOperationForSystemState",
         text: "The operation was not successful due to the current power state.",
     }),
-    needs_power: Complaint {
+    needs_power: VendorErrorResponse {
         status: 400,
         id: "iLO.2.14.InvalidOperationForSystemState",
         text: "The operation was not successful due to the current power state: Power is off.",
     },
-    session_full: Complaint {
+    session_full: VendorErrorResponse {
         status: 400,
         id: "iLO.2.14.CreateLimitReachedForResource",
         text: "No more resources can be created. The resource limit has been reached.",
     },
-    busy: Complaint {
+    busy: VendorErrorResponse {
         status: 503,
         id: "iLO.2.14.ServiceTemporarilyUnavailable",
         text: "The service is temporarily unavailable.",
     },
-    habits: STANDARD,
+    quirks: STANDARD,
 };
 
 /// Supermicro X11 and later: accepts a reset to the current power state. Virtual media is a USB
@@ -211,7 +211,7 @@ pub const SUPERMICRO: Personality = Personality {
         "Nmi",
         "ForceOn",
     ],
-    habits: Habits {
+    quirks: RedfishQuirks {
         boot_targets: &["None", "Pxe", "Hdd", "Cd", "UsbCd", "BiosSetup", "UefiHttp"],
         media_boot: MediaBoot::Target("UsbCd"),
         mode_default: Some("Legacy"),

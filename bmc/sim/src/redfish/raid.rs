@@ -1,7 +1,7 @@
 //! The RAID controller of a simulated machine: `Storage/2`, with six disks.
 
 use super::ROOT;
-use super::message::{Answer, Request};
+use super::message::{RedfishResponse, Request};
 use super::parts::collection;
 use super::resource::only_get;
 use crate::core::Core;
@@ -87,17 +87,17 @@ impl Raid {
         {
             free.retain(|drive| !used.contains(drive));
         }
-        let room = DRIVE_BYTES
+        let capacity = DRIVE_BYTES
             * match (body["RAIDType"].as_str()?, wanted.len() as u64) {
                 ("RAID0", count @ 1..) => count,
                 ("None", 1) | ("RAID1", 2) => 1,
                 ("RAID5", count @ 3..) => count - 1,
                 _ => return None,
             };
-        let bytes = body["CapacityBytes"].as_u64().unwrap_or(room);
+        let bytes = body["CapacityBytes"].as_u64().unwrap_or(capacity);
         let is_possible = request.method == Method::POST
             && below == "/Volumes"
-            && bytes <= room
+            && bytes <= capacity
             && wanted.iter().all(|drive| free.contains(drive))
             && (body["@Redfish.OperationApplyTime"] == "OnReset") == Self::needs_restart(core);
         is_possible.then(|| Change::Create(json!({
@@ -107,7 +107,12 @@ impl Raid {
     }
 
     /// Handles reads, and requests for invalid changes.
-    pub(super) fn answer(&self, core: &Core, request: &Request<'_>, below: &str) -> Answer {
+    pub(super) fn handle(
+        &self,
+        core: &Core,
+        request: &Request<'_>,
+        below: &str,
+    ) -> RedfishResponse {
         let here = base(core, request) + below;
         let drive = below
             .strip_prefix("/Drives/")
@@ -125,7 +130,7 @@ impl Raid {
                 "Actions": {"#DellRaidService.ClearForeignConfig": {"target": format!("{here}/ClearForeignConfig")}},
             }),
             ("/Volumes", ..) if request.method == Method::POST => {
-                return Answer::complain(
+                return RedfishResponse::error(
                     400,
                     "Base.1.8.GeneralError",
                     "The controller cannot create this volume.",
@@ -150,7 +155,7 @@ impl Raid {
                 volume["Identifiers"] = json!([{"DurableNameFormat": "NAA", "DurableName": format!("6{:023X}{id:08X}", core.number)}]);
                 volume
             }
-            _ => return Answer::not_found(request.path),
+            _ => return RedfishResponse::not_found(request.path),
         };
         if drive.is_some() && core.faults.has(FaultKind::ForeignDisks) {
             body["Oem"] = json!({"Dell": {"DellPhysicalDisk": {"RaidStatus": "Foreign"}}});

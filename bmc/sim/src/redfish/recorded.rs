@@ -2,7 +2,7 @@
 //! standard specifies: power, boot override, settings for the next boot, BIOS and virtual drives.
 //! Details that the standard leaves open, such as error messages, come from the personality.
 
-use super::message::{Answer, Request};
+use super::message::{RedfishResponse, Request};
 use super::resource::power_state;
 use super::system::reset;
 use super::tree::{Tree, body, key, link};
@@ -114,26 +114,26 @@ impl Recorded {
     }
 
     /// Returns the service root, which needs no authentication.
-    pub(super) fn root(&self) -> Answer {
-        Answer::ok(self.get(ROOT).map(body).unwrap_or_default())
+    pub(super) fn root(&self) -> RedfishResponse {
+        RedfishResponse::ok(self.get(ROOT).map(body).unwrap_or_default())
     }
 
     /// Handles an authenticated request.
-    pub(super) fn answer(
+    pub(super) fn handle(
         &mut self,
         core: &mut Core,
         now: Mono,
         request: &Request<'_>,
         caller: Caller,
-    ) -> Answer {
+    ) -> RedfishResponse {
         core.machine.settle(now);
         self.settle(core);
         if let Some((place, action)) = request.path.split_once("/Actions/") {
             let Some(resource) = self.get(place) else {
-                return Answer::not_found(request.path);
+                return RedfishResponse::not_found(request.path);
             };
             if request.method != Method::POST {
-                return Answer::method_not_allowed("POST");
+                return RedfishResponse::method_not_allowed("POST");
             }
             return match key(action) {
                 "ComputerSystem.Reset" => {
@@ -148,9 +148,9 @@ impl Recorded {
                         drive.insert("Image".into(), Value::Null);
                         drive.insert("Inserted".into(), json!(false));
                     });
-                    Answer::empty(204)
+                    RedfishResponse::empty(204)
                 }
-                _other => Answer::complain(
+                _other => RedfishResponse::error(
                     501,
                     "Base.1.8.ActionNotSupported",
                     "The simulator does not know what this action does.",
@@ -158,16 +158,16 @@ impl Recorded {
             };
         }
         let Some(resource) = self.get(request.path) else {
-            return Answer::not_found(request.path);
+            return RedfishResponse::not_found(request.path);
         };
         match *request.method {
             Method::GET | Method::HEAD => self.show(core, now, request.path, resource),
             Method::PATCH => self.patch(core, request),
-            _ => Answer::method_not_allowed("GET, HEAD, PATCH"),
+            _ => RedfishResponse::method_not_allowed("GET, HEAD, PATCH"),
         }
     }
 
-    fn show(&self, core: &mut Core, now: Mono, path: &str, resource: &Value) -> Answer {
+    fn show(&self, core: &mut Core, now: Mono, path: &str, resource: &Value) -> RedfishResponse {
         let etag = resource["@odata.etag"].as_str().map(str::to_owned);
         let body = if self.is_system(path) {
             let mut system = resource.clone();
@@ -176,9 +176,9 @@ impl Recorded {
         } else {
             body(resource)
         };
-        Answer {
+        RedfishResponse {
             etag,
-            ..Answer::ok(body)
+            ..RedfishResponse::ok(body)
         }
     }
 
@@ -207,9 +207,9 @@ impl Recorded {
         Some(list.filter_map(Value::as_str).collect())
     }
 
-    fn insert(&mut self, core: &Core, drive: &str, body: &[u8]) -> Answer {
+    fn insert(&mut self, core: &Core, drive: &str, body: &[u8]) -> RedfishResponse {
         let body: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
-        let needs = core.personality.habits.image_needs.iter().copied();
+        let needs = core.personality.quirks.image_needs.iter().copied();
         if let Some(missing) = ["Image"]
             .into_iter()
             .chain(needs)
@@ -221,45 +221,45 @@ impl Recorded {
             drive.insert("Image".into(), body["Image"].clone());
             drive.insert("Inserted".into(), json!(true));
         });
-        Answer::empty(204)
+        RedfishResponse::empty(204)
     }
 
     /// Applies a `PATCH` of existing properties; an invalid property rejects the whole request.
-    fn patch(&mut self, core: &Core, request: &Request<'_>) -> Answer {
+    fn patch(&mut self, core: &Core, request: &Request<'_>) -> RedfishResponse {
         let path = key(request.path);
-        let Ok(Value::Object(wish)) = serde_json::from_slice(request.body) else {
-            return Answer::malformed();
+        let Ok(Value::Object(changes)) = serde_json::from_slice(request.body) else {
+            return RedfishResponse::malformed();
         };
         let resource = self.get(path).unwrap_or(&Value::Null);
         let etag = resource["@odata.etag"].as_str();
         let is_old = |wanted: &str| wanted != "*" && etag.is_some_and(|etag| etag != wanted);
         if request.if_match.is_some_and(is_old) {
-            return Answer::outdated();
+            return RedfishResponse::outdated();
         }
-        if let Some(settings) = core.personality.habits.boot_settings
+        if let Some(settings) = core.personality.quirks.boot_settings
             && self.is_system(path)
-            && wish.contains_key("Boot")
+            && changes.contains_key("Boot")
         {
-            return Answer::vendor(settings.refusal);
+            return RedfishResponse::vendor(settings.refusal);
         }
-        if let Some(refusal) = refusal(resource, &wish) {
+        if let Some(refusal) = refusal(resource, &changes) {
             return refusal;
         }
         let owner = self.owner_of(path).map(str::to_owned);
         let mut places = owner.as_deref().into_iter().chain([path]);
-        if let Some(Value::Object(attributes)) = wish.get("Attributes")
+        if let Some(Value::Object(attributes)) = changes.get("Attributes")
             && let Some(bios) = places.find(|place| self.is_bios(place))
         {
             let pending = self.pending.entry(bios.into()).or_default();
             pending.extend(attributes.clone());
-            return Answer::empty(204);
+            return RedfishResponse::empty(204);
         }
         // A boot override in the settings resource also appears in the system.
-        let shown_in = owner.as_deref().filter(|_| wish.contains_key("Boot"));
+        let shown_in = owner.as_deref().filter(|_| changes.contains_key("Boot"));
         for place in shown_in.into_iter().chain([path]) {
-            self.edit(place, |resource| merge(resource, &wish));
+            self.edit(place, |resource| merge(resource, &changes));
         }
-        Answer::empty(204)
+        RedfishResponse::empty(204)
     }
 
     /// Returns the path of the resource whose settings object for the next boot is at `path`.
@@ -273,19 +273,19 @@ impl Recorded {
 }
 
 /// Returns the error response if `changes` are not valid for the resource.
-fn refusal(resource: &Value, wish: &Map<String, Value>) -> Option<Answer> {
-    for (name, value) in wish {
+fn refusal(resource: &Value, changes: &Map<String, Value>) -> Option<RedfishResponse> {
+    for (name, value) in changes {
         let Some(known) = resource.get(name) else {
-            return Some(Answer::unknown_property(name));
+            return Some(RedfishResponse::unknown_property(name));
         };
         for (inner, value) in value.as_object().into_iter().flatten() {
             if known.get(inner).is_none() {
-                return Some(Answer::unknown_property(inner));
+                return Some(RedfishResponse::unknown_property(inner));
             }
             let allowed = known.get(format!("{inner}{ALLOWED}"));
             let allowed = allowed.and_then(Value::as_array);
             if allowed.is_some_and(|allowed| !allowed.contains(value)) {
-                return Some(Answer::not_in_list(inner, value));
+                return Some(RedfishResponse::not_in_list(inner, value));
             }
         }
     }
@@ -293,8 +293,8 @@ fn refusal(resource: &Value, wish: &Map<String, Value>) -> Option<Answer> {
 }
 
 /// Overwrites existing properties, and merges objects field by field.
-fn merge(resource: &mut Map<String, Value>, wish: &Map<String, Value>) {
-    for (name, value) in wish {
+fn merge(resource: &mut Map<String, Value>, changes: &Map<String, Value>) {
+    for (name, value) in changes {
         match (resource.get_mut(name), value) {
             (Some(Value::Object(known)), Value::Object(new)) => known.extend(new.clone()),
             (Some(known), new) => *known = new.clone(),

@@ -1,7 +1,7 @@
 //! The attribute registry of the simulated BIOS.
 
 use super::ROOT;
-use super::message::{Answer, Request};
+use super::message::{RedfishResponse, Request};
 use super::resource::{collection, only_get};
 use serde_json::json;
 
@@ -9,9 +9,12 @@ use serde_json::json;
 pub(super) const NAME: &str = "BiosAttributeRegistry.v1_0_0";
 
 /// Handles `Registries` and its subresources.
-pub(super) fn answer(request: &Request<'_>, below: (Option<&str>, Option<&str>)) -> Answer {
+pub(super) fn handle(
+    request: &Request<'_>,
+    below: (Option<&str>, Option<&str>),
+) -> RedfishResponse {
     let path = format!("{}{ROOT}/Registries/{NAME}", request.prefix);
-    let words = |all: [&str; 2]| all.map(|word| json!({ "ValueName": word }));
+    let values = |all: [&str; 2]| all.map(|word| json!({ "ValueName": word }));
     let body = match below {
         (None, None) => collection(request.prefix, "MessageRegistryFile", "Registries", NAME),
         (Some(NAME), None) => json!({
@@ -24,13 +27,13 @@ pub(super) fn answer(request: &Request<'_>, below: (Option<&str>, Option<&str>))
             "Id": NAME, "Name": "BIOS Attribute Registry", "Language": "en", "OwningEntity": "baton", "RegistryVersion": "1.0.0",
             "RegistryEntries": {"Attributes": [
                 {"AttributeName": "AssetTag", "Type": "String", "MinLength": 0, "MaxLength": 63, "IsSystemUniqueProperty": true},
-                {"AttributeName": "BootMode", "Type": "Enumeration", "Value": words(["Bios", "Uefi"])},
-                {"AttributeName": "BootRetry", "Type": "Enumeration", "Value": words(["Enabled", "Disabled"])},
+                {"AttributeName": "BootMode", "Type": "Enumeration", "Value": values(["Bios", "Uefi"])},
+                {"AttributeName": "BootRetry", "Type": "Enumeration", "Value": values(["Enabled", "Disabled"])},
                 {"AttributeName": "NumaNodesPerSocket", "Type": "Integer", "LowerBound": 0, "UpperBound": 4},
                 {"AttributeName": "ProcVirtualization", "Type": "Boolean", "ReadOnly": false, "ResetRequired": true},
             ]},
         }),
-        _nowhere => return Answer::not_found(request.path),
+        _nowhere => return RedfishResponse::not_found(request.path),
     };
     only_get(request, || body)
 }

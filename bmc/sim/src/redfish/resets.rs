@@ -1,22 +1,22 @@
 //! The actions that restart a simulated BMC, and that reset its secure boot keys.
 
-use super::RedfishFace;
-use super::message::{Answer, Request};
+use super::RedfishService;
+use super::message::{RedfishResponse, Request};
 use super::session::Sessions;
 use crate::core::Core;
 use hyper::Method;
 use serde_json::Value;
 
-impl RedfishFace {
+impl RedfishService {
     /// Executes the action whose type is in the request body's field `parameter`.
     pub(super) fn reset_part(
         &mut self,
         core: &mut Core,
         request: &Request<'_>,
         parameter: &str,
-    ) -> Answer {
+    ) -> RedfishResponse {
         if request.method != Method::POST {
-            return Answer::method_not_allowed("POST");
+            return RedfishResponse::method_not_allowed("POST");
         }
         let body: Value = serde_json::from_slice(request.body).unwrap_or_default();
         match (parameter, body[parameter].as_str()) {
@@ -26,8 +26,8 @@ impl RedfishFace {
             }
             ("ResetKeysType", Some("DeleteAllKeys")) => self.has_no_keys = true,
             ("ResetKeysType", Some("ResetAllKeysToDefault")) => self.has_no_keys = false,
-            _ => return Answer::not_in_list(parameter, &body[parameter]),
+            _ => return RedfishResponse::not_in_list(parameter, &body[parameter]),
         }
-        Answer::empty(204)
+        RedfishResponse::empty(204)
     }
 }

@@ -1,8 +1,8 @@
 //! The small resources of a simulated Redfish service: versions, service root, collections,
 //! manager, chassis, sessions.
 
-use super::habits::MediaBoot;
-use super::message::{Answer, Request};
+use super::message::{RedfishResponse, Request};
+use super::quirks::MediaBoot;
 use super::{ROOT, attributes};
 use crate::core::Core;
 use baton_model::machine::PowerReading;
@@ -10,15 +10,15 @@ use hyper::Method;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-pub(super) fn only_get(request: &Request<'_>, body: impl FnOnce() -> Value) -> Answer {
+pub(super) fn only_get(request: &Request<'_>, body: impl FnOnce() -> Value) -> RedfishResponse {
     if request.method == Method::GET || request.method == Method::HEAD {
-        Answer::ok(body().to_string().into_bytes())
+        RedfishResponse::ok(body().to_string().into_bytes())
     } else {
-        Answer::method_not_allowed("GET, HEAD")
+        RedfishResponse::method_not_allowed("GET, HEAD")
     }
 }
 
-pub(super) fn versions(request: &Request<'_>) -> Answer {
+pub(super) fn versions(request: &Request<'_>) -> RedfishResponse {
     only_get(
         request,
         || json!({"v1": format!("{}{ROOT}/", request.prefix)}),
@@ -77,7 +77,7 @@ pub(super) fn manager(core: &Core, prefix: &str, updated: Option<&str>) -> Value
         shown["LogServices"] =
             json!({"@odata.id": format!("{prefix}{ROOT}/Managers/{}/LogServices", p.manager)});
     }
-    if p.habits.media_boot == MediaBoot::Attribute {
+    if p.quirks.media_boot == MediaBoot::Attribute {
         let set = json!({"@odata.id": attributes::path(core, prefix)});
         shown["Links"]["Oem"] = json!({"Dell": {"DellAttributes": [set]}});
     }

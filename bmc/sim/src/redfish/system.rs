@@ -2,9 +2,9 @@
 //! action.
 
 use super::boot::Boot;
-use super::message::{Answer, Request};
+use super::message::{RedfishResponse, Request};
 use super::resource::{chassis, only_get};
-use super::{Caller, ROOT, RedfishFace, parts};
+use super::{Caller, ROOT, RedfishService, parts};
 use crate::core::Core;
 use crate::fault::{FaultKind, Part};
 use crate::journal::Outcome;
@@ -19,7 +19,7 @@ use uuid::Uuid;
 /// The key of the boot override in a `PATCH` body.
 const BOOT: &[u8] = b"\"Boot\"";
 
-impl RedfishFace {
+impl RedfishService {
     /// Handles the system resource, or its settings resource for the next boot.
     pub(super) fn system(
         &mut self,
@@ -27,7 +27,7 @@ impl RedfishFace {
         now: Mono,
         request: &Request<'_>,
         is_settings: bool,
-    ) -> Answer {
+    ) -> RedfishResponse {
         match *request.method {
             Method::GET | Method::HEAD if is_settings => self.show_settings(core, now, request),
             Method::GET | Method::HEAD => self.show_system(core, now, request),
@@ -38,42 +38,47 @@ impl RedfishFace {
                     && !wanted.is_empty()
                     && wanted != etag
                 {
-                    return Answer::outdated();
+                    return RedfishResponse::outdated();
                 }
-                let settings = core.personality.habits.boot_settings;
+                let settings = core.personality.quirks.boot_settings;
                 if let Some(settings) = settings
                     && !is_settings
                     && request.body.windows(BOOT.len()).any(|part| part == BOOT)
                 {
-                    return Answer::vendor(settings.refusal);
+                    return RedfishResponse::vendor(settings.refusal);
                 }
-                match self.boot.patched(request.body, &core.personality.habits) {
+                match self.boot.patched(request.body, &core.personality.quirks) {
                     Ok(boot) => {
                         self.boot = boot;
                         self.first_device.is_virtual &= self.boot.target == "None";
                         self.boot_version = self.boot_version.wrapping_add(1);
-                        Answer {
+                        RedfishResponse {
                             etag: Some(self.etag(core, now)),
-                            ..Answer::empty(204)
+                            ..RedfishResponse::empty(204)
                         }
                     }
-                    Err(answer) => *answer,
+                    Err(response) => *response,
                 }
             }
-            _ => Answer::method_not_allowed("GET, HEAD, PATCH"),
+            _ => RedfishResponse::method_not_allowed("GET, HEAD, PATCH"),
         }
     }
 
     /// Handles the chassis resource; `PATCH` switches its indicator LED.
-    pub(super) fn chassis(&mut self, core: &mut Core, now: Mono, request: &Request<'_>) -> Answer {
+    pub(super) fn chassis(
+        &mut self,
+        core: &mut Core,
+        now: Mono,
+        request: &Request<'_>,
+    ) -> RedfishResponse {
         if request.method == Method::PATCH {
             let body: Value = serde_json::from_slice(request.body).unwrap_or(Value::Null);
             return match body.get("LocationIndicatorActive").and_then(Value::as_bool) {
                 Some(lit) => {
                     self.chassis_lit = lit;
-                    Answer::empty(204)
+                    RedfishResponse::empty(204)
                 }
-                None => Answer::complain(
+                None => RedfishResponse::error(
                     400,
                     "Base.1.8.PropertyMissing",
                     "The property LocationIndicatorActive is a required property.",
@@ -87,7 +92,7 @@ impl RedfishFace {
     }
 
     /// Handles the SecureBoot resource (DSP2046); `PATCH` switches secure boot.
-    pub(super) fn secure_boot(&mut self, core: &Core, request: &Request<'_>) -> Answer {
+    pub(super) fn secure_boot(&mut self, core: &Core, request: &Request<'_>) -> RedfishResponse {
         let etag = format!("\"{}\"", u8::from(self.secure_boot));
         match *request.method {
             Method::GET | Method::HEAD => {
@@ -103,9 +108,9 @@ impl RedfishFace {
                         "target": format!("{}{ROOT}/Systems/{}/SecureBoot/Actions/SecureBoot.ResetKeys", request.prefix, p.system),
                     }},
                 });
-                Answer {
+                RedfishResponse {
                     etag: Some(etag),
-                    ..Answer::ok(body.to_string().into_bytes())
+                    ..RedfishResponse::ok(body.to_string().into_bytes())
                 }
             }
             Method::PATCH
@@ -113,23 +118,23 @@ impl RedfishFace {
                     .if_match
                     .is_some_and(|wanted| wanted != "*" && wanted != etag) =>
             {
-                Answer::outdated()
+                RedfishResponse::outdated()
             }
             Method::PATCH => {
                 let body: Value = serde_json::from_slice(request.body).unwrap_or(Value::Null);
                 match body.get("SecureBootEnable").and_then(Value::as_bool) {
                     Some(on) => {
                         self.secure_boot = on;
-                        Answer::empty(204)
+                        RedfishResponse::empty(204)
                     }
-                    None => Answer::complain(
+                    None => RedfishResponse::error(
                         400,
                         "Base.1.8.PropertyMissing",
                         "The property SecureBootEnable is a required property.",
                     ),
                 }
             }
-            _ => Answer::method_not_allowed("GET, HEAD, PATCH"),
+            _ => RedfishResponse::method_not_allowed("GET, HEAD, PATCH"),
         }
     }
 
@@ -151,36 +156,36 @@ impl RedfishFace {
         format!("{weak}\"{:x}-{number}\"", self.boot_version)
     }
 
-    fn show_settings(&self, core: &mut Core, now: Mono, request: &Request<'_>) -> Answer {
-        let person = core.personality;
-        let id = person
-            .habits
+    fn show_settings(&self, core: &mut Core, now: Mono, request: &Request<'_>) -> RedfishResponse {
+        let personality = core.personality;
+        let id = personality
+            .quirks
             .boot_settings
             .map_or("", |settings| settings.id);
         let boot = &self.boot;
         let body = json!({
             "@odata.type": "#ComputerSystem.v1_13_0.ComputerSystem",
-            "@odata.id": format!("{}{ROOT}/Systems/{}/{id}", request.prefix, person.system),
+            "@odata.id": format!("{}{ROOT}/Systems/{}/{id}", request.prefix, personality.system),
             "Id": id, "Name": "Settings of the next start",
             "Boot": {
                 "BootSourceOverrideTarget": boot.target, "BootSourceOverrideEnabled": boot.enabled,
                 "BootSourceOverrideMode": boot.mode,
-                "BootSourceOverrideTarget@Redfish.AllowableValues": person.habits.boot_targets,
+                "BootSourceOverrideTarget@Redfish.AllowableValues": personality.quirks.boot_targets,
             },
         });
-        Answer {
+        RedfishResponse {
             etag: Some(self.etag(core, now)),
-            ..Answer::ok(body.to_string().into_bytes())
+            ..RedfishResponse::ok(body.to_string().into_bytes())
         }
     }
 
-    fn show_system(&self, core: &mut Core, now: Mono, request: &Request<'_>) -> Answer {
+    fn show_system(&self, core: &mut Core, now: Mono, request: &Request<'_>) -> RedfishResponse {
         let etag = self.etag(core, now);
         let power = core.reported(now);
         if request.if_none_match == Some(etag.as_str()) {
-            return Answer {
+            return RedfishResponse {
                 etag: Some(etag),
-                ..Answer::empty(304)
+                ..RedfishResponse::empty(304)
             };
         }
         let mut out = String::with_capacity(SYSTEM_BYTES);
@@ -202,9 +207,9 @@ impl RedfishFace {
                 bytes.fill(0xff);
             }
         }
-        Answer {
+        RedfishResponse {
             etag: Some(etag),
-            ..Answer::ok(body)
+            ..RedfishResponse::ok(body)
         }
     }
 }
@@ -270,7 +275,7 @@ fn write_system(
         r#""MemorySummary":{{"TotalSystemMemoryGiB":64,"Status":{{"HealthRollup":"{}"}}}},"#,
         health_of(core, Part::Memory).as_str()
     )?;
-    let settings = p.habits.boot_settings;
+    let settings = p.quirks.boot_settings;
     write!(out, r#""Boot":{{"BootSourceOverrideMode":"{}""#, boot.mode)?;
     if settings.is_none_or(|settings| settings.in_system) {
         write!(
@@ -278,10 +283,10 @@ fn write_system(
             r#","BootSourceOverrideTarget":"{}","BootSourceOverrideEnabled":"{}","BootSourceOverrideTarget@Redfish.AllowableValues":["#,
             boot.target, boot.enabled
         )?;
-        write_list(out, p.habits.boot_targets);
+        write_list(out, p.quirks.boot_targets);
         out.push(']');
     }
-    if settings.is_none() && p.habits.boot_targets.contains(&"UefiHttp") {
+    if settings.is_none() && p.quirks.boot_targets.contains(&"UefiHttp") {
         write!(out, r#","HttpBootUri":{}"#, json!(boot.http_uri))?;
     }
     out.push('}');
@@ -331,7 +336,7 @@ fn write_system(
     write!(
         out,
         r#""Chassis":[{{"@odata.id":"{prefix}{ROOT}/Chassis/{}"}}],"{}":[{{"@odata.id":"{prefix}{ROOT}/Managers/{}"}}]}}}}"#,
-        p.chassis, p.habits.managers, p.manager
+        p.chassis, p.quirks.managers, p.manager
     )
 }
 
@@ -355,13 +360,13 @@ pub(super) fn reset(
     request: &Request<'_>,
     caller: Caller,
     is_known: impl Fn(&str) -> bool,
-) -> Answer {
+) -> RedfishResponse {
     if request.method != Method::POST {
-        return Answer::method_not_allowed("POST");
+        return RedfishResponse::method_not_allowed("POST");
     }
     let body: Value = serde_json::from_slice(request.body).unwrap_or(Value::Null);
     let Some(wanted) = body.get("ResetType").and_then(Value::as_str) else {
-        return Answer::complain(
+        return RedfishResponse::error(
             400,
             "Base.1.8.ActionParameterMissing",
             "The action ComputerSystem.Reset requires the parameter ResetType to be present in the request body.",
@@ -378,7 +383,7 @@ pub(super) fn reset(
         (true, "PushPowerButton") if core.machine.is_on(now) => PowerAction::SoftOff,
         (true, "PushPowerButton") => PowerAction::On,
         _unknown => {
-            return Answer::complain(
+            return RedfishResponse::error(
                 400,
                 "Base.1.8.ActionParameterNotSupported",
                 &format!("The parameter ResetType with the value {wanted} is not supported."),
@@ -386,14 +391,14 @@ pub(super) fn reset(
         }
     };
     match core.command(now, action, caller.into()) {
-        Outcome::Started | Outcome::Ignored => Answer::empty(204),
+        Outcome::Started | Outcome::Ignored => RedfishResponse::empty(204),
         Outcome::AlreadyThere => core
             .personality
             .already
-            .map_or_else(|| Answer::empty(204), Answer::from),
-        Outcome::NeedsPower => Answer::vendor(core.personality.needs_power),
-        Outcome::Busy => Answer::vendor(core.personality.busy),
-        Outcome::Refused => Answer::complain(
+            .map_or_else(|| RedfishResponse::empty(204), RedfishResponse::from),
+        Outcome::NeedsPower => RedfishResponse::vendor(core.personality.needs_power),
+        Outcome::Busy => RedfishResponse::vendor(core.personality.busy),
+        Outcome::Refused => RedfishResponse::error(
             400,
             "Base.1.8.ActionNotSupported",
             "The operating system does not take part in a graceful shutdown.",

@@ -7,7 +7,7 @@ use crate::core::Limits;
 use crate::fault::Fault;
 use crate::journal::Via;
 use crate::machine::Timing;
-use crate::redfish::message::Answer;
+use crate::redfish::message::RedfishResponse;
 use crate::redfish::personality::{ALL, GENERIC, IDRAC, ILO, Personality};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -30,7 +30,7 @@ fn bmc(personality: &'static Personality) -> Bmc {
             },
             timing: Timing::INSTANT,
             on: true,
-            journal_room: 16,
+            journal_capacity: 16,
             seed: 1,
         },
     )
@@ -38,14 +38,14 @@ fn bmc(personality: &'static Personality) -> Bmc {
 
 const AT: Mono = Mono(10);
 
-fn ask(
+fn send(
     bmc: &mut Bmc,
     now: Mono,
     method: Method,
     path: &str,
     token: Option<&str>,
     body: &str,
-) -> Answer {
+) -> RedfishResponse {
     let request = Request {
         method: &method,
         prefix: "",
@@ -57,19 +57,19 @@ fn ask(
         body: body.as_bytes(),
         remote: None,
     };
-    let Reaction::Answer(answer, _) = bmc.request(now, &request) else {
+    let Reaction::Respond(response, _) = bmc.request(now, &request) else {
         panic!("no answer");
     };
-    answer
+    response
 }
 
-fn json(answer: &Answer) -> Value {
-    serde_json::from_slice(&answer.body).unwrap()
+fn json(response: &RedfishResponse) -> Value {
+    serde_json::from_slice(&response.body).unwrap()
 }
 
-fn login(bmc: &mut Bmc, now: Mono) -> Answer {
+fn login(bmc: &mut Bmc, now: Mono) -> RedfishResponse {
     let body = r#"{"UserName":"admin","Password":"secret"}"#;
-    ask(
+    send(
         bmc,
         now,
         Method::POST,
@@ -91,12 +91,12 @@ fn every_link_of_every_personality_leads_somewhere() {
                 continue;
             }
             let (path, member) = path.split_once('#').unwrap_or((&path, ""));
-            let answer = ask(&mut bmc, AT, Method::GET, path, Some(&token), "");
-            if personality.habits.unlicensed.is_some() && answer.status == 403 {
+            let response = send(&mut bmc, AT, Method::GET, path, Some(&token), "");
+            if personality.quirks.unlicensed.is_some() && response.status == 403 {
                 continue;
             }
-            assert_eq!(answer.status, 200, "{} {path}", personality.name);
-            links(json(&answer).pointer(member).expect(member), &mut todo);
+            assert_eq!(response.status, 200, "{} {path}", personality.name);
+            links(json(&response).pointer(member).expect(member), &mut todo);
         }
         assert!(seen.len() >= 9, "{seen:?}");
     }
@@ -132,9 +132,9 @@ fn a_reset_of_each_kind_does_what_it_says() {
     ] {
         let body = format!(r#"{{"ResetType":"{reset}"}}"#);
         let path = format!("{system}/Actions/ComputerSystem.Reset");
-        let answer = ask(&mut bmc, AT, Method::POST, &path, Some(&token), &body);
-        assert_eq!(answer.status, 204, "{reset}");
-        let shown = json(&ask(&mut bmc, AT, Method::GET, system, Some(&token), ""));
+        let response = send(&mut bmc, AT, Method::POST, &path, Some(&token), &body);
+        assert_eq!(response.status, 204, "{reset}");
+        let shown = json(&send(&mut bmc, AT, Method::GET, system, Some(&token), ""));
         assert_eq!(shown["PowerState"], state, "{reset}");
     }
     let journal = bmc.core.machine.journal(AT);
@@ -146,8 +146,8 @@ fn a_reset_of_each_kind_does_what_it_says() {
 }
 
 #[test]
-fn vendors_word_their_refusals() {
-    for (personality, path, status, words) in [
+fn refusals_have_the_vendors_status_and_message() {
+    for (personality, path, status, expected) in [
         (
             &IDRAC,
             "/redfish/v1/Systems/System.Embedded.1",
@@ -164,7 +164,7 @@ fn vendors_word_their_refusals() {
         let mut bmc = bmc(personality);
         let token = login(&mut bmc, AT).token.unwrap();
         let path = format!("{path}/Actions/ComputerSystem.Reset");
-        let answer = ask(
+        let response = send(
             &mut bmc,
             AT,
             Method::POST,
@@ -172,8 +172,8 @@ fn vendors_word_their_refusals() {
             Some(&token),
             r#"{"ResetType":"On"}"#,
         );
-        assert_eq!(answer.status, status);
-        assert!(String::from_utf8(answer.body).unwrap().contains(words));
+        assert_eq!(response.status, status);
+        assert!(String::from_utf8(response.body).unwrap().contains(expected));
     }
 }
 
@@ -187,10 +187,10 @@ fn sessions_are_bounded_expire_and_end() {
     assert_eq!(full.status, 503);
     assert!(String::from_utf8(full.body).unwrap().contains("RAC0218"));
 
-    let (place, token) = (first.location.unwrap(), first.token.unwrap());
-    let gone = ask(&mut bmc, AT, Method::DELETE, &place, Some(&token), "");
+    let (location, token) = (first.location.unwrap(), first.token.unwrap());
+    let gone = send(&mut bmc, AT, Method::DELETE, &location, Some(&token), "");
     assert_eq!(gone.status, 204);
-    let refused = ask(
+    let refused = send(
         &mut bmc,
         AT,
         Method::GET,
@@ -202,7 +202,7 @@ fn sessions_are_bounded_expire_and_end() {
 
     let token = login(&mut bmc, AT).token.unwrap();
     let late = Mono(2000);
-    let refused = ask(
+    let refused = send(
         &mut bmc,
         late,
         Method::GET,
@@ -240,10 +240,10 @@ fn basic_credentials_are_checked_and_locked_out() {
             body: b"",
             remote: None,
         };
-        let Reaction::Answer(answer, _) = bmc.request(Mono(now), &request) else {
+        let Reaction::Respond(response, _) = bmc.request(Mono(now), &request) else {
             panic!("no answer");
         };
-        answer.status
+        response.status
     };
     assert_eq!(read(10, "secret"), 200);
     assert_eq!(read(11, "wrong"), 401);
@@ -262,7 +262,7 @@ fn the_boot_override_asks_for_a_fitting_etag() {
     let mut bmc = bmc(&GENERIC);
     let token = login(&mut bmc, AT).token.unwrap();
     let path = "/redfish/v1/Systems/1";
-    let etag = ask(&mut bmc, AT, Method::GET, path, Some(&token), "")
+    let etag = send(&mut bmc, AT, Method::GET, path, Some(&token), "")
         .etag
         .unwrap();
     let body = br#"{"Boot":{"BootSourceOverrideTarget":"Pxe","BootSourceOverrideEnabled":"Once"}}"#;
@@ -278,10 +278,10 @@ fn the_boot_override_asks_for_a_fitting_etag() {
             body,
             remote: None,
         };
-        let Reaction::Answer(answer, _) = bmc.request(AT, &request) else {
+        let Reaction::Respond(response, _) = bmc.request(AT, &request) else {
             panic!("no answer");
         };
-        answer.status
+        response.status
     };
     assert_eq!(patch("\"other\"", body), 412);
     assert_eq!(patch(&etag, body), 204);
@@ -291,7 +291,7 @@ fn the_boot_override_asks_for_a_fitting_etag() {
         400
     );
     assert_eq!(patch("*", b"nonsense"), 400);
-    let shown = json(&ask(&mut bmc, AT, Method::GET, path, Some(&token), ""));
+    let shown = json(&send(&mut bmc, AT, Method::GET, path, Some(&token), ""));
     assert_eq!(shown["Boot"]["BootSourceOverrideTarget"], "Pxe");
 }
 
@@ -304,8 +304,8 @@ fn a_busy_bmc_names_the_time_to_come_back() {
             retry_after_s: Some(7),
         },
     );
-    let answer = login(&mut bmc, AT);
-    assert_eq!((answer.status, answer.retry_after_s), (503, Some(7)));
+    let response = login(&mut bmc, AT);
+    assert_eq!((response.status, response.retry_after_s), (503, Some(7)));
 }
 
 #[test]
@@ -337,7 +337,7 @@ fn nonsense_gets_a_status_and_no_panic() {
             400,
         ),
     ] {
-        let answer = ask(&mut bmc, AT, method, path, Some(&token), body);
-        assert_eq!(answer.status, status, "{path} {body}");
+        let response = send(&mut bmc, AT, method, path, Some(&token), body);
+        assert_eq!(response.status, status, "{path} {body}");
     }
 }

@@ -140,23 +140,23 @@ impl Tree {
         };
         for entry in std::fs::read_dir(folder).map_err(cannot(folder))? {
             let entry = entry.map_err(cannot(folder))?;
-            let place = entry.path();
+            let entry_path = entry.path();
             // Symbolic links are not followed, so the recursion ends.
-            let kind = entry.file_type().map_err(cannot(&place))?;
+            let kind = entry.file_type().map_err(cannot(&entry_path))?;
             let name = entry.file_name().to_string_lossy().into_owned();
             if kind.is_dir() {
-                if !self.collect(&place, format!("{path}/{name}"), depth, left)? {
+                if !self.collect(&entry_path, format!("{path}/{name}"), depth, left)? {
                     return Ok(false);
                 }
             } else if kind.is_file() && name == "index.json" {
-                let size = entry.metadata().map_err(cannot(&place))?.len();
+                let size = entry.metadata().map_err(cannot(&entry_path))?.len();
                 match left.checked_sub(size) {
                     Some(rest) => *left = rest,
                     None => return Ok(false),
                 }
-                let bytes = std::fs::read(&place).map_err(cannot(&place))?;
+                let bytes = std::fs::read(&entry_path).map_err(cannot(&entry_path))?;
                 let resource = parse(&bytes).map_err(|reason| TreeError::Json {
-                    path: place,
+                    path: entry_path,
                     reason,
                 })?;
                 self.resources.insert(path.as_str().into(), resource);
@@ -204,11 +204,11 @@ fn parse(bytes: &[u8]) -> Result<Value, String> {
 pub(super) fn body(resource: &Value) -> Vec<u8> {
     let text = resource.to_string();
     let mut bytes = Vec::with_capacity(text.len());
-    let mut room = [0; 4];
+    let mut buffer = [0; 4];
     for c in text.chars() {
         match u32::from(c).checked_sub(RAW).map(u8::try_from) {
             Some(Ok(byte)) => bytes.push(byte),
-            _ => bytes.extend_from_slice(c.encode_utf8(&mut room).as_bytes()),
+            _ => bytes.extend_from_slice(c.encode_utf8(&mut buffer).as_bytes()),
         }
     }
     bytes

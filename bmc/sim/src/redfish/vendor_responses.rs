@@ -1,37 +1,40 @@
 //! Applies a vendor's quirks to responses.
 
-use super::habits::Habits;
-use super::message::{Answer, Request};
+use super::message::{RedfishResponse, Request};
+use super::quirks::RedfishQuirks;
 use hyper::Method;
 use serde_json::Value;
 
 /// Returns a redirect if the vendor requires a trailing slash and the path has none. `POST`
 /// requests are never redirected.
-pub(super) fn redirect(habits: &Habits, request: &Request<'_>) -> Option<Answer> {
+pub(super) fn redirect(quirks: &RedfishQuirks, request: &Request<'_>) -> Option<RedfishResponse> {
     let is_there = request.path.ends_with('/') || request.method == Method::POST;
-    (habits.slashes && !is_there).then(|| Answer {
+    (quirks.slashes && !is_there).then(|| RedfishResponse {
         location: Some(format!("{}{}/", request.prefix, request.path)),
-        ..Answer::empty(308)
+        ..RedfishResponse::empty(308)
     })
 }
 
 /// Rewrites a response in the vendor's format.
-pub(super) fn dress(habits: &Habits, mut answer: Answer) -> Answer {
-    if (habits.slashes || (habits.one_message && answer.status >= 400))
-        && let Ok(mut body) = serde_json::from_slice::<Value>(&answer.body)
+pub(super) fn apply_quirks(
+    quirks: &RedfishQuirks,
+    mut response: RedfishResponse,
+) -> RedfishResponse {
+    if (quirks.slashes || (quirks.one_message && response.status >= 400))
+        && let Ok(mut body) = serde_json::from_slice::<Value>(&response.body)
     {
-        if habits.slashes {
+        if quirks.slashes {
             add_slashes(&mut body);
         }
-        if habits.one_message
+        if quirks.one_message
             && let Some(messages) = body.pointer_mut("/error/@Message.ExtendedInfo")
             && let Some(first) = messages.get_mut(0)
         {
             *messages = first.take();
         }
-        answer.body = body.to_string().into_bytes();
+        response.body = body.to_string().into_bytes();
     }
-    answer
+    response
 }
 
 /// Appends a slash to the path of every link.

@@ -203,7 +203,7 @@ async fn the_switch_comes_and_goes() {
 #[tokio::test]
 async fn refusals_say_what_is_wrong() {
     let farm = farm().await;
-    for (method, path, body, status, words) in [
+    for (method, path, body, status, expected) in [
         (
             Method::GET,
             "/v1/machines/8",
@@ -306,7 +306,7 @@ async fn refusals_say_what_is_wrong() {
         let (got, body) = call(&farm, method, path, body).await;
         let message = body["error"]["message"].as_str().unwrap_or_default();
         assert_eq!(got, status, "{path}: {body}");
-        assert!(message.contains(words), "{path}: {message}");
+        assert!(message.contains(expected), "{path}: {message}");
     }
     farm.stop().await;
 }

@@ -1,6 +1,6 @@
 //! Tests of the simulator with `ipmitool`, with cipher suites 3 and 17.
 
-use crate::tool::{self, Said};
+use crate::tool::{self, ToolOutput};
 use baton_bmc_sim::fault::Fault;
 use baton_bmc_sim::journal::{Edge, Via};
 use baton_bmc_sim::{Farm, FarmConfig, Initial, Layout};
@@ -26,7 +26,7 @@ const PORTS: Layout = Layout::Ports {
     first: 0,
 };
 
-async fn ipmitool(at: SocketAddr, suite: &str, password: &str, command: &[&str]) -> Said {
+async fn ipmitool(at: SocketAddr, suite: &str, password: &str, command: &[&str]) -> ToolOutput {
     let (host, port) = (at.ip().to_string(), at.port().to_string());
     let mut args = vec![
         "-I", "lanplus", "-H", &host, "-p", &port, "-U", "admin", "-P", password, "-C", suite,
@@ -49,8 +49,8 @@ async fn power_commands_work_in_both_suites() {
             ("diag", "on", 4),
             ("soft", "off", 5),
         ] {
-            let said = ipmitool(at, suite, "password", &["power", command]).await;
-            assert!(said.ok, "suite {suite}, power {command}: {said:?}");
+            let output = ipmitool(at, suite, "password", &["power", command]).await;
+            assert!(output.ok, "suite {suite}, power {command}: {output:?}");
             let status = ipmitool(at, suite, "password", &["power", "status"]).await;
             assert_eq!(
                 status.out,
@@ -89,27 +89,27 @@ async fn power_commands_work_in_both_suites() {
 async fn one_port_per_bmc_works_too() {
     let farm = farm(PORTS).await;
     let at = farm.machine(2).unwrap().ipmi.unwrap();
-    let said = ipmitool(at, "17", "password", &["power", "off"]).await;
-    assert!(said.ok, "{said:?}");
+    let output = ipmitool(at, "17", "password", &["power", "off"]).await;
+    assert!(output.ok, "{output:?}");
     assert_eq!(farm.power(2), Some(PowerReading::Off));
     assert_eq!(farm.power(1), Some(PowerReading::On));
     farm.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn it_tells_who_it_is() {
+async fn device_id_and_guid_are_readable() {
     let farm = farm(ADDRESSES).await;
     let at = farm.machine(0).unwrap().ipmi.unwrap();
     for suite in ["3", "17"] {
-        let said = ipmitool(at, suite, "password", &["mc", "info"]).await;
-        assert!(said.ok, "{said:?}");
+        let output = ipmitool(at, suite, "password", &["mc", "info"]).await;
+        assert!(output.ok, "{output:?}");
         assert!(
-            said.out.contains("IPMI Version              : 2.0"),
-            "{said:?}"
+            output.out.contains("IPMI Version              : 2.0"),
+            "{output:?}"
         );
     }
-    let said = ipmitool(at, "3", "password", &["mc", "guid"]).await;
-    assert!(said.ok, "{said:?}");
+    let output = ipmitool(at, "3", "password", &["mc", "guid"]).await;
+    assert!(output.ok, "{output:?}");
     farm.stop().await;
 }
 
@@ -138,14 +138,14 @@ async fn boot_devices_that_ipmitool_sets_are_kept_and_shown() {
         ),
     ] {
         let command = ["chassis", "bootdev", device, options];
-        let said = ipmitool(at, "3", "password", &command).await;
-        assert!(said.ok, "{said:?}");
+        let output = ipmitool(at, "3", "password", &command).await;
+        assert!(output.ok, "{output:?}");
         let kept = farm.with(0, |bmc, _| bmc.ipmi().boot_flags()).unwrap();
         assert_eq!(kept[..2], flags, "{command:?}");
-        let said = ipmitool(at, "17", "password", &["chassis", "bootparam", "get", "5"]).await;
+        let output = ipmitool(at, "17", "password", &["chassis", "bootparam", "get", "5"]).await;
         assert!(
-            said.out.contains(shown) && said.out.contains("Boot Flag Valid"),
-            "{said:?}"
+            output.out.contains(shown) && output.out.contains("Boot Flag Valid"),
+            "{output:?}"
         );
     }
     farm.stop().await;
@@ -156,9 +156,9 @@ async fn a_wrong_password_is_refused() {
     let farm = farm(ADDRESSES).await;
     let at = farm.machine(0).unwrap().ipmi.unwrap();
     for suite in ["3", "17"] {
-        let said = ipmitool(at, suite, "wrong", &["-v", "power", "off"]).await;
-        assert!(!said.ok, "{said:?}");
-        assert!(said.err.contains("RAKP 2 HMAC is invalid"), "{said:?}");
+        let output = ipmitool(at, suite, "wrong", &["-v", "power", "off"]).await;
+        assert!(!output.ok, "{output:?}");
+        assert!(output.err.contains("RAKP 2 HMAC is invalid"), "{output:?}");
     }
     // ipmitool 1.8.19 exits without sending the RAKP 3 that reports the failure, so the BMC counts
     // no refused login.
@@ -173,20 +173,20 @@ async fn a_machine_turned_off_behind_the_back_shows_off() {
     let farm = farm(ADDRESSES).await;
     let at = farm.machine(0).unwrap().ipmi.unwrap();
     farm.force_power(0, false);
-    let said = ipmitool(at, "17", "password", &["power", "status"]).await;
-    assert_eq!(said.out, "Chassis Power is off\n");
+    let output = ipmitool(at, "17", "password", &["power", "status"]).await;
+    assert_eq!(output.out, "Chassis Power is off\n");
     farm.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn faults_read_as_ipmitool_words_them() {
+async fn ipmitool_reports_injected_faults() {
     let farm = farm(ADDRESSES).await;
     let at = farm.machine(0).unwrap().ipmi.unwrap();
     farm.inject(0, Fault::SessionFull).unwrap();
-    let said = ipmitool(at, "3", "password", &["power", "status"]).await;
+    let output = ipmitool(at, "3", "password", &["power", "status"]).await;
     assert!(
-        said.err.contains("insufficient resources for session"),
-        "{said:?}"
+        output.err.contains("insufficient resources for session"),
+        "{output:?}"
     );
     farm.heal(0);
     farm.inject(
@@ -196,12 +196,12 @@ async fn faults_read_as_ipmitool_words_them() {
         },
     )
     .unwrap();
-    let said = ipmitool(at, "3", "password", &["power", "status"]).await;
-    assert!(!said.ok && said.err.contains("Node busy"), "{said:?}");
+    let output = ipmitool(at, "3", "password", &["power", "status"]).await;
+    assert!(!output.ok && output.err.contains("Node busy"), "{output:?}");
     farm.heal(0);
     // The client retransmits lost datagrams, and the BMC responds again.
     farm.inject(0, Fault::Loss { fraction: 0.1 }).unwrap();
-    let said = ipmitool(at, "17", "password", &["power", "status"]).await;
-    assert_eq!(said.out, "Chassis Power is on\n", "{said:?}");
+    let output = ipmitool(at, "17", "password", &["power", "status"]).await;
+    assert_eq!(output.out, "Chassis Power is on\n", "{output:?}");
     farm.stop().await;
 }

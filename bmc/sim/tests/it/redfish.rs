@@ -42,7 +42,7 @@ fn trust(farm: &Farm) -> Arc<ClientConfig> {
     Arc::new(config)
 }
 
-struct Got {
+struct ReceivedResponse {
     status: u16,
     token: Option<String>,
     body: Bytes,
@@ -58,7 +58,7 @@ async fn once(
     path: &str,
     token: Option<&str>,
     body: &str,
-) -> Result<Got, Failure> {
+) -> Result<ReceivedResponse, Failure> {
     let stream = TcpStream::connect(at).await?;
     let name = ServerName::IpAddress(at.ip().into());
     let stream = TlsConnector::from(Arc::clone(tls))
@@ -85,7 +85,7 @@ async fn once(
         .transpose()?;
     let body = response.into_body().collect().await?.to_bytes();
     connection.await??;
-    Ok(Got {
+    Ok(ReceivedResponse {
         status,
         token,
         body,
@@ -96,7 +96,7 @@ const SESSIONS: &str = "/redfish/v1/SessionService/Sessions";
 const SYSTEM: &str = "/redfish/v1/Systems/1";
 const LOGIN: &str = r#"{"UserName":"admin","Password":"password"}"#;
 
-fn place(farm: &Farm, machine: u32) -> SocketAddr {
+fn address_of(farm: &Farm, machine: u32) -> SocketAddr {
     let address = farm.machine(machine).unwrap().redfish.unwrap();
     address
         .strip_prefix("https://")
@@ -119,7 +119,7 @@ async fn a_session_over_verified_tls_turns_a_machine_on() {
     };
     for layout in [ADDRESSES, ports, paths] {
         let farm = farm(layout).await;
-        let (tls, at) = (trust(&farm), place(&farm, 2));
+        let (tls, at) = (trust(&farm), address_of(&farm, 2));
         let info = farm.machine(2).unwrap();
         let system = info.redfish_system_id.unwrap();
         let prefix = system.strip_suffix(SYSTEM).unwrap();
@@ -156,7 +156,7 @@ async fn a_session_over_verified_tls_turns_a_machine_on() {
 #[tokio::test]
 async fn broken_answers_break_the_client_and_nothing_else() {
     let farm = farm(ADDRESSES).await;
-    let (tls, at) = (trust(&farm), place(&farm, 0));
+    let (tls, at) = (trust(&farm), address_of(&farm, 0));
     let root = "/redfish/v1/";
     farm.inject(0, Fault::ResetMidBody { fraction: 1.0 })
         .unwrap();
@@ -198,9 +198,9 @@ async fn broken_answers_break_the_client_and_nothing_else() {
 #[tokio::test]
 async fn a_silent_bmc_keeps_the_client_waiting() {
     let farm = farm(ADDRESSES).await;
-    let (tls, at) = (trust(&farm), place(&farm, 0));
+    let (tls, at) = (trust(&farm), address_of(&farm, 0));
     farm.inject(0, Fault::Silent).unwrap();
-    let asked = once(&tls, at, Method::GET, "/redfish/v1/", None, "");
+    let pending = once(&tls, at, Method::GET, "/redfish/v1/", None, "");
     let arrived = async {
         while farm.totals().connections == 0 {
             tokio::task::yield_now().await;
@@ -208,10 +208,10 @@ async fn a_silent_bmc_keeps_the_client_waiting() {
     };
     tokio::select! {
         biased;
-        _ = asked => panic!("it answered"),
+        _ = pending => panic!("it answered"),
         () = arrived => {}
     }
-    let neighbour = place(&farm, 1);
+    let neighbour = address_of(&farm, 1);
     assert_eq!(
         once(&tls, neighbour, Method::GET, "/redfish/v1/", None, "")
             .await
@@ -225,7 +225,7 @@ async fn a_silent_bmc_keeps_the_client_waiting() {
 #[tokio::test]
 async fn a_port_in_use_is_named() {
     let first = farm(ADDRESSES).await;
-    let port = place(&first, 0).port();
+    let port = address_of(&first, 0).port();
     let config = FarmConfig {
         redfish: 1,
         redfish_layout: Layout::Addresses {

@@ -9,7 +9,7 @@ const TOOL_MAX: Duration = Duration::from_secs(60);
 
 /// The exit status and output of a program.
 #[derive(Debug)]
-pub(crate) struct Said {
+pub(crate) struct ToolOutput {
     /// Whether it exited with 0.
     pub(crate) ok: bool,
     /// Standard output.
@@ -19,7 +19,7 @@ pub(crate) struct Said {
 }
 
 /// Runs a program to its end.
-pub(crate) async fn run(program: &str, package: &str, args: &[&str]) -> Said {
+pub(crate) async fn run(program: &str, package: &str, args: &[&str]) -> ToolOutput {
     let output = Command::new(program).args(args).kill_on_drop(true).output();
     let output = match tokio::time::timeout(TOOL_MAX, output).await {
         Ok(Ok(output)) => output,
@@ -32,7 +32,7 @@ pub(crate) async fn run(program: &str, package: &str, args: &[&str]) -> Said {
             args.join(" ")
         ),
     };
-    Said {
+    ToolOutput {
         ok: output.status.success(),
         out: String::from_utf8_lossy(&output.stdout).into_owned(),
         err: String::from_utf8_lossy(&output.stderr).into_owned(),

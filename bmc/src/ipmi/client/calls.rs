@@ -2,11 +2,11 @@
 
 use super::IpmiClient;
 use super::sensors::SensorCall;
-use crate::ipmi::session::{Job, refusal::Refusal};
+use crate::ipmi::session::{Job, errors::ErrorBuilder};
 use crate::ipmi::wire::command::ChassisStatus;
 use crate::ipmi::wire::raw::RawCommand;
 use baton_model::driver::ipmi::IpmiTarget;
-use baton_model::machine::{Answer, BmcCommand, BmcError, BmcSession, Call, PowerRead};
+use baton_model::machine::{BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerRead};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,33 +21,41 @@ impl IpmiClient {
         target: &Arc<IpmiTarget>,
         call: &Call,
         budget: Duration,
-    ) -> Result<Answer, BmcError> {
-        let refusal = Refusal {
+    ) -> Result<CallResponse, BmcError> {
+        let errors = ErrorBuilder {
             target,
             operation: call.operation(),
         };
         match call {
             Call::ReadPower | Call::LogIn => {
-                let status = self.ask(target, Job::PowerState, ChassisStatus::decode, budget);
+                let status = self.query(target, Job::PowerState, ChassisStatus::decode, budget);
                 let status = status.await?;
                 let ids = self.session_ids(target);
-                Ok(Answer::Power(PowerRead {
+                Ok(CallResponse::Power(PowerRead {
                     power: status.power(),
                     health: status.health(),
                     session: ids.map(|ids| BmcSession::Ipmi(ids.bmc)),
                 }))
             }
-            Call::Identify => self.identify(target, budget).await.map(Answer::Identity),
-            Call::ReadBoot => self.boot_state(target, budget).await.map(Answer::Boot),
+            Call::Identify => self
+                .identify(target, budget)
+                .await
+                .map(CallResponse::Identity),
+            Call::ReadBoot => self
+                .boot_state(target, budget)
+                .await
+                .map(CallResponse::Boot),
             Call::ReadSensors(source) => {
                 let call = SensorCall::new(self, target, budget);
                 // Boxed, because otherwise the future of every power state read would be as large
                 // as this one.
-                Box::pin(call.read(source)).await.map(Answer::SensorPart)
+                Box::pin(call.read(source))
+                    .await
+                    .map(CallResponse::SensorPart)
             }
             Call::ReadLog(source) => {
                 let call = SensorCall::new(self, target, budget);
-                Ok(Answer::LogPart(Box::new(
+                Ok(CallResponse::LogPart(Box::new(
                     Box::pin(call.read_log(source)).await?,
                 )))
             }
@@ -59,17 +67,17 @@ impl IpmiClient {
             | Call::ReadTask(_)
             | Call::ReadStorage
             | Call::ReadMedia
-            | Call::ReadResource(_) => Err(refusal.unsupported("IPMI does not tell")),
+            | Call::ReadResource(_) => Err(errors.unsupported("IPMI does not tell")),
             Call::Send {
                 command,
                 session: BmcSession::Ipmi(id),
             } => {
                 let sent = self.send(target, command, *id, budget).await;
-                sent.map(|()| Answer::Done)
+                sent.map(|()| CallResponse::Done)
             }
             // The node's BMC protocol was changed in the meantime, so the session does not belong
             // to this BMC.
-            Call::Send { .. } => Err(refusal.session_over()),
+            Call::Send { .. } => Err(errors.session_over()),
             Call::EndSession(BmcSession::Ipmi(id)) => {
                 if self.session_ids(target).is_some_and(|own| own.bmc == *id) {
                     // A previous actor in this process left the session, and this client still uses
@@ -78,12 +86,12 @@ impl IpmiClient {
                 } else {
                     self.close_session_by_id(target, *id, budget).await?;
                 }
-                Ok(Answer::Done)
+                Ok(CallResponse::Done)
             }
             Call::EndSession(other) => {
-                Err(refusal.unsupported(format!("{other} is not a session of this kind of BMC")))
+                Err(errors.unsupported(format!("{other} is not a session of this kind of BMC")))
             }
-            Call::Agent(_) => Err(refusal.unsupported("the deploy agent does it, not the BMC")),
+            Call::Agent(_) => Err(errors.unsupported("the deploy agent does it, not the BMC")),
         }
     }
 
@@ -96,7 +104,7 @@ impl IpmiClient {
         session: u32,
         budget: Duration,
     ) -> Result<(), BmcError> {
-        let refusal = Refusal {
+        let errors = ErrorBuilder {
             target,
             operation: command.operation(),
         };
@@ -115,9 +123,9 @@ impl IpmiClient {
             BmcCommand::ResetBmc { warm: true } => RawCommand::WARM_RESET,
             BmcCommand::ResetBmc { warm: false } => RawCommand::COLD_RESET,
             BmcCommand::SendRaw(bytes) => {
-                RawCommand::parse(bytes).map_err(|why| refusal.unsupported(why))?
+                RawCommand::parse(bytes).map_err(|reason| errors.unsupported(reason))?
             }
-            _ => return Err(refusal.unsupported("IPMI has no such command")),
+            _ => return Err(errors.unsupported("IPMI has no such command")),
         };
         self.run(target, Job::Raw(raw, Some(session)), budget)
             .await

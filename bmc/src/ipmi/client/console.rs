@@ -4,7 +4,7 @@
 
 use super::IpmiClient;
 use crate::ipmi::session::{
-    Conversation, Ignored, Io, Job, Printed, Progress, Reply, refusal::Refusal,
+    Conversation, Ignored, Io, Job, LastConsolePacket, Progress, Reply, errors::ErrorBuilder,
 };
 use crate::ipmi::wire::DATAGRAM_MAX;
 use crate::ipmi::wire::packet::decode;
@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 const BUDGET: Duration = Duration::from_secs(10);
 /// Idle time after which the session is checked. A BMC ends an idle session after a minute
 /// (§6.12.15), and does not notify clients when it restarts.
-const PROVE_EVERY: Duration = Duration::from_secs(10);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum keys in one packet. This fits the smallest BMC buffers, and gives 3 KB/s at a round trip
 /// of 10 ms.
 const KEYS_MAX: usize = 32;
@@ -42,7 +42,7 @@ impl IpmiClient {
     pub async fn console(&self, target: &Arc<IpmiTarget>, terminal: &dyn Terminal) {
         keep_connected(terminal, || async {
             let address = self
-                .address(target, refusal(target), &mut { BUDGET })
+                .address(target, console_errors(target), &mut { BUDGET })
                 .await?;
             let mut console = Console::open(target, address, self.rng()).await?;
             console.activate(terminal).await?;
@@ -54,8 +54,8 @@ impl IpmiClient {
 }
 
 /// Returns the builder for errors of the serial console.
-const fn refusal(target: &IpmiTarget) -> Refusal<'_> {
-    Refusal {
+const fn console_errors(target: &IpmiTarget) -> ErrorBuilder<'_> {
+    ErrorBuilder {
         target,
         operation: "serial console",
     }
@@ -70,7 +70,7 @@ struct Console {
     out: Vec<u8>,
     clear: Vec<u8>,
     datagram: Vec<u8>,
-    last: Printed,
+    last: LastConsolePacket,
 }
 
 impl Console {
@@ -93,13 +93,13 @@ impl Console {
             conversation: Conversation::new(Arc::clone(target)),
             socket: socket
                 .await
-                .map_err(|error| refusal(target).unreachable(error))?,
+                .map_err(|error| console_errors(target).unreachable(error))?,
             rng,
             epoch: Instant::now(),
             out: Vec::new(),
             clear: Vec::new(),
             datagram: vec![0; DATAGRAM_MAX + 1],
-            last: Printed::default(),
+            last: LastConsolePacket::default(),
         })
     }
 
@@ -121,26 +121,26 @@ impl Console {
     async fn relay(&mut self, terminal: &dyn Terminal) -> Result<Infallible, BmcError> {
         let session = self.conversation.session_ids();
         let (mut keys, mut number, mut sends) = (Vec::new(), 1, 0);
-        let (mut send_at, mut heard_at) = (Instant::now(), Instant::now());
+        let (mut send_at, mut received_at) = (Instant::now(), Instant::now());
         while !self.last.is_over && sends <= SENDS_MAX && self.conversation.session_ids() == session
         {
             tokio::select! {
                 biased;
                 typed = terminal.typed(KEYS_MAX), if keys.is_empty() => keys = typed,
                 () = sleep_until(send_at), if !keys.is_empty() => {
-                    self.step(|conversation, _, _, io| conversation.press(number, &keys, io));
+                    self.drive(|conversation, _, _, io| conversation.send_keys(number, &keys, io));
                     (sends, send_at) = (sends + 1, Instant::now() + REPEAT_AFTER);
                 }
-                () = sleep_until(heard_at + PROVE_EVERY) => {
+                () = sleep_until(received_at + KEEPALIVE_INTERVAL) => {
                     self.run(Job::Identify).await?;
-                    heard_at = Instant::now();
+                    received_at = Instant::now();
                 }
                 // A receive error is an ICMP error for an earlier packet. It is ignored, because
                 // the keepalive detects a dead BMC.
                 received = self.socket.recv(&mut self.datagram) => {
                     if let Some(new) = received.ok().and_then(|length| self.take(length)) {
                         terminal.printed(new);
-                        heard_at = Instant::now();
+                        received_at = Instant::now();
                     }
                 }
             }
@@ -157,7 +157,7 @@ impl Console {
                 }
             }
         }
-        Err(refusal(self.conversation.target())
+        Err(console_errors(self.conversation.target())
             .unreachable("the session of the serial console has ended"))
     }
 
@@ -165,9 +165,11 @@ impl Console {
     /// this console.
     fn take(&mut self, length: usize) -> Option<&[u8]> {
         let mut last = self.last;
-        let new = self.step(|conversation, now, datagram, io| {
+        let new = self.drive(|conversation, now, datagram, io| {
             let packet = decode(&datagram[..length]).ok()?;
-            conversation.printed(now, &packet, &mut last, io).ok()
+            conversation
+                .receive_console(now, &packet, &mut last, io)
+                .ok()
         })?;
         self.last = last;
         Some(&self.clear[self.clear.len() - new..])
@@ -178,7 +180,7 @@ impl Console {
     }
 
     /// Runs a closure on the conversation, and sends the datagram that it produces, if any.
-    fn step<T>(
+    fn drive<T>(
         &mut self,
         step: impl FnOnce(&mut Conversation, Mono, &[u8], &mut Io<'_>) -> T,
     ) -> T {
@@ -189,18 +191,18 @@ impl Console {
             clear: &mut self.clear,
             rng: &mut self.rng,
         };
-        let told = step(&mut self.conversation, now, &self.datagram, &mut io);
+        let result = step(&mut self.conversation, now, &self.datagram, &mut io);
         if !self.out.is_empty() {
             // A failed send is treated like a lost datagram, and is retransmitted.
             drop(self.socket.try_send(&self.out));
         }
-        told
+        result
     }
 
     async fn run(&mut self, job: Job) -> Result<Reply, BmcError> {
         self.conversation.abandon();
         let mut progress =
-            self.step(|conversation, now, _, io| conversation.start(job, now, now + BUDGET, io));
+            self.drive(|conversation, now, _, io| conversation.start(job, now, now + BUDGET, io));
         loop {
             let until = match progress {
                 Progress::Done(result) => return result,
@@ -208,14 +210,14 @@ impl Console {
             };
             let at = self.epoch + Duration::from_millis(until.0);
             progress = match timeout_at(at, self.socket.recv(&mut self.datagram)).await {
-                Ok(Ok(length)) => self.step(|conversation, now, datagram, io| {
+                Ok(Ok(length)) => self.drive(|conversation, now, datagram, io| {
                     let packet = decode(&datagram[..length]).map_err(Ignored::from);
                     let taken = packet.and_then(|packet| conversation.datagram(now, &packet, io));
                     taken.unwrap_or(Progress::Waiting(until))
                 }),
                 // An ICMP error, or a timeout.
                 Ok(Err(_)) | Err(_) => {
-                    self.step(|conversation, now, _, io| conversation.timer(now, io))
+                    self.drive(|conversation, now, _, io| conversation.timer(now, io))
                 }
             };
         }
@@ -224,6 +226,6 @@ impl Console {
 
 impl Drop for Console {
     fn drop(&mut self) {
-        self.step(|conversation, _, _, io| conversation.farewell(io));
+        self.drive(|conversation, _, _, io| conversation.close_session(io));
     }
 }

@@ -1,8 +1,8 @@
 //! Reads and clears the System Event Log. Each record links only to the next one, so the id of the
 //! first of the newest records has to be estimated.
 
-use super::sensors::{SensorCall, job, or_nothing};
-use crate::ipmi::session::{Job, refusal::Refusal};
+use super::sensors::{SensorCall, job, or_empty};
+use crate::ipmi::session::{Job, errors::ErrorBuilder};
 use crate::ipmi::wire::event::{CLEAR, GET_ENTRY, GET_SUMMARY, RESERVE_LOG, Record, entry};
 use crate::ipmi::wire::message::NetFn;
 use crate::ipmi::wire::raw::RawCommand;
@@ -25,9 +25,9 @@ impl SensorCall<'_> {
             return Ok(part);
         }
         // The summary has the number of entries, and the times of the last addition and deletion.
-        let summary = match self.ask(job(NetFn::STORAGE, GET_SUMMARY, [])).await {
+        let summary = match self.request(job(NetFn::STORAGE, GET_SUMMARY, [])).await {
             Err(BmcError::Unsupported { .. }) => return Ok(part),
-            told => told?,
+            result => result?,
         };
         let &[_, low, high] = summary.first_chunk().ok_or_else(|| self.cut_short())?;
         let (total, watch) = (
@@ -58,7 +58,7 @@ impl SensorCall<'_> {
         };
         match estimate.await {
             Err(BmcError::Declined { .. } | BmcError::Unsupported { .. }) => Ok(FIRST),
-            told => told.map(id),
+            result => result.map(id),
         }
     }
 
@@ -66,7 +66,7 @@ impl SensorCall<'_> {
     async fn event(&self, id: u16) -> Result<(Record, u16), BmcError> {
         let [low, high] = id.to_le_bytes();
         let reply = self
-            .ask(job(NetFn::STORAGE, GET_ENTRY, [0, 0, low, high, 0, 0xFF]))
+            .request(job(NetFn::STORAGE, GET_ENTRY, [0, 0, low, high, 0, 0xFF]))
             .await?;
         let &[low, high, record @ ..] =
             reply.first_chunk::<18>().ok_or_else(|| self.cut_short())?;
@@ -74,7 +74,7 @@ impl SensorCall<'_> {
     }
 
     fn cut_short(&self) -> BmcError {
-        Refusal {
+        ErrorBuilder {
             target: self.target,
             operation: "get event log",
         }
@@ -83,8 +83,8 @@ impl SensorCall<'_> {
 
     /// Has the BMC erase the log, in this session.
     pub(super) async fn clear_log(&self, session: u32) -> Result<(), BmcError> {
-        let send = |raw| self.ask(Job::Raw(raw, Some(session)));
-        let reserved = or_nothing(send(RawCommand::new(NetFn::STORAGE, RESERVE_LOG, [])).await)?;
+        let send = |raw| self.request(Job::Raw(raw, Some(session)));
+        let reserved = or_empty(send(RawCommand::new(NetFn::STORAGE, RESERVE_LOG, [])).await)?;
         let [low, high] = reserved.first_chunk().copied().unwrap_or_default();
         send(RawCommand::new(
             NetFn::STORAGE,

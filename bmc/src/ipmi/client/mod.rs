@@ -13,7 +13,7 @@ mod sensors;
 mod shard;
 mod table;
 
-use super::session::{Job, Reply, SessionIds, refusal::Refusal};
+use super::session::{Job, Reply, SessionIds, errors::ErrorBuilder};
 use super::vendor;
 use super::wire::WireError;
 use super::wire::boot::{BootOption, decode_flags};
@@ -173,7 +173,7 @@ impl IpmiClient {
         target: &Arc<IpmiTarget>,
         budget: Duration,
     ) -> Result<PowerReading, BmcError> {
-        let status = self.ask(target, Job::PowerState, ChassisStatus::decode, budget);
+        let status = self.query(target, Job::PowerState, ChassisStatus::decode, budget);
         status.await.map(|status| status.power())
     }
 
@@ -220,7 +220,7 @@ impl IpmiClient {
         target: &Arc<IpmiTarget>,
         budget: Duration,
     ) -> Result<BootState, BmcError> {
-        self.ask(target, Job::GetBoot, decode_flags, budget).await
+        self.query(target, Job::GetBoot, decode_flags, budget).await
     }
 
     /// Sets the boot flags. If configured, first disables their one-minute timeout; BMCs without
@@ -234,25 +234,25 @@ impl IpmiClient {
     ) -> Result<(), BmcError> {
         let session = Some(session);
         let began = tokio::time::Instant::now();
-        let rest = || budget.saturating_sub(began.elapsed());
+        let remaining = || budget.saturating_sub(began.elapsed());
         let mut uefi_disk = None;
         if order.mode == BootMode::Uefi && order.device == BootDevice::Disk {
-            let device = self.ask(target, Job::Identify, DeviceId::decode, rest());
+            let device = self.query(target, Job::Identify, DeviceId::decode, remaining());
             uefi_disk = vendor::uefi_disk(&device.await?);
         }
         let flags = BootOption::flags(order, uefi_disk).ok_or_else(|| {
-            let refusal = Refusal::new(target, Job::SetBoot(BootOption::Keep, session));
-            refusal.unsupported(format!("IPMI knows no boot device {}", order.device))
+            let errors = ErrorBuilder::new(target, Job::SetBoot(BootOption::Keep, session));
+            errors.unsupported(format!("IPMI knows no boot device {}", order.device))
         })?;
         if target.keep_boot.unwrap_or(self.keep_boot) {
             let keep = Job::SetBoot(BootOption::Keep, session);
-            match self.run(target, keep, rest()).await {
+            match self.run(target, keep, remaining()).await {
                 Ok(_) | Err(BmcError::Unsupported { .. } | BmcError::Declined { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
         let set = Job::SetBoot(flags, session);
-        self.run(target, set, rest()).await.map(drop)
+        self.run(target, set, remaining()).await.map(drop)
     }
 
     /// Reads the identity of the BMC (Get Device ID).
@@ -264,7 +264,7 @@ impl IpmiClient {
         target: &Arc<IpmiTarget>,
         budget: Duration,
     ) -> Result<BmcIdentity, BmcError> {
-        let device = self.ask(target, Job::Identify, DeviceId::decode, budget);
+        let device = self.query(target, Job::Identify, DeviceId::decode, budget);
         device.await.map(|device| vendor::identity(&device))
     }
 
@@ -280,14 +280,14 @@ impl IpmiClient {
     ) -> Result<SessionIds, BmcError> {
         self.run(target, Job::Open, budget).await?;
         // Another call may have closed the session in the meantime.
-        let over = || Refusal::new(target, Job::Open).session_over();
+        let over = || ErrorBuilder::new(target, Job::Open).session_over();
         self.session_ids(target).ok_or_else(over)
     }
 
     /// Returns the ids of the session that is open for `target`, if there is one. Sends no request.
     #[must_use]
     pub fn session_ids(&self, target: &IpmiTarget) -> Option<SessionIds> {
-        let ip = self.resolver.known(&target.address)?;
+        let ip = self.resolver.cached(&target.address)?;
         let address = SocketAddr::new(ip, target.port);
         self.shard(address)?.session_ids(address, target)
     }
@@ -313,7 +313,7 @@ impl IpmiClient {
 
     /// Closes the session with this BMC, if there is one, and drops all cached state about the BMC.
     pub async fn forget(&self, target: &Arc<IpmiTarget>) {
-        let Some(ip) = self.resolver.known(&target.address) else {
+        let Some(ip) = self.resolver.cached(&target.address) else {
             return;
         };
         let address = SocketAddr::new(ip, target.port);
@@ -331,13 +331,17 @@ impl IpmiClient {
     /// Ends every session within `budget`. Calls that come later are refused.
     pub async fn close(&self, budget: Duration) {
         self.closing.store(true, Ordering::Release);
-        let patience = CLOSE_BUDGET.min(budget);
+        let close_timeout = CLOSE_BUDGET.min(budget);
         let mut ends = Vec::new();
         for shard in self.v4.iter().chain(&self.v6) {
             for (address, target) in shard.open_sessions() {
                 let shard = Arc::clone(shard);
                 ends.push(async move {
-                    drop(shard.call(address, &target, Job::Close, patience).await);
+                    drop(
+                        shard
+                            .call(address, &target, Job::Close, close_timeout)
+                            .await,
+                    );
                 });
             }
         }
@@ -378,7 +382,7 @@ impl IpmiClient {
     }
 
     /// Runs a job and decodes the data of its response.
-    async fn ask<T>(
+    async fn query<T>(
         &self,
         target: &Arc<IpmiTarget>,
         job: Job,
@@ -386,7 +390,7 @@ impl IpmiClient {
         budget: Duration,
     ) -> Result<T, BmcError> {
         let reply = self.run(target, job, budget).await?;
-        decode(&reply).map_err(|error| Refusal::new(target, job).garbled(error))
+        decode(&reply).map_err(|error| ErrorBuilder::new(target, job).garbled(error))
     }
 
     async fn run(
@@ -395,21 +399,21 @@ impl IpmiClient {
         job: Job,
         budget: Duration,
     ) -> Result<Reply, BmcError> {
-        let refusal = Refusal::new(target, job);
-        let stopped = || refusal.unreachable("the IPMI client has stopped");
+        let errors = ErrorBuilder::new(target, job);
+        let stopped = || errors.unreachable("the IPMI client has stopped");
         if self.closing.load(Ordering::Acquire) {
             return Err(stopped());
         }
         if target.protocol == IpmiProtocol::V1_5 {
-            return Err(refusal.unsupported(
+            return Err(errors.unsupported(
                 "baton supports only IPMI 2.0; set ipmi_protocol_version to 2.0 or remove it",
             ));
         }
         let mut budget = budget;
-        let address = self.address(target, refusal, &mut budget).await?;
+        let address = self.address(target, errors, &mut budget).await?;
         let shard = self
             .shard(address)
-            .ok_or_else(|| refusal.unreachable("this machine has no IPv6"))?;
+            .ok_or_else(|| errors.unreachable("this machine has no IPv6"))?;
         shard
             .call(address, target, job, budget)
             .await
@@ -421,18 +425,18 @@ impl IpmiClient {
     async fn address(
         &self,
         target: &IpmiTarget,
-        refusal: Refusal<'_>,
+        errors: ErrorBuilder<'_>,
         budget: &mut Duration,
     ) -> Result<SocketAddr, BmcError> {
-        if let Some(ip) = self.resolver.known(&target.address) {
+        if let Some(ip) = self.resolver.cached(&target.address) {
             return Ok(SocketAddr::new(ip, target.port));
         }
         let began = tokio::time::Instant::now();
-        let ip = tokio::time::timeout(*budget, self.resolver.ask(&target.address))
+        let ip = tokio::time::timeout(*budget, self.resolver.resolve(&target.address))
             .await
-            .map_err(|_| refusal.unreachable("its name could not be resolved in time"))?
+            .map_err(|_| errors.unreachable("its name could not be resolved in time"))?
             .map_err(|error| {
-                refusal.unreachable(format!("its name could not be resolved: {error}"))
+                errors.unreachable(format!("its name could not be resolved: {error}"))
             })?;
         *budget = budget.saturating_sub(began.elapsed());
         Ok(SocketAddr::new(ip, target.port))
@@ -453,7 +457,7 @@ fn chassis_action(target: &IpmiTarget, action: PowerAction) -> Result<ControlAct
         PowerAction::Reset => Ok(ControlAction::HardReset),
         PowerAction::Cycle => Ok(ControlAction::PowerCycle),
         PowerAction::Nmi => Ok(ControlAction::PulseDiagnostic),
-        PowerAction::SoftReset => Err(Refusal {
+        PowerAction::SoftReset => Err(ErrorBuilder {
             target,
             operation: "power soft reset",
         }

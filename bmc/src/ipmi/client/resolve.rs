@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 /// How long an address is cached. The system resolver has its own caches, which use the real TTL;
 /// this cache avoids a blocking thread per call while a fleet is polled.
-const LIFE: Duration = Duration::from_secs(30);
+const CACHE_TTL: Duration = Duration::from_secs(30);
 /// Maximum number of cached names. A full cache is cleared, which only costs new lookups.
 const NAMES_MAX: usize = 131_072;
 
@@ -21,7 +21,7 @@ pub(super) struct Resolver {
 
 impl Resolver {
     /// Returns the address if `host` is an IP address or is cached.
-    pub(super) fn known(&self, host: &str) -> Option<IpAddr> {
+    pub(super) fn cached(&self, host: &str) -> Option<IpAddr> {
         if let Ok(address) = host.parse() {
             return Some(address);
         }
@@ -31,7 +31,7 @@ impl Resolver {
     }
 
     /// Resolves `host` with the system resolver and caches the result.
-    pub(super) async fn ask(&self, host: &str) -> io::Result<IpAddr> {
+    pub(super) async fn resolve(&self, host: &str) -> io::Result<IpAddr> {
         let address = tokio::net::lookup_host((host, 0))
             .await?
             .next()
@@ -41,7 +41,7 @@ impl Resolver {
         if names.len() >= NAMES_MAX {
             names.clear();
         }
-        names.insert(host.into(), (address, Instant::now() + LIFE));
+        names.insert(host.into(), (address, Instant::now() + CACHE_TTL));
         Ok(address)
     }
 

@@ -1,7 +1,7 @@
 //! Sensors over IPMI: one call fetches one sensor data record, or reads one sensor.
 
 use super::IpmiClient;
-use crate::ipmi::session::{Job, Reply, refusal::Refusal};
+use crate::ipmi::session::{Job, Reply, errors::ErrorBuilder};
 use crate::ipmi::wire::message::{BMC_ADDRESS, NetFn};
 use crate::ipmi::wire::raw::RawCommand;
 use crate::ipmi::wire::sensor::{
@@ -48,7 +48,7 @@ impl<'a> SensorCall<'a> {
         let (record, next) = match self.record(id).await {
             // The reservation of another reader cancels ours.
             Err(BmcError::Declined { .. }) => self.record(id).await?,
-            told => told?,
+            result => result?,
         };
         let mut part = SensorPart::default();
         if SensorRecord::decode(&record, self.controller()).is_some() {
@@ -70,9 +70,9 @@ impl<'a> SensorCall<'a> {
         let mut part = SensorPart::default();
         if let Some(record) = SensorRecord::decode(record, self.controller()) {
             let reading = self
-                .ask(job(NetFn::SENSOR, GET_READING, [record.number]))
+                .request(job(NetFn::SENSOR, GET_READING, [record.number]))
                 .await;
-            part.sensors.push(record.sensor(&or_nothing(reading)?));
+            part.sensors.push(record.sensor(&or_empty(reading)?));
         }
         Ok(part)
     }
@@ -80,7 +80,7 @@ impl<'a> SensorCall<'a> {
     /// Fetches a record (only its header if it does not describe a sensor) and the id of the next
     /// record.
     async fn record(&self, id: u16) -> Result<(Vec<u8>, u16), BmcError> {
-        let reserved = or_nothing(self.ask(job(NetFn::STORAGE, RESERVE, [])).await)?;
+        let reserved = or_empty(self.request(job(NetFn::STORAGE, RESERVE, [])).await)?;
         let [r0, r1] = reserved.first_chunk().copied().unwrap_or_default();
         let [id0, id1] = id.to_le_bytes();
         let (mut record, mut offset, mut length) = (Vec::new(), 0, HEADER_BYTES);
@@ -91,13 +91,12 @@ impl<'a> SensorCall<'a> {
                 GET_RECORD,
                 [r0, r1, id0, id1, offset, count],
             );
-            let reply = self.ask(job).await?;
+            let reply = self.request(job).await?;
             let (Some(next), Some(piece)) =
                 (reply.first_chunk(), reply.get(2..2 + usize::from(count)))
             else {
-                return Err(
-                    Refusal::new(self.target, job).garbled(format!("record {id} is cut short"))
-                );
+                return Err(ErrorBuilder::new(self.target, job)
+                    .garbled(format!("record {id} is cut short")));
             };
             record.extend_from_slice(piece);
             offset += count;
@@ -110,9 +109,9 @@ impl<'a> SensorCall<'a> {
         }
     }
 
-    pub(super) async fn ask(&self, job: Job) -> Result<Reply, BmcError> {
-        let rest = self.deadline.saturating_duration_since(Instant::now());
-        self.client.run(self.target, job, rest).await
+    pub(super) async fn request(&self, job: Job) -> Result<Reply, BmcError> {
+        let remaining = self.deadline.saturating_duration_since(Instant::now());
+        self.client.run(self.target, job, remaining).await
     }
 }
 
@@ -122,9 +121,9 @@ pub(super) fn job<const N: usize>(netfn: NetFn, number: u8, data: [u8; N]) -> Jo
 
 /// Turns "declined" and "unsupported" into an empty reply. Used for optional features:
 /// reservations, and the sensor of an empty slot.
-pub(super) fn or_nothing(told: Result<Reply, BmcError>) -> Result<Reply, BmcError> {
-    match told {
+pub(super) fn or_empty(result: Result<Reply, BmcError>) -> Result<Reply, BmcError> {
+    match result {
         Err(BmcError::Declined { .. } | BmcError::Unsupported { .. }) => Ok(Reply::default()),
-        told => told,
+        other => other,
     }
 }

@@ -38,8 +38,8 @@ pub(super) struct Counters {
 }
 
 impl Counters {
-    fn ignored(&self, why: Ignored) {
-        match why {
+    fn ignored(&self, reason: Ignored) {
+        match reason {
             Ignored::Garbage => &self.garbage,
             Ignored::Unexpected => &self.unexpected,
             Ignored::Replayed => &self.replayed,
@@ -68,16 +68,16 @@ thread_local! {
 }
 
 /// Cancels a running or queued call when its future is dropped.
-struct Claim<'a> {
+struct CancelGuard<'a> {
     shard: &'a Shard,
     id: Option<CallId>,
 }
 
-impl Drop for Claim<'_> {
+impl Drop for CancelGuard<'_> {
     fn drop(&mut self) {
         if let Some(id) = self.id {
             let shard = self.shard;
-            shard.step(|table, now, fx| table.cancel(id, now, fx));
+            shard.with_table(|table, now, fx| table.cancel(id, now, fx));
         }
     }
 }
@@ -120,11 +120,11 @@ impl Shard {
         budget: Duration,
     ) -> Option<Result<Reply, BmcError>> {
         let (caller, result) = oneshot::channel();
-        let mut claim = Claim {
+        let mut claim = CancelGuard {
             shard: self,
             id: None,
         };
-        self.step(|table, now, fx| {
+        self.with_table(|table, now, fx| {
             claim.id = table.submit(address, target, job, (now, now + budget), caller, fx);
         });
         let result = result.await;
@@ -149,12 +149,12 @@ impl Shard {
     }
 
     pub(super) fn forget(&self, address: SocketAddr) {
-        self.step(|table, _, fx| table.forget(address, fx));
+        self.with_table(|table, _, fx| table.forget(address, fx));
     }
 
     /// Runs a closure on the table from outside the socket's task, and carries out the resulting
     /// effects.
-    fn step(&self, run: impl FnOnce(&mut Table, Mono, &mut Effects)) {
+    fn with_table(&self, run: impl FnOnce(&mut Table, Mono, &mut Effects)) {
         let mut fx = EFFECTS.take().unwrap_or_default();
         fx.clear();
         let now = self.now();
@@ -196,7 +196,7 @@ impl Shard {
         for (call, error) in failed {
             let wake_at = {
                 let mut table = self.table();
-                table.unsent(call, &error, now, fx);
+                table.send_failed(call, &error, now, fx);
                 table.wake_at()
             };
             if wake_at.0 < self.wake_at.load(Ordering::Acquire) {
@@ -284,7 +284,7 @@ impl Shard {
                 .and_then(|packet| self.table().datagram(from, &packet, now, fx));
             match taken {
                 Ok(()) => self.carry_out(fx, now),
-                Err(why) => self.counters.ignored(why),
+                Err(reason) => self.counters.ignored(reason),
             }
         }
         true

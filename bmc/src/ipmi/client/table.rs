@@ -7,7 +7,7 @@
 
 use super::lru::Lru;
 use crate::ipmi::session::{
-    Conversation, IDLE_MAX, Ignored, Io, Job, Progress, Reply, SessionIds, refusal::Refusal,
+    Conversation, IDLE_MAX, Ignored, Io, Job, Progress, Reply, SessionIds, errors::ErrorBuilder,
 };
 use crate::ipmi::wire::packet::Packet;
 use baton_model::driver::ipmi::IpmiTarget;
@@ -197,7 +197,7 @@ impl Table {
         fx: &mut Effects,
     ) -> Option<CallId> {
         let Some(slot) = self.slot_of(address, target, fx) else {
-            let error = Refusal::new(target, job).busy("too many open IPMI sessions");
+            let error = ErrorBuilder::new(target, job).busy("too many open IPMI sessions");
             fx.done.push((caller, Err(error)));
             return None;
         };
@@ -219,7 +219,7 @@ impl Table {
             let due = peer.due;
             self.arm(slot, due);
         } else {
-            let error = Refusal::new(target, job).busy(format!(
+            let error = ErrorBuilder::new(target, job).busy(format!(
                 "{WAITING_MAX} calls to this BMC are already waiting"
             ));
             fx.done.push((call.caller, Err(error)));
@@ -264,7 +264,7 @@ impl Table {
             rng: &mut self.rng,
         };
         let progress = peer.conversation.datagram(now, packet, &mut io)?;
-        self.flow(slot, progress, now, fx);
+        self.handle_progress(slot, progress, now, fx);
         Ok(())
     }
 
@@ -302,14 +302,14 @@ impl Table {
                 rng: &mut self.rng,
             };
             let progress = peer.conversation.timer(now, &mut io);
-            self.flow(slot, progress, now, fx);
+            self.handle_progress(slot, progress, now, fx);
         }
         self.sweep(now, fx);
     }
 
     /// Handles a failed send: retries later if the kernel's buffer was full, otherwise fails the
     /// call.
-    pub(super) fn unsent(
+    pub(super) fn send_failed(
         &mut self,
         id: CallId,
         error: &std::io::Error,
@@ -326,17 +326,17 @@ impl Table {
         {
             return;
         }
-        let no_room = matches!(
+        let is_buffer_full = matches!(
             error.kind(),
             std::io::ErrorKind::WouldBlock | std::io::ErrorKind::OutOfMemory
         );
-        let progress = if no_room {
+        let progress = if is_buffer_full {
             peer.conversation.postpone(now + POSTPONE)
         } else {
             peer.conversation.fail_to_send(error)
         };
         self.out.clear();
-        self.flow(id.slot, progress, now, fx);
+        self.handle_progress(id.slot, progress, now, fx);
     }
 
     // ---
@@ -386,7 +386,7 @@ impl Table {
 
     /// Removes an idle peer, and sends Close Session if a session is open.
     fn evict(&mut self, slot: u32, fx: &mut Effects) {
-        self.farewell(slot, fx);
+        self.close_session(slot, fx);
         self.warm.remove(slot);
         self.idle.remove(slot);
         if let Some(peer) = self.peers.get_mut(slot as usize).and_then(Option::take) {
@@ -395,12 +395,12 @@ impl Table {
         }
     }
 
-    fn farewell(&mut self, slot: u32, fx: &mut Effects) {
+    fn close_session(&mut self, slot: u32, fx: &mut Effects) {
         let Some(Some(peer)) = self.peers.get_mut(slot as usize) else {
             return;
         };
         self.out.clear();
-        peer.conversation.farewell(&mut Io {
+        peer.conversation.close_session(&mut Io {
             out: &mut self.out,
             clear: &mut self.clear,
             rng: &mut self.rng,
@@ -434,7 +434,7 @@ impl Table {
         let known = Arc::ptr_eq(peer.conversation.target(), &call.target)
             || peer.conversation.target().shares_session_with(&call.target);
         if !known || peer.conversation.is_stale(now) {
-            self.farewell(slot, fx);
+            self.close_session(slot, fx);
         }
         let Some(Some(peer)) = self.peers.get_mut(slot as usize) else {
             return;
@@ -452,12 +452,12 @@ impl Table {
         let progress = peer
             .conversation
             .start(call.job, now, call.deadline, &mut io);
-        self.flow(slot, progress, now, fx);
+        self.handle_progress(slot, progress, now, fx);
     }
 
     /// Acts on the `progress` of a conversation: queues its datagram, and sets its timer or
     /// finishes the call.
-    fn flow(&mut self, slot: u32, progress: Progress, now: Mono, fx: &mut Effects) {
+    fn handle_progress(&mut self, slot: u32, progress: Progress, now: Mono, fx: &mut Effects) {
         let Some(peer) = self.peer_mut(slot) else {
             return;
         };
@@ -503,7 +503,7 @@ impl Table {
                 && let Some(oldest) = self.warm.oldest()
             {
                 self.warm.remove(oldest);
-                self.farewell(oldest, fx);
+                self.close_session(oldest, fx);
             }
         }
     }
@@ -523,7 +523,7 @@ impl Table {
                 continue;
             }
             let waited = call.deadline.since(call.submitted);
-            let error = Refusal::new(&call.target, call.job).busy(format!(
+            let error = ErrorBuilder::new(&call.target, call.job).busy(format!(
                 "other calls to this BMC took longer than {} ms",
                 waited.as_millis()
             ));
@@ -567,7 +567,7 @@ impl Table {
                 return;
             }
             self.warm.remove(slot);
-            self.farewell(slot, fx);
+            self.close_session(slot, fx);
         }
         // More sessions may be stale. Sweep again at once, but release the table lock in between.
         self.sweep_at = now;

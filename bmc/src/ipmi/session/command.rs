@@ -2,9 +2,11 @@
 //! interprets the response.
 
 use super::bridge;
+use super::errors::ErrorBuilder;
 use super::link::Link;
-use super::refusal::Refusal;
-use super::{Conversation, Ignored, Io, Job, PROOF_AFTER, Phase, Progress, Reply, Running, Step};
+use super::{
+    CHECK_AFTER, Conversation, Ignored, Io, Job, JobStage, Phase, Progress, Reply, Running,
+};
 use crate::ipmi::wire::bridge::is_confirmation;
 use crate::ipmi::wire::code::CompletionCode;
 use crate::ipmi::wire::command::{Command, decode_privilege};
@@ -16,7 +18,7 @@ use baton_model::machine::BmcError;
 use std::time::Duration;
 
 /// Delay before the next retransmission to a BMC that is still processing the request.
-const AT_WORK: Duration = Duration::from_secs(2);
+const PROCESSING_DELAY: Duration = Duration::from_secs(2);
 
 impl Conversation {
     /// Decides what the job needs next from the open session, and sends it.
@@ -25,7 +27,7 @@ impl Conversation {
             return self.waiting();
         };
         if running.job == Job::Open {
-            let fresh = running.opened_here || now.since(link.heard_at) < PROOF_AFTER;
+            let fresh = running.opened_here || now.since(link.received_at) < CHECK_AFTER;
             if fresh {
                 return self.finish(Ok(Reply::default()));
             }
@@ -34,37 +36,38 @@ impl Conversation {
             link.privilege < running.job.privilege() && link.privilege < self.target.privilege;
         let must_prove = (running.job.at_most_once() || running.job == Job::Open)
             && !running.opened_here
-            && now.since(link.heard_at) >= PROOF_AFTER;
-        let must_hear = running.sends == 0 && bridge::is_needed(&self.target, running.job, link);
-        running.step = if lacks_level || must_prove || must_hear {
-            Step::Privilege
+            && now.since(link.received_at) >= CHECK_AFTER;
+        let must_probe_bmc =
+            running.sends == 0 && bridge::is_needed(&self.target, running.job, link);
+        running.stage = if lacks_level || must_prove || must_probe_bmc {
+            JobStage::Privilege
         } else {
-            Step::Command
+            JobStage::Command
         };
         running.sends_here = 0;
         link.next_request();
-        self.send_step(now, io)
+        self.send_stage(now, io)
     }
 
     /// Returns the command for the current stage of the job.
-    fn step_command(target: &IpmiTarget, link: &Link, running: &Running) -> Command {
-        match running.step {
-            Step::Privilege => Command::SetPrivilege(target.privilege),
-            Step::Command => running
+    fn stage_command(target: &IpmiTarget, link: &Link, running: &Running) -> Command {
+        match running.stage {
+            JobStage::Privilege => Command::SetPrivilege(target.privilege),
+            JobStage::Command => running
                 .job
                 .command(link.ids().bmc)
                 .unwrap_or(Command::GetPrivilege),
         }
     }
 
-    pub(super) fn send_step(&mut self, now: Mono, io: &mut Io<'_>) -> Progress {
+    pub(super) fn send_stage(&mut self, now: Mono, io: &mut Io<'_>) -> Progress {
         if let (Phase::Open(link), Some(running)) = (&mut self.phase, &mut self.running) {
             if let Some(frozen) = &running.frozen {
                 io.out.extend_from_slice(frozen);
             } else {
-                let command = Self::step_command(&self.target, link, running);
-                link.send(&command, bridge::of(&self.target, &command), io);
-                if running.step == Step::Command && running.job.at_most_once() {
+                let command = Self::stage_command(&self.target, link, running);
+                link.send(&command, bridge::for_command(&self.target, &command), io);
+                if running.stage == JobStage::Command && running.job.at_most_once() {
                     running.frozen = Some(io.out.as_slice().into());
                 }
             }
@@ -81,19 +84,19 @@ impl Conversation {
         let (Phase::Open(link), Some(running)) = (&mut self.phase, &mut self.running) else {
             return Err(Ignored::Unexpected);
         };
-        let command = Self::step_command(&self.target, link, running);
-        let way = bridge::of(&self.target, &command);
-        let response = link.receive(packet, &command, way, io.clear)?;
-        link.heard_at = now;
-        let (step, job, code) = (running.step, running.job, response.code);
-        let refusal = Refusal::new(&self.target, job);
+        let command = Self::stage_command(&self.target, link, running);
+        let route = bridge::for_command(&self.target, &command);
+        let response = link.receive(packet, &command, route, io.clear)?;
+        link.received_at = now;
+        let (stage, job, code) = (running.stage, running.job, response.code);
+        let errors = ErrorBuilder::new(&self.target, job);
         if code == CompletionCode::DUPLICATE {
-            return Ok(self.taken_for_repetition(now));
+            return Ok(self.handle_duplicate(now));
         }
-        if step == Step::Privilege {
+        if stage == JobStage::Privilege {
             let level = decode_privilege(response.data);
             if code != CompletionCode::OK {
-                let error = refusal.privilege(code);
+                let error = errors.privilege(code);
                 return Ok(self.finish(Err(error)));
             }
             link.privilege = level.unwrap_or(self.target.privilege);
@@ -109,21 +112,21 @@ impl Conversation {
         {
             running.raised = true;
             running.frozen = None;
-            running.step = Step::Privilege;
+            running.stage = JobStage::Privilege;
             link.next_request();
             self.observe(false, now);
-            return Ok(self.send_step(now, io));
+            return Ok(self.send_stage(now, io));
         }
         let is_from_bridge =
-            way.is_some() && (is_confirmation(&response) || code == CompletionCode::TIMEOUT);
-        let is_at_work = code.is_busy() && running.sends_here > 1;
-        if is_from_bridge && (code == CompletionCode::OK || is_at_work) {
+            route.is_some() && (is_confirmation(&response) || code == CompletionCode::TIMEOUT);
+        let is_processing = code.is_busy() && running.sends_here > 1;
+        if is_from_bridge && (code == CompletionCode::OK || is_processing) {
             return Ok(self.waiting());
         }
         let result = if is_from_bridge {
-            Err(bridge::failure(refusal, code))
+            Err(bridge::failure(errors, code))
         } else {
-            conclude(job, code, response.data, refusal)
+            conclude(job, code, response.data, errors)
         };
         self.observe(false, now);
         if job == Job::Close {
@@ -136,7 +139,7 @@ impl Conversation {
     /// Usually it is still processing the original, and that response will arrive; `ipmitool` waits
     /// for it too. But the response may be lost, or the request number may have been used in an
     /// earlier session, so the retransmission gets a new number.
-    fn taken_for_repetition(&mut self, now: Mono) -> Progress {
+    fn handle_duplicate(&mut self, now: Mono) -> Progress {
         let (Phase::Open(link), Some(running)) = (&mut self.phase, &mut self.running) else {
             return self.waiting();
         };
@@ -144,11 +147,12 @@ impl Conversation {
         if running.frozen.is_none() {
             link.renumber();
         } else if is_first {
-            let error = Refusal::new(&self.target, running.job).busy(CompletionCode::DUPLICATE);
+            let error =
+                ErrorBuilder::new(&self.target, running.job).busy(CompletionCode::DUPLICATE);
             return self.finish(Err(error));
         }
         if !is_first {
-            running.repeat_at = running.repeat_at.max(now + AT_WORK);
+            running.repeat_at = running.repeat_at.max(now + PROCESSING_DELAY);
         }
         // The response shows that the session is alive, so restart the count of unanswered sends.
         running.sends_here = 1;
@@ -161,26 +165,26 @@ fn conclude(
     job: Job,
     code: CompletionCode,
     data: &[u8],
-    refusal: Refusal<'_>,
+    errors: ErrorBuilder<'_>,
 ) -> Result<Reply, BmcError> {
     match (job, code) {
         // Our own session is discarded regardless of the completion code.
         (Job::Close, _) | (_, CompletionCode::OK) => Ok(data.into()),
         // §22.19: 87h.
-        (Job::CloseById(_), CompletionCode::INVALID_SESSION_ID) => Err(refusal.session_over()),
+        (Job::CloseById(_), CompletionCode::INVALID_SESSION_ID) => Err(errors.session_over()),
         // §28.12, §28.13: 80h, parameter not supported.
         (Job::GetBoot | Job::SetBoot(..), CompletionCode(0x80)) => {
-            Err(refusal.unsupported("it has no such boot option"))
+            Err(errors.unsupported("it has no such boot option"))
         }
         // §24.1.
         (Job::Raw(RawCommand::ACTIVATE_CONSOLE, _), CompletionCode(0x80 | 0x82)) => {
-            Err(refusal.busy("another session has the serial console"))
+            Err(errors.busy("another session has the serial console"))
         }
         (Job::Raw(RawCommand::ACTIVATE_CONSOLE, _), CompletionCode(0x81)) => {
-            Err(refusal.declined("serial over LAN is disabled in its settings"))
+            Err(errors.declined("serial over LAN is disabled in its settings"))
         }
         // The command may have been carried out, so this must not be reported as "busy".
-        (job, CompletionCode::TIMEOUT) if job.at_most_once() => Err(refusal.garbled(code)),
-        _ => Err(refusal.code(code)),
+        (job, CompletionCode::TIMEOUT) if job.at_most_once() => Err(errors.garbled(code)),
+        _ => Err(errors.code(code)),
     }
 }

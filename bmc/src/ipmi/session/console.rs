@@ -9,7 +9,7 @@ use baton_model::env::Mono;
 /// The state of the last console packet from the BMC. It detects a retransmission after a lost
 /// acknowledgement.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Printed {
+pub struct LastConsolePacket {
     number: u8,
     characters: usize,
     /// The BMC has closed the console.
@@ -21,7 +21,7 @@ pub struct Printed {
 
 impl Conversation {
     /// Puts a packet with keys into `io.out`. The BMC detects a retransmission by `number`.
-    pub fn press(&mut self, number: u8, text: &[u8], io: &mut Io<'_>) {
+    pub fn send_keys(&mut self, number: u8, text: &[u8], io: &mut Io<'_>) {
         if let Phase::Open(link) = &mut self.phase {
             let packet = ConsolePacket {
                 number,
@@ -37,18 +37,18 @@ impl Conversation {
     ///
     /// # Errors
     /// The reason why the packet was ignored. The state is unchanged in that case.
-    pub fn printed(
+    pub fn receive_console(
         &mut self,
         now: Mono,
         packet: &Packet<'_>,
-        last: &mut Printed,
+        last: &mut LastConsolePacket,
         io: &mut Io<'_>,
     ) -> Result<usize, Ignored> {
         let (Packet::V20(packet), Phase::Open(link)) = (packet, &mut self.phase) else {
             return Err(Ignored::Unexpected);
         };
         link.open(packet, PayloadType::Console, io.clear)?;
-        link.heard_at = now;
+        link.received_at = now;
         let ConsolePacket {
             number,
             is_over,
@@ -73,7 +73,7 @@ impl Conversation {
             0
         };
         let length = text.len();
-        *last = Printed {
+        *last = LastConsolePacket {
             number,
             characters: length,
             ..*last

@@ -4,11 +4,11 @@
 //! `Handshake` tracks the stage and builds the current message. `Conversation` decides when to send
 //! it and when to start over.
 
-use super::refusal::{RAKP2_HMAC, RAKP4_CHECK, Refusal};
+use super::errors::{ErrorBuilder, RAKP2_HMAC, RAKP4_CHECK};
 use super::{Ignored, Io};
 use crate::ipmi::wire::code::RmcpStatus;
 use crate::ipmi::wire::command::PrivilegeNumber;
-use crate::ipmi::wire::crypto::{CipherSuite, Exchange, SessionKeys, SuiteFacts, TrafficKeys};
+use crate::ipmi::wire::crypto::{CipherSuite, Exchange, SessionKeys, SuiteParameters, TrafficKeys};
 use crate::ipmi::wire::packet::{Packet20, PayloadType, encode_setup};
 use crate::ipmi::wire::rakp::{
     OpenRequest, OpenResponse, ROLE_NAME_ONLY, Rakp1, Rakp2, Rakp3, Rakp4,
@@ -82,8 +82,8 @@ impl Handshake {
         io: &mut Io<'_>,
     ) -> Self {
         // The tag is unpredictable to attackers, and differs from that of the previous handshake.
-        let [drawn, ..] = io.rng.next_u32().to_le_bytes();
-        let mut tag = drawn & !(TAGS - 1);
+        let [random, ..] = io.rng.next_u32().to_le_bytes();
+        let mut tag = random & !(TAGS - 1);
         if tag == last_tag {
             tag = tag.wrapping_add(TAGS);
         }
@@ -201,20 +201,20 @@ impl Handshake {
     }
 
     /// Handles a handshake response, which arrives outside of any session.
-    pub(super) fn answer(
+    pub(super) fn handle_response(
         &mut self,
         target: &IpmiTarget,
         packet: &Packet20<'_>,
-        refusal: Refusal<'_>,
+        errors: ErrorBuilder<'_>,
         io: &mut Io<'_>,
     ) -> Result<Advance, Ignored> {
         if packet.session != 0 || packet.encrypted || packet.authenticated {
             return Err(Ignored::Unexpected);
         }
         match (&self.stage, packet.kind) {
-            (Stage::Open, PayloadType::OpenResponse) => self.opened(target, packet, refusal, io),
-            (Stage::Rakp1, PayloadType::Rakp2) => self.rakp2(target, packet, refusal, io),
-            (Stage::Rakp3(_), PayloadType::Rakp4) => self.rakp4(packet, refusal),
+            (Stage::Open, PayloadType::OpenResponse) => self.opened(target, packet, errors, io),
+            (Stage::Rakp1, PayloadType::Rakp2) => self.rakp2(target, packet, errors, io),
+            (Stage::Rakp3(_), PayloadType::Rakp4) => self.rakp4(packet, errors),
             (Stage::Open | Stage::Rakp1 | Stage::Rakp3(_), _) => Err(Ignored::Unexpected),
         }
     }
@@ -223,12 +223,12 @@ impl Handshake {
         &mut self,
         target: &IpmiTarget,
         packet: &Packet20<'_>,
-        refusal: Refusal<'_>,
+        errors: ErrorBuilder<'_>,
         io: &mut Io<'_>,
     ) -> Result<Advance, Ignored> {
         let response = OpenResponse::decode(packet.payload)?;
-        let untold = response.console_id == 0 && response.result.is_err();
-        if response.console_id != self.console_id && !untold {
+        let is_refusal_without_id = response.console_id == 0 && response.result.is_err();
+        if response.console_id != self.console_id && !is_refusal_without_id {
             return Err(Ignored::Unexpected);
         }
         let suite = match response.tag.wrapping_sub(self.tag) {
@@ -245,7 +245,7 @@ impl Handshake {
                 self.send(target, 0, io);
                 Ok(Advance::Sent)
             }
-            Ok(_) => Ok(Advance::Failed(refusal.garbled(
+            Ok(_) => Ok(Advance::Failed(errors.garbled(
                 "the BMC selected different algorithms than the requested cipher suite",
             ))),
             Err(status) if status.is_cipher_refusal() && !self.settled && !self.refused => {
@@ -259,7 +259,7 @@ impl Handshake {
                 Err(Ignored::Unexpected)
             }
             Err(status) => Ok(Advance::Failed(
-                refusal.status("open session response", status),
+                errors.status("open session response", status),
             )),
         }
     }
@@ -268,7 +268,7 @@ impl Handshake {
         &mut self,
         target: &IpmiTarget,
         packet: &Packet20<'_>,
-        refusal: Refusal<'_>,
+        errors: ErrorBuilder<'_>,
         io: &mut Io<'_>,
     ) -> Result<Advance, Ignored> {
         let response = Rakp2::decode(packet.payload)?;
@@ -279,7 +279,7 @@ impl Handshake {
         }
         let granted = match response.result {
             Ok(granted) => granted,
-            Err(status) => return Ok(turned_down("RAKP 2", status, refusal)),
+            Err(status) => return Ok(rejected("RAKP 2", status, errors)),
         };
         self.bmc_random = granted.bmc_random;
         self.guid = granted.guid;
@@ -288,7 +288,7 @@ impl Handshake {
         if !exchange.rakp2_code(password).matches(granted.code) {
             // Frees the half-open session at the BMC (§13.22: a status other than 0 ends it).
             self.send_rakp3(Err(RmcpStatus::INVALID_CHECK_VALUE), io);
-            return Ok(Advance::Failed(refusal.refused(RAKP2_HMAC)));
+            return Ok(Advance::Failed(errors.refused(RAKP2_HMAC)));
         }
         let kg = target.kg.as_ref().map(|kg| &**kg.expose());
         self.stage = Stage::Rakp3(Box::new(exchange.session_keys(password, kg)));
@@ -296,7 +296,11 @@ impl Handshake {
         Ok(Advance::Sent)
     }
 
-    fn rakp4(&mut self, packet: &Packet20<'_>, refusal: Refusal<'_>) -> Result<Advance, Ignored> {
+    fn rakp4(
+        &mut self,
+        packet: &Packet20<'_>,
+        errors: ErrorBuilder<'_>,
+    ) -> Result<Advance, Ignored> {
         let response = Rakp4::decode(packet.payload)?;
         if response.console_id != self.console_id
             || response.tag != self.tag.wrapping_add(TAG_RAKP3)
@@ -312,22 +316,22 @@ impl Handshake {
                 console_id: self.console_id,
                 bmc_id: self.bmc_id,
             }))),
-            Ok(_) => Ok(Advance::Failed(refusal.refused(RAKP4_CHECK))),
+            Ok(_) => Ok(Advance::Failed(errors.refused(RAKP4_CHECK))),
             // RAKP 2 has proved that the BMC has the same password, so the password is right. The
             // BMC must be using a different random number than the one that it sent.
             Err(status @ RmcpStatus::INVALID_CHECK_VALUE) => {
                 let reason =
                     format!("Error in RAKP 4 message : {status}, though the password is right");
-                Ok(Advance::Lost(refusal.garbled(reason)))
+                Ok(Advance::Lost(errors.garbled(reason)))
             }
-            Err(status) => Ok(turned_down("RAKP 4", status, refusal)),
+            Err(status) => Ok(rejected("RAKP 4", status, errors)),
         }
     }
 }
 
 /// Converts an error status in RAKP 2 or RAKP 4 into the outcome of the handshake.
-fn turned_down(message: &'static str, status: RmcpStatus, refusal: Refusal<'_>) -> Advance {
-    let error = refusal.status(message, status);
+fn rejected(message: &'static str, status: RmcpStatus, errors: ErrorBuilder<'_>) -> Advance {
+    let error = errors.status(message, status);
     match status {
         RmcpStatus::INVALID_SESSION_ID | RmcpStatus::INACTIVE_SESSION_ID => Advance::Lost(error),
         _ => Advance::Failed(error),

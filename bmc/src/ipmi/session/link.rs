@@ -42,7 +42,7 @@ pub(super) struct Link {
     pub(super) privilege: Privilege,
     pub(super) opened_at: Mono,
     /// When the last packet from the BMC arrived in this session.
-    pub(super) heard_at: Mono,
+    pub(super) received_at: Mono,
 }
 
 impl Link {
@@ -64,7 +64,7 @@ impl Link {
                 Privilege::User | Privilege::Operator | Privilege::Administrator => Privilege::User,
             },
             opened_at: now,
-            heard_at: now,
+            received_at: now,
         }
     }
 

@@ -9,16 +9,16 @@
 mod bridge;
 mod command;
 mod console;
+pub(crate) mod errors;
 mod handshake;
 mod job;
 mod link;
 mod login;
-pub(crate) mod refusal;
 #[cfg(test)]
 mod tests;
 mod timing;
 
-pub use console::Printed;
+pub use console::LastConsolePacket;
 pub use job::{Job, Reply, SessionIds};
 
 use super::wire::WireError;
@@ -28,10 +28,10 @@ use super::wire::packet::Packet;
 use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::env::Mono;
 use baton_model::machine::BmcError;
+use errors::ErrorBuilder;
 use handshake::Handshake;
 use link::Link;
 use rand::rngs::StdRng;
-use refusal::Refusal;
 use std::sync::Arc;
 use std::time::Duration;
 use timing::Timing;
@@ -44,12 +44,12 @@ pub const IDLE_MAX: Duration = Duration::from_secs(50);
 pub const LIFE_MAX: Duration = Duration::from_secs(3600);
 /// A session that was idle for this long is checked before it carries a command that must not run
 /// twice.
-const PROOF_AFTER: Duration = Duration::from_secs(5);
+const CHECK_AFTER: Duration = Duration::from_secs(5);
 /// After this many unanswered sends, a session from an earlier job counts as lost. This does not
 /// apply to a session that the current job opened: there the BMC is just slow, and another login
 /// would add to its load.
 const SENDS_WARM: u32 = 2;
-/// Like `SENDS_WARM`, for a session with a response within [`PROOF_AFTER`]. There, packet loss is
+/// Like `SENDS_WARM`, for a session with a response within [`CHECK_AFTER`]. There, packet loss is
 /// the likelier cause.
 const SENDS_FRESH: u32 = 3;
 
@@ -100,7 +100,7 @@ enum Phase {
 
 /// The request of a job that is waiting for its response in an open session.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Step {
+enum JobStage {
     /// Set Session Privilege Level, either to raise the level or to check that the session is
     /// alive.
     Privilege,
@@ -112,7 +112,7 @@ struct Running {
     job: Job,
     started: Mono,
     deadline: Mono,
-    step: Step,
+    stage: JobStage,
     /// The session of this job was opened by it.
     opened_here: bool,
     /// The level was already raised after an "insufficient privilege" response, so it is not raised
@@ -129,7 +129,7 @@ struct Running {
     /// Logins that ended with `Advance::Lost`.
     lost: u32,
     /// When the current message was sent first.
-    asked_at: Mono,
+    first_sent_at: Mono,
     repeat_at: Mono,
 }
 
@@ -169,7 +169,7 @@ impl Conversation {
 
     /// Switches to another machine, or other credentials, at the same BMC. The cipher suite and
     /// round-trip estimates are kept. An open session is kept only if both targets share it;
-    /// otherwise call [`Self::farewell`] first.
+    /// otherwise call [`Self::close_session`] first.
     pub fn retarget(&mut self, target: Arc<IpmiTarget>) {
         if !self.target.shares_session_with(&target) {
             self.phase = Phase::Closed;
@@ -209,7 +209,7 @@ impl Conversation {
     pub fn is_stale(&self, now: Mono) -> bool {
         match &self.phase {
             Phase::Open(link) => {
-                now.since(link.heard_at) >= IDLE_MAX
+                now.since(link.received_at) >= IDLE_MAX
                     || now.since(link.opened_at) >= LIFE_MAX
                     || link.lacks_numbers()
             }
@@ -219,7 +219,7 @@ impl Conversation {
 
     /// Closes an open session without waiting for the response: puts Close Session into `io.out`
     /// and discards the session.
-    pub fn farewell(&mut self, io: &mut Io<'_>) {
+    pub fn close_session(&mut self, io: &mut Io<'_>) {
         if let Phase::Open(link) = &mut self.phase {
             let own = link.ids().bmc;
             link.next_request();
@@ -235,7 +235,7 @@ impl Conversation {
             job,
             started: now,
             deadline,
-            step: Step::Command,
+            stage: JobStage::Command,
             opened_here: false,
             raised: false,
             frozen: None,
@@ -243,12 +243,12 @@ impl Conversation {
             sends_here: 0,
             logins: 0,
             lost: 0,
-            asked_at: now,
+            first_sent_at: now,
             repeat_at: now,
         });
         let own = self.session_ids().map(|ids| ids.bmc);
         if job.bound_to().is_some_and(|id| own != Some(id)) {
-            let error = Refusal::new(&self.target, job).session_over();
+            let error = ErrorBuilder::new(&self.target, job).session_over();
             return self.finish(Err(error));
         }
         match self.phase {
@@ -287,9 +287,9 @@ impl Conversation {
         match &mut self.phase {
             Phase::Closed => Err(Ignored::Unexpected),
             Phase::Opening(handshake) => {
-                let refusal = Refusal::new(&self.target, running.job);
+                let errors = ErrorBuilder::new(&self.target, running.job);
                 let is_exchange = handshake.is_answered();
-                let advance = handshake.answer(&self.target, packet, refusal, io)?;
+                let advance = handshake.handle_response(&self.target, packet, errors, io)?;
                 self.observe(is_exchange, now);
                 Ok(self.advance(advance, now, io))
             }
@@ -302,15 +302,15 @@ impl Conversation {
         let Some(running) = &self.running else {
             return Progress::Waiting(Mono(u64::MAX));
         };
-        let is_bridged = running.step == Step::Command
+        let is_bridged = running.stage == JobStage::Command
             && matches!(&self.phase, Phase::Open(link) if bridge::is_needed(&self.target, running.job, link));
         if now >= running.deadline {
             if is_bridged {
-                let error = bridge::unanswered(Refusal::new(&self.target, running.job));
+                let error = bridge::unanswered(ErrorBuilder::new(&self.target, running.job));
                 return self.finish(Err(error));
             }
             let within = running.deadline.since(running.started);
-            let error = Refusal::new(&self.target, running.job).silent(within, running.sends);
+            let error = ErrorBuilder::new(&self.target, running.job).silent(within, running.sends);
             // A BMC that has not responded for the whole budget has probably lost the session too.
             self.phase = Phase::Closed;
             return self.finish(Err(error));
@@ -332,7 +332,7 @@ impl Conversation {
             }
             Phase::Opening(_) => self.send_login(now, io),
             Phase::Open(link) => {
-                let limit = if now.since(link.heard_at) < PROOF_AFTER {
+                let limit = if now.since(link.received_at) < CHECK_AFTER {
                     SENDS_FRESH
                 } else {
                     SENDS_WARM
@@ -344,7 +344,7 @@ impl Conversation {
                 if movable && running.sends_here >= limit {
                     return self.log_in(now, io);
                 }
-                self.send_step(now, io)
+                self.send_stage(now, io)
             }
         }
     }
@@ -365,7 +365,7 @@ impl Conversation {
         let Some(running) = &self.running else {
             return Progress::Waiting(Mono(u64::MAX));
         };
-        let error = Refusal::new(&self.target, running.job).unreachable(reason);
+        let error = ErrorBuilder::new(&self.target, running.job).unreachable(reason);
         self.phase = Phase::Closed;
         self.finish(Err(error))
     }
@@ -390,7 +390,7 @@ impl Conversation {
             } else {
                 &mut self.timing
             };
-            timing.observe(now.since(running.asked_at));
+            timing.observe(now.since(running.first_sent_at));
             running.sends_here = 0;
         }
     }
@@ -401,7 +401,7 @@ impl Conversation {
             matches!(&self.phase, Phase::Opening(handshake) if handshake.is_answered());
         if let Some(running) = &mut self.running {
             if running.sends_here == 0 {
-                running.asked_at = now;
+                running.first_sent_at = now;
             }
             running.sends = running.sends.saturating_add(1);
             running.sends_here = running.sends_here.saturating_add(1);

@@ -7,7 +7,7 @@ mod hour;
 use super::*;
 use crate::ipmi::wire::code::{CompletionCode, RmcpStatus};
 use crate::ipmi::wire::command::{ChassisStatus, ControlAction, DeviceId, PrivilegeNumber};
-use crate::ipmi::wire::crypto::{Exchange, SessionKeys, SuiteFacts};
+use crate::ipmi::wire::crypto::{Exchange, SessionKeys, SuiteParameters};
 use crate::ipmi::wire::message::Request;
 use crate::ipmi::wire::packet::{Packet20, PayloadType, decode, encode_setup};
 use crate::ipmi::wire::rakp::{
@@ -39,7 +39,7 @@ fn target() -> IpmiTarget {
 }
 
 /// One session at the BMC.
-struct Held {
+struct FakeSession {
     console_id: u32,
     suite: CipherSuite,
     console_random: [u8; 16],
@@ -61,7 +61,7 @@ struct FakeBmc {
     /// Drops proposals of unknown suites instead of refusing them.
     mute_about_suites: bool,
     power_on: bool,
-    sessions: Vec<(u32, Held)>,
+    sessions: Vec<(u32, FakeSession)>,
     next_id: u32,
     refuse_open: Option<RmcpStatus>,
     refuse_command: Option<CompletionCode>,
@@ -72,7 +72,7 @@ struct FakeBmc {
     opened: u32,
     closed: u32,
     /// The number of datagrams received.
-    heard: u32,
+    received: u32,
     /// The sequence numbers of the bridged requests that it received. No blade responds.
     bridged: Vec<u8>,
     /// Returns the confirmation for the `n`-th bridged request, or `None` for no response.
@@ -97,14 +97,14 @@ impl FakeBmc {
             resets: 0,
             opened: 0,
             closed: 0,
-            heard: 0,
+            received: 0,
             bridged: Vec::new(),
             confirm: |_| Some(CompletionCode::OK),
         }
     }
 
-    fn answer(&mut self, datagram: &[u8]) -> Option<Vec<u8>> {
-        self.heard += 1;
+    fn respond(&mut self, datagram: &[u8]) -> Option<Vec<u8>> {
+        self.received += 1;
         let Packet::V20(packet) = decode(datagram).unwrap() else {
             panic!("not RMCP+");
         };
@@ -124,7 +124,7 @@ impl FakeBmc {
                         self.next_id += 1;
                         self.sessions.push((
                             self.next_id,
-                            Held {
+                            FakeSession {
                                 console_id: request.console_id,
                                 suite,
                                 console_random: [0; 16],
@@ -337,7 +337,7 @@ struct World {
     rng: StdRng,
     /// Whether the next datagram, either way, is lost.
     lose: Box<dyn FnMut() -> bool>,
-    answers: Vec<Vec<u8>>,
+    responses: Vec<Vec<u8>>,
 }
 
 fn fresh<'a>(out: &'a mut Vec<u8>, clear: &'a mut Vec<u8>, rng: &'a mut StdRng) -> Io<'a> {
@@ -353,7 +353,7 @@ impl World {
             now: Mono(1_000),
             rng: StdRng::seed_from_u64(1),
             lose: Box::new(|| false),
-            answers: Vec::new(),
+            responses: Vec::new(),
         }
     }
 
@@ -366,8 +366,8 @@ impl World {
         let (mut out, mut clear) = (Vec::new(), Vec::new());
         if self.conversation.is_stale(self.now) {
             self.conversation
-                .farewell(&mut fresh(&mut out, &mut clear, &mut self.rng));
-            self.bmc.answer(&out);
+                .close_session(&mut fresh(&mut out, &mut clear, &mut self.rng));
+            self.bmc.respond(&out);
         }
         let mut progress = self.conversation.start(
             job,
@@ -378,7 +378,7 @@ impl World {
         loop {
             let mut answer = None;
             if !out.is_empty() && !(self.lose)() {
-                answer = self.bmc.answer(&out).filter(|_| !(self.lose)());
+                answer = self.bmc.respond(&out).filter(|_| !(self.lose)());
             }
             match progress {
                 Progress::Done(result) => return result,
@@ -395,7 +395,7 @@ impl World {
                                 &mut fresh(&mut out, &mut clear, &mut self.rng),
                             )
                             .unwrap();
-                        self.answers.push(answer);
+                        self.responses.push(answer);
                     } else {
                         self.now = self.now.max(at);
                         progress = self
@@ -422,13 +422,13 @@ const ON: Result<PowerReading, BmcError> = Ok(PowerReading::On);
 fn a_cold_read_takes_four_round_trips_and_a_warm_one_takes_one() {
     let mut world = World::new(target());
     assert_eq!(world.read(), ON);
-    assert_eq!(world.bmc.heard, 4);
+    assert_eq!(world.bmc.received, 4);
     assert_eq!(
         world.conversation.cipher_suite(),
         Some(CipherSuite::Seventeen)
     );
     assert_eq!(world.read(), ON);
-    assert_eq!((world.bmc.heard, world.bmc.opened), (5, 1));
+    assert_eq!((world.bmc.received, world.bmc.opened), (5, 1));
 }
 
 #[test]
@@ -437,12 +437,12 @@ fn a_power_change_raises_the_level_once() {
     let off = Job::Control(ControlAction::PowerDown);
     assert_eq!(world.run(off).map(drop), Ok(()));
     assert!(!world.bmc.power_on);
-    assert_eq!(world.bmc.heard, 5);
+    assert_eq!(world.bmc.received, 5);
     assert_eq!(
         world.run(Job::Control(ControlAction::PowerUp)).map(drop),
         Ok(())
     );
-    assert_eq!(world.bmc.heard, 6);
+    assert_eq!(world.bmc.received, 6);
 }
 
 #[test]
@@ -470,9 +470,9 @@ fn an_old_bmc_is_asked_for_suite_three_and_that_is_remembered() {
         assert_eq!(world.read(), ON);
         assert_eq!(world.conversation.cipher_suite(), Some(CipherSuite::Three));
         assert_eq!(world.run(Job::Close).map(drop), Ok(()));
-        let before = world.bmc.heard;
+        let before = world.bmc.received;
         assert_eq!(world.read(), ON);
-        assert_eq!(world.bmc.heard, before + 4, "no second search");
+        assert_eq!(world.bmc.received, before + 4, "no second search");
     }
 }
 
@@ -483,7 +483,7 @@ fn a_configured_suite_is_the_only_one_tried() {
     let mut world = World::new(fixed);
     world.bmc.suites = vec![CipherSuite::Three];
     let error = world.read().unwrap_err();
-    assert_eq!(world.bmc.heard, 1);
+    assert_eq!(world.bmc.received, 1);
     assert!(
         error.to_string().contains("no matching cipher suite")
             && error.to_string().contains("ipmi_cipher_suite"),
@@ -492,7 +492,7 @@ fn a_configured_suite_is_the_only_one_tried() {
     let mut world = World::new(target());
     world.bmc.suites = Vec::new();
     assert!(matches!(world.read(), Err(BmcError::Misconfigured { .. })));
-    assert_eq!(world.bmc.heard, 2);
+    assert_eq!(world.bmc.received, 2);
 }
 
 #[test]
@@ -505,7 +505,7 @@ fn wrong_credentials_are_refused_at_once_and_named() {
         "{error}"
     );
     assert_eq!(world.bmc.closed, 1, "the half-open session is given back");
-    assert_eq!(world.bmc.heard, 3);
+    assert_eq!(world.bmc.received, 3);
 
     let mut world = World::new(target());
     world.bmc.username = "root";
@@ -621,7 +621,7 @@ fn a_reset_whose_answers_are_lost_runs_once_and_is_reported_unknown() {
     let result = world.run(Job::Control(ControlAction::HardReset));
     assert!(matches!(result, Err(BmcError::Silent { .. })), "{result:?}");
     assert_eq!(world.bmc.resets, 1);
-    assert!(world.bmc.heard > 8, "it was said more than once");
+    assert!(world.bmc.received > 8, "it was said more than once");
 }
 
 #[test]
@@ -666,7 +666,7 @@ fn identity_is_read() {
 fn foreign_datagrams_change_nothing() {
     let mut world = World::new(target());
     assert_eq!(world.read(), ON);
-    let old = world.answers.clone();
+    let old = world.responses.clone();
     let (mut out, mut clear) = (Vec::new(), Vec::new());
     let deadline = world.now + BUDGET;
     let mut io = Io {

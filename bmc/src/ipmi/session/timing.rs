@@ -22,7 +22,7 @@ const DOUBLINGS_MAX: u32 = 4;
 const EXCHANGE_MIN: Duration = Duration::from_secs(2);
 /// The key exchange timeout doubles after this many unanswered logins. Two lost packets are
 /// likelier than a fast BMC that has suddenly become this slow.
-const EXCHANGES_ALIKE: u32 = 2;
+const LOGINS_PER_DOUBLING: u32 = 2;
 
 /// Smoothed round-trip time and its variation.
 #[derive(Clone, Copy, Debug, Default)]
@@ -66,7 +66,7 @@ impl Timing {
     /// from 1).
     pub(super) fn exchange_wait(&self, begun: u32) -> Duration {
         let first = self.overdue().unwrap_or_default();
-        let doublings = begun.saturating_sub(1) / EXCHANGES_ALIKE;
+        let doublings = begun.saturating_sub(1) / LOGINS_PER_DOUBLING;
         first
             .max(EXCHANGE_MIN)
             .saturating_mul(1 << doublings.min(DOUBLINGS_MAX))

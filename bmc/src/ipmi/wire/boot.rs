@@ -143,10 +143,10 @@ mod tests {
                 Some(BootOption::Flags(bytes))
             );
             let [first, second] = bytes;
-            let told = decode_flags(&[1, 5, first, second, 0, 0, 0]).expect("flags");
-            assert_eq!(told.device, Some(order.device));
-            assert_eq!(told.persistent, Some(order.persistent));
-            assert_eq!(told.mode, Some(order.mode));
+            let state = decode_flags(&[1, 5, first, second, 0, 0, 0]).expect("flags");
+            assert_eq!(state.device, Some(order.device));
+            assert_eq!(state.persistent, Some(order.persistent));
+            assert_eq!(state.mode, Some(order.mode));
         }
         assert_eq!(BootOption::flags(order(UefiHttp, false, Uefi), None), None);
         let own = BootOption::flags(order(Disk, true, Uefi), Some(9));
@@ -155,8 +155,8 @@ mod tests {
 
     #[test]
     fn flags_that_are_not_valid_tell_nothing() {
-        let told = decode_flags(&[1, 5, 0x40, 0x04, 0, 0, 0]).expect("flags");
-        assert_eq!(told, BootState::default());
+        let state = decode_flags(&[1, 5, 0x40, 0x04, 0, 0, 0]).expect("flags");
+        assert_eq!(state, BootState::default());
         assert!(decode_flags(&[1, 5, 0x80]).is_err());
         assert!(decode_flags(&[1, 4, 0x80, 4]).is_err());
     }

@@ -58,11 +58,11 @@ pub fn innermost(bridge: Bridge, mut bytes: &[u8]) -> Result<Response<'_>, WireE
     loop {
         let response = Response::decode(bytes)?;
         // A bridge may put its own address in place of the target's.
-        let mut way = bridge
+        let mut route = bridge
             .hops()
             .map(|hop| hop.address)
             .chain([BMC_ADDRESS, bridge.local]);
-        if !way.any(|address| bytes.get(RESPONDER_AT) == Some(&address)) {
+        if !route.any(|address| bytes.get(RESPONDER_AT) == Some(&address)) {
             return Err(WireError::Malformed("address of the responder"));
         }
         if !is_confirmation(&response)

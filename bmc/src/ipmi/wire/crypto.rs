@@ -25,7 +25,7 @@ const KEY_CONSTANT: usize = 20;
 const NEXT_HEADER: u8 = 0x07;
 
 /// The parameters of a cipher suite (table 22-20).
-pub trait SuiteFacts: Sized {
+pub trait SuiteParameters: Sized {
     /// Returns the cipher suite id, as operators configure it.
     fn number(self) -> u8;
     /// Returns the algorithms of the suite, as proposed in an Open Session Request.
@@ -38,7 +38,7 @@ pub trait SuiteFacts: Sized {
     fn integrity_code_len(self) -> usize;
 }
 
-impl SuiteFacts for CipherSuite {
+impl SuiteParameters for CipherSuite {
     fn number(self) -> u8 {
         match self {
             Self::Three => 3,

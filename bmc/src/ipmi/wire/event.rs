@@ -33,7 +33,7 @@ pub fn entry(record: &Record, controller: u8) -> LogEntry {
     let [layout, t0, t1, t2, t3, sender, lun, _, event @ ..] = content;
     let [_, number, ..] = event;
     let (severity, text) = if layout == STANDARD {
-        words(event)
+        describe(event)
     } else {
         (Fine, format!("Record of the vendor: {content:02x?}"))
     };
@@ -48,25 +48,28 @@ pub fn entry(record: &Record, controller: u8) -> LogEntry {
     }
 }
 
-fn words([sensor_type, number, event_type, data @ ..]: [u8; 6]) -> (Health, String) {
+fn describe([sensor_type, number, event_type, data @ ..]: [u8; 6]) -> (Health, String) {
     let ([first, _, module], has_ended, event_type) =
         (data, event_type & 0x80 != 0, event_type & 0x7F);
     let subject = subject(sensor_type)
         .map_or_else(|| format!("Sensor type {sensor_type:#04x}"), str::to_owned);
-    let (severity, mut what) = match events(event_type, sensor_type).get(usize::from(first & 0x0F))
-    {
-        Some(&(severity, what)) => (severity, what.to_owned()),
-        None => (Fine, format!("event {event_type:#04x} {data:02x?}")),
-    };
+    let (severity, mut description) =
+        match events(event_type, sensor_type).get(usize::from(first & 0x0F)) {
+            Some(&(severity, description)) => (severity, description.to_owned()),
+            None => (Fine, format!("event {event_type:#04x} {data:02x?}")),
+        };
     if (event_type, sensor_type, first & 0x30) == (SPECIFIC, MEMORY, 0x30) {
-        what = format!("{what}, module {module}");
+        description = format!("{description}, module {module}");
     }
     let (severity, end) = if has_ended {
         (Fine, ", deasserted")
     } else {
         (severity, "")
     };
-    (severity, format!("{subject} #{number:#04x}: {what}{end}"))
+    (
+        severity,
+        format!("{subject} #{number:#04x}: {description}{end}"),
+    )
 }
 
 /// Returns the name of a sensor type (table 42-3).
@@ -155,18 +158,18 @@ mod tests {
 
     #[test]
     fn any_record_gives_a_short_line_whatever_its_id() {
-        let mut chance = StdRng::seed_from_u64(32);
+        let mut rng = StdRng::seed_from_u64(32);
         for _ in 0..10_000 {
-            let mut record: Record = std::array::from_fn(|_| chance.random());
-            if chance.random() {
+            let mut record: Record = std::array::from_fn(|_| rng.random());
+            if rng.random() {
                 [record[2], record[10], record[12]] =
                     [STANDARD, record[10] & 0x2F, record[12] & 0x80 | SPECIFIC];
             }
-            let told = entry(&record, 0x20);
-            assert!(told.text.len() < 100 && !told.text.contains(char::is_control));
-            assert!(told.severity == Fine || record[12] < 0x80);
-            record[0] = chance.random();
-            assert_eq!(entry(&record, 0x20), told);
+            let decoded = entry(&record, 0x20);
+            assert!(decoded.text.len() < 100 && !decoded.text.contains(char::is_control));
+            assert!(decoded.severity == Fine || record[12] < 0x80);
+            record[0] = rng.random();
+            assert_eq!(entry(&record, 0x20), decoded);
         }
     }
 }

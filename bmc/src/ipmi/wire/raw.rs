@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn says_what_is_wrong_with_others() {
-        for (text, why) in [
+        for (text, expected) in [
             ("", "needs a network function"),
             ("0x06", "needs a network function"),
             ("0x06 zz", "'zz' is not a byte"),
@@ -122,8 +122,8 @@ mod tests {
             ("0x07 0x01", "network function 0x07"),
             ("0x40 0x01", "network function 0x40"),
         ] {
-            let told = RawCommand::parse(text).expect_err("wrong");
-            assert!(told.contains(why), "{text}: {told}");
+            let error = RawCommand::parse(text).expect_err("wrong");
+            assert!(error.contains(expected), "{text}: {error}");
         }
         let long = format!("0 1 {}", "2 ".repeat(RAW_DATA_MAX + 1));
         assert!(RawCommand::parse(&long).is_err());

@@ -175,13 +175,13 @@ mod tests {
 
     #[test]
     fn any_record_and_any_reading_give_a_printable_sensor_or_none() {
-        let mut chance = StdRng::seed_from_u64(43);
+        let mut rng = StdRng::seed_from_u64(43);
         let mut measured = Vec::new();
         for length in (0..=80).cycle().take(20_000) {
-            let mut bytes: [u8; 80] = std::array::from_fn(|_| chance.random());
+            let mut bytes: [u8; 80] = std::array::from_fn(|_| rng.random());
             [bytes[3], bytes[5], bytes[6]] = [bytes[3] & 3, BMC_ADDRESS, 0];
             [bytes[21], bytes[23]] = [bytes[21] & 7, bytes[23] & 7];
-            let reading: Vec<u8> = (0..bytes[0] & 7).map(|_| chance.random()).collect();
+            let reading: Vec<u8> = (0..bytes[0] & 7).map(|_| rng.random()).collect();
             if let Some(record) = bytes
                 .get(..length)
                 .and_then(|bytes| SensorRecord::decode(bytes, BMC_ADDRESS))

@@ -10,7 +10,7 @@ use super::command::{
     AuthCapabilities, ChassisStatus, Command, ControlAction, DeviceId, SessionActivated,
     SessionChallenge, decode_privilege,
 };
-use super::crypto::{CipherSuite, Exchange, SuiteFacts, fixed16, md5_code};
+use super::crypto::{CipherSuite, Exchange, SuiteParameters, fixed16, md5_code};
 use super::message::{CONSOLE_ADDRESS, NetFn, Request, Response};
 use super::packet::{AuthType, Packet, PayloadType, decode, encode_setup, encode_v15};
 use super::rakp::{
@@ -408,7 +408,7 @@ proptest! {
 }
 
 /// Discards the result of a decoder; the test only checks that it returns.
-fn look<T>(_answer: T) {}
+fn discard<T>(_answer: T) {}
 
 fn exercise(bytes: &[u8]) {
     let keys = exchange(CipherSuite::Three)
@@ -421,15 +421,15 @@ fn exercise(bytes: &[u8]) {
         }
         Ok(Packet::V15(_) | Packet::Asf(_)) | Err(_) => {}
     }
-    look(OpenRequest::decode(bytes));
-    look(OpenResponse::decode(bytes));
-    look(Rakp1::decode(bytes));
-    look(Rakp2::decode(bytes));
-    look(Rakp3::decode(bytes));
-    look(Rakp4::decode(bytes));
-    look(Response::decode(bytes));
+    discard(OpenRequest::decode(bytes));
+    discard(OpenResponse::decode(bytes));
+    discard(Rakp1::decode(bytes));
+    discard(Rakp2::decode(bytes));
+    discard(Rakp3::decode(bytes));
+    discard(Rakp4::decode(bytes));
+    discard(Response::decode(bytes));
     if let Ok(request) = Request::decode(bytes) {
-        look(Command::decode(
+        discard(Command::decode(
             request.netfn,
             request.command,
             request.data,
@@ -443,12 +443,12 @@ fn exercise(bytes: &[u8]) {
         (6, 0x3C),
         (0, 2),
     ] {
-        look(Command::decode(NetFn(netfn), number, bytes));
+        discard(Command::decode(NetFn(netfn), number, bytes));
     }
-    look(AuthCapabilities::decode(bytes));
-    look(SessionChallenge::decode(bytes));
-    look(SessionActivated::decode(bytes));
-    look(ChassisStatus::decode(bytes));
-    look(DeviceId::decode(bytes));
-    look(decode_privilege(bytes));
+    discard(AuthCapabilities::decode(bytes));
+    discard(SessionChallenge::decode(bytes));
+    discard(SessionActivated::decode(bytes));
+    discard(ChassisStatus::decode(bytes));
+    discard(DeviceId::decode(bytes));
+    discard(decode_privilege(bytes));
 }

@@ -24,7 +24,7 @@ proptest! {
         let [one, other] = [0, 1].map(|n| {
             let ((first, second), (seconds, is_link)) = (ids[n], entries[n]);
             let id = second.map_or(first.to_string(), |second| format!("{first}_{second}"));
-            place(&if is_link {
+            sort_key(&if is_link {
                 json!({"@odata.id": format!("/Entries/{id}/")})
             } else {
                 json!({"Id": id, "Created": time(seconds, 0)})
@@ -38,7 +38,7 @@ proptest! {
         entries in [("[a-f]{4}", any::<u32>(), -12..=12_i8), ("[a-f]{4}", any::<u32>(), -12..=12_i8)],
     ) {
         let [one, other] = entries.clone().map(|(id, seconds, offset)| {
-            place(&json!({"Id": id, "Created": time(seconds, offset)}))
+            sort_key(&json!({"Id": id, "Created": time(seconds, offset)}))
         });
         prop_assert_eq!(one.1, Some(WallMs(u64::from(entries[0].1) * 1000)));
         prop_assert_eq!(one.cmp(&other), entries[0].1.cmp(&entries[1].1));
@@ -66,7 +66,7 @@ proptest! {
         prop_assert!(total(&page) >= members(&page).len() as u64);
         for entry in members(&page) {
             prop_assert!(!message(entry).trim().is_empty());
-            prop_assert_eq!(place(entry).1, created(entry));
+            prop_assert_eq!(sort_key(entry).1, created(entry));
         }
     }
 }

@@ -60,8 +60,8 @@ proptest! {
         after in "['\").\n]?[a-z ]{0,12}",
     ) {
         let message = format!("{before}http://h/node/{token}/firmware/a.bin{after}");
-        let words = task(&json!({"TaskState": "Exception", "Messages": [{"Message": message}]})).unwrap().words;
-        let shown = without_addresses(&words);
+        let text = task(&json!({"TaskState": "Exception", "Messages": [{"Message": message}]})).unwrap().words;
+        let shown = without_addresses(&text);
         prop_assert!(shown.starts_with("Exception") && !shown.contains(&token), "{}", shown);
     }
 
@@ -69,7 +69,7 @@ proptest! {
     #[test]
     fn the_token_in_a_shortened_address_is_not_quoted_either(padding in 250..300_usize, token in "[A-Z]{8}") {
         let message = format!("{} http://h/node/{token}/firmware/a.bin", "a".repeat(padding));
-        let shown = without_addresses(&answer::printable(&message));
+        let shown = without_addresses(&decode::printable(&message));
         prop_assert!(!shown.contains(|c: char| c.is_ascii_uppercase()), "{}", shown);
     }
 }

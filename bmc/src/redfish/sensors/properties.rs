@@ -65,7 +65,7 @@ proptest! {
         for part in [of_resource(&resource), of_system(&resource)] {
             for Sensor { name, .. } in part.sensors {
                 prop_assert!(!name.is_empty() && !name.contains(char::is_control), "{:?}", name);
-                prop_assert!(name.chars().count() < 3 * answer::TEXT_CHARS_MAX);
+                prop_assert!(name.chars().count() < 3 * decode::TEXT_CHARS_MAX);
             }
             for source in part.more {
                 let SensorSource::Resource(path) = source else { panic!("{source:?}") };

@@ -170,7 +170,7 @@ async fn without_allowed_values_unknown_words_are_replaced() {
         let mut state = bmc.state();
         state.allowed = None;
         state.power = json!("Off");
-        state.reset_answer = Some((
+        state.reset_response = Some((
             400,
             error_body("Base.1.8.ActionParameterValueNotInList", "no such word"),
         ));
@@ -187,7 +187,7 @@ async fn without_allowed_values_unknown_words_are_replaced() {
 async fn a_machine_that_is_there_already_is_no_failure() {
     for status in [400, 409] {
         let bmc = FakeBmc::new();
-        bmc.state().reset_answer = Some((status, error_body("X.1.0.Whatever", "no")));
+        bmc.state().reset_response = Some((status, error_body("X.1.0.Whatever", "no")));
         assert_eq!(run(&bmc, PowerAction::On).await.0, Ok(()));
         bmc.state().power = json!("Off");
         assert_eq!(run(&bmc, PowerAction::Off).await.0, Ok(()));
@@ -198,7 +198,7 @@ async fn a_machine_that_is_there_already_is_no_failure() {
             "{result:?}"
         );
         bmc.state().power = json!(null);
-        bmc.state().reset_answer =
+        bmc.state().reset_response =
             Some((status, error_body("X.1.0.Whatever", "Host is powered off.")));
         assert_eq!(run(&bmc, PowerAction::Off).await.0, Ok(()));
         let result = run(&bmc, PowerAction::On).await.0;
@@ -219,7 +219,7 @@ async fn a_busy_bmc_is_busy_whatever_the_status() {
     ] {
         let bmc = FakeBmc::new();
         bmc.state().power = json!("Off");
-        bmc.state().reset_answer = Some((status, error_body(id, "not now")));
+        bmc.state().reset_response = Some((status, error_body(id, "not now")));
         let (result, resets) = run(&bmc, PowerAction::On).await;
         assert!(
             matches!(result, Err(BmcError::Busy { .. })),
@@ -294,7 +294,7 @@ async fn a_reset_action_that_moved_is_found_again() {
 #[tokio::test]
 async fn no_secret_that_a_bmc_repeats_reaches_an_error() {
     let bmc = FakeBmc::new();
-    bmc.state().reset_answer = Some((
+    bmc.state().reset_response = Some((
         400,
         error_body(
             "X.1.0.Rude",
@@ -313,7 +313,7 @@ async fn no_secret_that_a_bmc_repeats_reaches_an_error() {
 
 #[tokio::test]
 async fn a_system_without_a_reset_action_says_so() {
-    let server = Server::plain(|_| super::fake::json_answer(&json!({"PowerState": "On"}))).await;
+    let server = Server::plain(|_| super::fake::json_response(&json!({"PowerState": "On"}))).await;
     let target = target(
         &server.origin,
         json!({"redfish_username": null, "redfish_system_id": "/s"}),

@@ -1,9 +1,9 @@
 //! Attribute registries that are large, packed or broken.
 
-use super::fake::{FakeBmc, json_answer};
-use super::server::{Reply, Seen, Server};
+use super::fake::{FakeBmc, json_response};
+use super::server::{RecordedRequest, Reply, Server};
 use super::{Calls as _, client, target};
-use baton_model::machine::{Answer, BiosRegistry, Call};
+use baton_model::machine::{BiosRegistry, Call, CallResponse};
 use flate2::{Compression, write::GzEncoder};
 use serde_json::json;
 use std::io::Write as _;
@@ -14,8 +14,8 @@ async fn read(status: u16, file: Vec<u8>) -> Option<BiosRegistry> {
     let link = |path: &str| json!({ "@odata.id": path });
     let bmc = FakeBmc::new();
     bmc.state().root = json!({"Registries": link("/files")});
-    let server = Server::plain(move |seen: &Seen| {
-        json_answer(&match seen.path.as_str() {
+    let server = Server::plain(move |seen: &RecordedRequest| {
+        json_response(&match seen.path.as_str() {
             "/redfish/v1/Systems/1" => json!({"PowerState": "On", "Bios": link("/bios")}),
             "/bios" => json!({"AttributeRegistry": "A43.v2", "Attributes": {"Cores": 8}}),
             "/files" => json!({"Members": [link("/files/A43.v2/"), link("/files/A43.v1/")]}),
@@ -24,7 +24,7 @@ async fn read(status: u16, file: Vec<u8>) -> Option<BiosRegistry> {
                 let head = format!("HTTP/1.1 {status} So\r\nContent-Length: {}\r\n\r\n", file.len());
                 return Reply::Bytes([head.as_bytes(), &file].concat());
             }
-            _ => return bmc.answer(seen),
+            _ => return bmc.respond(seen),
         })
     })
     .await;
@@ -32,7 +32,7 @@ async fn read(status: u16, file: Vec<u8>) -> Option<BiosRegistry> {
         .call_once(&target(&server.origin, json!({})), Call::ReadBiosRegistry)
         .await
     {
-        Ok(Answer::BiosRegistry(found)) => found,
+        Ok(CallResponse::BiosRegistry(found)) => found,
         other => panic!("{other:?}"),
     }
 }

@@ -3,18 +3,20 @@
 
 use super::Calls as _;
 use super::fake::{FakeBmc, error};
-use super::server::{Reply, Seen, Server, answer};
+use super::server::{RecordedRequest, Reply, Server, http_response};
 use super::world::{Machine, World, from};
 use super::{client, target};
-use baton_model::machine::{Answer, BmcCommand, BmcError, BootDevice, BootMode, BootState, Call};
+use baton_model::machine::{
+    BmcCommand, BmcError, BootDevice, BootMode, BootState, Call, CallResponse,
+};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 
 const SYSTEM: &str = "/redfish/v1/Systems/1";
 
 async fn state(world: &World, machine: &Machine) -> BootState {
-    match world.ask(machine, Call::ReadBoot).await {
-        Answer::Boot(state) => state,
+    match world.call(machine, Call::ReadBoot).await {
+        CallResponse::Boot(state) => state,
         other => panic!("{other:?}"),
     }
 }
@@ -25,7 +27,7 @@ async fn state(world: &World, machine: &Machine) -> BootState {
 async fn every_simulated_maker_boots_as_it_is_told() {
     let world = World::start(9).await;
     for machine in &world.machines {
-        let name = machine.person.name;
+        let name = machine.personality.name;
         for device in [
             BootDevice::Pxe,
             BootDevice::Disk,
@@ -35,10 +37,10 @@ async fn every_simulated_maker_boots_as_it_is_told() {
         ] {
             for persistent in [true, false, false] {
                 world.act(machine, from(device, persistent)).await;
-                let told = state(&world, machine).await;
-                assert_eq!(told.device, Some(device), "{name}");
-                assert_eq!(told.persistent, Some(persistent), "{name}");
-                assert_eq!(told.mode, Some(BootMode::Uefi), "{name}");
+                let boot = state(&world, machine).await;
+                assert_eq!(boot.device, Some(device), "{name}");
+                assert_eq!(boot.persistent, Some(persistent), "{name}");
+                assert_eq!(boot.mode, Some(BootMode::Uefi), "{name}");
             }
         }
         for mode in [BootMode::Bios, BootMode::Uefi] {
@@ -64,24 +66,24 @@ type Changes = Arc<Mutex<Vec<(String, Option<String>, Value)>>>;
 
 /// Starts a BMC whose system has a boot override and the ETag `version`. `on_patch` produces the
 /// response to each PATCH. `settings` is `Boot` of the settings resource.
-async fn with_judge(
+async fn with_patch_handler(
     version: &'static str,
     settings: Value,
-    judge: impl Fn(&Seen) -> Reply + Send + Sync + 'static,
+    on_patch: impl Fn(&RecordedRequest) -> Reply + Send + Sync + 'static,
 ) -> (Server, Changes) {
     let (bmc, changes) = (FakeBmc::new(), Changes::default());
     let seen_changes = changes.clone();
-    let server = Server::plain(move |seen: &Seen| {
+    let server = Server::plain(move |seen: &RecordedRequest| {
         if seen.method == "PATCH" {
             let body = serde_json::from_str(&seen.body).expect("JSON");
             let version = seen.header("if-match").map(str::to_owned);
             let change = (seen.path.clone(), version, body);
             seen_changes.lock().expect("not poisoned").push(change);
-            return judge(seen);
+            return on_patch(seen);
         }
         let version = [("ETag", version), ("Content-Type", "application/json")];
         if seen.line() == format!("GET {SYSTEM}/Settings") {
-            return answer(200, &version, &json!({ "Boot": settings }).to_string());
+            return http_response(200, &version, &json!({ "Boot": settings }).to_string());
         }
         if seen.line() == format!("GET {SYSTEM}") {
             let body = json!({
@@ -93,9 +95,9 @@ async fn with_judge(
                 "@Redfish.Settings": {"SettingsObject": {"@odata.id": format!("{SYSTEM}/Settings")}},
                 "Actions": {"#ComputerSystem.Reset": {"target": format!("{SYSTEM}/Actions/ComputerSystem.Reset")}},
             });
-            return answer(200, &version, &body.to_string());
+            return http_response(200, &version, &body.to_string());
         }
-        bmc.answer(seen)
+        bmc.respond(seen)
     })
     .await;
     (server, changes)
@@ -118,9 +120,9 @@ fn versions(changes: &Changes) -> Vec<Option<String>> {
 #[tokio::test]
 async fn a_version_that_the_bmc_does_not_take_back_is_named_less_and_less() {
     let stale = || error(412, "Base.1.8.PreconditionFailed", "another version");
-    let (server, changes) = with_judge("W/\"1\"", json!({}), move |seen| {
+    let (server, changes) = with_patch_handler("W/\"1\"", json!({}), move |seen| {
         if seen.header("if-match").is_none() {
-            answer(204, &[], "")
+            http_response(204, &[], "")
         } else {
             stale()
         }
@@ -136,7 +138,7 @@ async fn a_version_that_the_bmc_does_not_take_back_is_named_less_and_less() {
         "it is for one boot already"
     );
 
-    let (server, changes) = with_judge("", json!({}), move |_| stale()).await;
+    let (server, changes) = with_patch_handler("", json!({}), move |_| stale()).await;
     let error = boot_from_disk(&server)
         .await
         .expect_err("there was nothing left to try");
@@ -158,7 +160,8 @@ async fn each_property_is_changed_where_the_settings_of_the_next_start_show_it()
         ),
         (json!({"BootSourceOverrideEnabled": "Disabled"}), &both[..]),
     ] {
-        let (server, changes) = with_judge("\"7\"", shown.clone(), |_| answer(202, &[], "")).await;
+        let (server, changes) =
+            with_patch_handler("\"7\"", shown.clone(), |_| http_response(202, &[], "")).await;
         let target = target(&server.origin, json!({}));
         let order = from(BootDevice::Disk, true);
         assert_eq!(client().send(&target, order).await, Ok(()), "{shown}");
@@ -170,7 +173,7 @@ async fn each_property_is_changed_where_the_settings_of_the_next_start_show_it()
 
 #[tokio::test]
 async fn a_machine_that_is_starting_is_busy_and_an_odd_value_is_declined() {
-    let (server, _) = with_judge("\"7\"", json!({}), |_| {
+    let (server, _) = with_patch_handler("\"7\"", json!({}), |_| {
         error(
             400,
             "iLO.2.14.UnableToModifyDuringSystemPOST",
@@ -178,14 +181,17 @@ async fn a_machine_that_is_starting_is_busy_and_an_odd_value_is_declined() {
         )
     })
     .await;
-    let told = boot_from_disk(&server).await;
-    assert!(matches!(told, Err(BmcError::Busy { .. })), "{told:?}");
-    let (server, _) = with_judge("\"7\"", json!({}), |_| {
+    let result = boot_from_disk(&server).await;
+    assert!(matches!(result, Err(BmcError::Busy { .. })), "{result:?}");
+    let (server, _) = with_patch_handler("\"7\"", json!({}), |_| {
         error(400, "Base.1.8.PropertyValueNotInList", "not for ever")
     })
     .await;
-    let told = boot_from_disk(&server).await;
-    assert!(matches!(told, Err(BmcError::Declined { .. })), "{told:?}");
+    let result = boot_from_disk(&server).await;
+    assert!(
+        matches!(result, Err(BmcError::Declined { .. })),
+        "{result:?}"
+    );
 }
 
 #[tokio::test]
@@ -194,12 +200,13 @@ async fn http_boot_is_refused_where_the_bmc_might_ignore_the_address() {
         panic!("no boot device");
     };
     for (shown, works) in [(json!({}), false), (json!({"HttpBootUri": null}), true)] {
-        let (server, changes) = with_judge("", shown, |_| answer(204, &[], "")).await;
+        let (server, changes) =
+            with_patch_handler("", shown, |_| http_response(204, &[], "")).await;
         let boot = BmcCommand::SetHttpBoot(Box::new((order, "http://h/a.iso".into())));
-        let told = client()
+        let result = client()
             .send(&target(&server.origin, json!({})), boot)
             .await;
-        assert_eq!(told.is_ok(), works, "{told:?}");
+        assert_eq!(result.is_ok(), works, "{result:?}");
         assert_eq!(versions(&changes).is_empty(), !works);
     }
 }

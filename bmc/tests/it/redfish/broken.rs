@@ -2,7 +2,7 @@
 //! return a typed error within its budget.
 
 use super::Calls as _;
-use super::fake::{FakeBmc, json_answer};
+use super::fake::{FakeBmc, json_response};
 use super::server::{Reply, Server};
 use super::{BUDGET, client, target};
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
@@ -263,7 +263,7 @@ proptest! {
 async fn a_system_that_names_itself_as_its_own_members_ends() {
     // Everything is a collection with one member: itself.
     let server = Server::plain(|seen| {
-        json_answer(&json!({
+        json_response(&json!({
             "Systems": {"@odata.id": seen.path}, "Members": [{"@odata.id": seen.path}],
             "Links": {"Sessions": {"@odata.id": seen.path}, "ManagedBy": [{"@odata.id": seen.path}]},
         }))

@@ -7,15 +7,15 @@ use baton_bmc_sim::redfish::parts;
 use baton_bmc_sim::redfish::personality::SUPERMICRO_UNLICENSED;
 use baton_model::json::Json;
 use baton_model::machine::{
-    Answer, BmcCommand, BmcError, BootMode, Call, Component, Findings, FoundPort, Indicator,
+    BmcCommand, BmcError, BootMode, Call, CallResponse, Component, Findings, FoundPort, Indicator,
     IndicatorState, Inventory, PowerAction,
 };
 use serde_json::{Value, json};
 
 impl World {
     async fn findings(&self, machine: &Machine) -> Findings {
-        match self.ask(machine, Call::ReadFirmware).await {
-            Answer::Firmware(findings) => findings,
+        match self.call(machine, Call::ReadFirmware).await {
+            CallResponse::Firmware(findings) => findings,
             other => panic!("{other:?}"),
         }
     }
@@ -27,24 +27,24 @@ impl World {
 
     async fn start_machine(&self, machine: &Machine) {
         for action in [PowerAction::Off, PowerAction::On] {
-            let told = self
+            let result = self
                 .client
                 .power_action(&machine.target, action, BUDGET)
                 .await;
-            assert_eq!(told, Ok(()), "{action}");
+            assert_eq!(result, Ok(()), "{action}");
         }
     }
 
     async fn lights(&self, machine: &Machine) -> Vec<Indicator> {
-        match self.ask(machine, Call::ReadIndicators).await {
-            Answer::Indicators(lights) => lights,
+        match self.call(machine, Call::ReadIndicators).await {
+            CallResponse::Indicators(lights) => lights,
             other => panic!("{other:?}"),
         }
     }
 
     async fn subscriptions(&self, machine: &Machine) -> Value {
-        match self.ask(machine, Call::ReadSubscriptions).await {
-            Answer::Subscriptions(all) => Value::Object(all.to_map()),
+        match self.call(machine, Call::ReadSubscriptions).await {
+            CallResponse::Subscriptions(all) => Value::Object(all.to_map()),
             other => panic!("{other:?}"),
         }
     }
@@ -77,8 +77,8 @@ async fn bios_settings_change_with_the_next_start_and_go_back_to_the_factorys() 
         assert_eq!(world.setting(machine, "ProcVirtualization").await, "True");
 
         let unknown = world.send(machine, apply(&json!({"Colour": "red"}))).await;
-        let told = unknown.expect_err("it has no such setting").to_string();
-        assert!(told.contains("Colour"), "{told}");
+        let error = unknown.expect_err("it has no such setting").to_string();
+        assert!(error.contains("Colour"), "{error}");
         let odd = world
             .send(machine, apply(&json!({"ProcVirtualization": "maybe"})))
             .await;
@@ -91,7 +91,7 @@ async fn bios_settings_change_with_the_next_start_and_go_back_to_the_factorys() 
 async fn a_machine_tells_what_it_is_made_of() {
     let world = World::start(12).await;
     for machine in &world.machines {
-        let Answer::Inventory(found) = world.ask(machine, Call::ReadInventory).await else {
+        let CallResponse::Inventory(found) = world.call(machine, Call::ReadInventory).await else {
             panic!("another answer");
         };
         let Inventory {
@@ -116,7 +116,7 @@ async fn a_machine_tells_what_it_is_made_of() {
         let document = document.to_map();
         assert_eq!(document["interfaces"].as_array().map(Vec::len), Some(3));
         assert_eq!(document["disks"][0]["rotational"], false);
-        let serial = if machine.person.file == "idrac" {
+        let serial = if machine.personality.file == "idrac" {
             format!("TAG{number:04}")
         } else {
             format!("SIM{number:07}")
@@ -158,12 +158,12 @@ async fn lights_are_found_and_switched() {
 async fn subscriptions_come_and_go() {
     let world = World::start(14).await;
     let machine = &world.machines[0];
-    let wish = json!({
+    let subscription = json!({
         "Destination": "https://listener/x", "Protocol": "Redfish", "EventTypes": ["Alert"],
         "HttpHeaders": [{"Authorization": "Bearer s3cret"}],
     });
-    let wish = Json::from_map(wish.as_object().expect("an object"));
-    let subscribe = BmcCommand::Subscribe(wish);
+    let subscription = Json::from_map(subscription.as_object().expect("an object"));
+    let subscribe = BmcCommand::Subscribe(subscription);
     assert_eq!(world.send(machine, subscribe).await, Ok(()));
     let all = world.subscriptions(machine).await;
     assert_eq!(all["collection"]["Members@odata.count"], 1);
@@ -190,7 +190,7 @@ async fn subscriptions_come_and_go() {
 async fn what_needs_a_licence_is_absent_and_told_in_the_bmcs_words_when_it_is_to_change() {
     let world = World::of(15, vec![&SUPERMICRO_UNLICENSED]).await;
     let machine = &world.machines[0];
-    let Answer::Boot(boot) = world.ask(machine, Call::ReadBoot).await else {
+    let CallResponse::Boot(boot) = world.call(machine, Call::ReadBoot).await else {
         panic!("another answer");
     };
     assert_eq!((boot.mode, boot.secure_boot), (Some(BootMode::Uefi), None));
@@ -203,8 +203,8 @@ async fn what_needs_a_licence_is_absent_and_told_in_the_bmcs_words_when_it_is_to
         apply(&json!({"AssetTag": "x"})),
         BmcCommand::SetSecureBoot(true),
     ] {
-        let told = world.send(machine, command).await;
-        let error = told.expect_err("it has no licence");
+        let result = world.send(machine, command).await;
+        let error = result.expect_err("it has no licence");
         assert!(matches!(error, BmcError::Declined { .. }), "{error}");
         assert!(error.to_string().contains("DCMS"), "{error}");
     }

@@ -33,16 +33,16 @@ async fn the_simulated_bmcs_follow_the_standard() {
             .arg(reports.path().join(&machine.name))
             .output();
         let judged = judged.await.expect("run scripts/setup");
-        let told = String::from_utf8_lossy(&judged.stdout);
+        let output = String::from_utf8_lossy(&judged.stdout);
         // `  - Pass: 15, Warn: 0, Fail: 0, Skip: 23` for each resource.
-        let resources: Vec<&str> = told
+        let resources: Vec<&str> = output
             .lines()
             .filter(|line| line.contains("Fail: "))
             .collect();
         let is_good = |line: &&str| line.contains("Fail: 0,");
         assert!(
             resources.len() > 15 && resources.iter().all(is_good),
-            "{told}"
+            "{output}"
         );
     }
 }

@@ -1,8 +1,8 @@
 //! Event logs in each order, and with each way of handling `$top` and `$skip`.
 
-use super::fake::{FakeBmc, json_answer};
+use super::fake::{FakeBmc, json_response};
 use super::sensors::link;
-use super::server::{Seen, Server, answer};
+use super::server::{RecordedRequest, Server, http_response};
 use super::{BUDGET, Calls as _, PASSWORD, client, target};
 use crate::event_log::walk;
 use baton_model::ids::WallMs;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum Habit {
+enum Quirk {
     OldestFirst,
     NewestFirst,
     OnlyLinks,
@@ -26,7 +26,7 @@ fn entry(id: &str) -> Value {
 }
 
 /// A page of a full log, which drops an entry for each new one.
-fn page(habit: Habit, size: usize, newest: usize, query: &str) -> Value {
+fn page(quirk: Quirk, size: usize, newest: usize, query: &str) -> Value {
     let mut ids = Vec::from_iter((newest + 1 - size..=newest).map(|id| id.to_string()));
     let number = |key| {
         query
@@ -37,17 +37,17 @@ fn page(habit: Habit, size: usize, newest: usize, query: &str) -> Value {
         number("$skip=").unwrap_or(0),
         number("$top=").unwrap_or(size),
     );
-    if habit == Habit::NewestFirst {
+    if quirk == Quirk::NewestFirst {
         ids.reverse();
-    } else if habit == Habit::IgnoresQueriesAndSortsAsText {
+    } else if quirk == Quirk::IgnoresQueriesAndSortsAsText {
         ids.sort();
         (skip, top) = (0, size);
     }
-    let members = Vec::from_iter(ids.iter().skip(skip).take(top).map(|id| match habit {
-        Habit::OnlyLinks => link(&format!("Entries/{id}")),
+    let members = Vec::from_iter(ids.iter().skip(skip).take(top).map(|id| match quirk {
+        Quirk::OnlyLinks => link(&format!("Entries/{id}")),
         _ => entry(id),
     }));
-    let count = if habit == Habit::CountsWhatItSends {
+    let count = if quirk == Quirk::CountsWhatItSends {
         members.len()
     } else {
         size
@@ -57,22 +57,22 @@ fn page(habit: Habit, size: usize, newest: usize, query: &str) -> Value {
 
 #[tokio::test]
 async fn the_newest_entries_are_found_and_an_unchanged_log_costs_one_request() {
-    for (habit, size) in [
-        (Habit::OldestFirst, 5000),
-        (Habit::NewestFirst, 5000),
-        (Habit::OnlyLinks, 5000),
-        (Habit::RefusesQueries, 100),
-        (Habit::IgnoresQueriesAndSortsAsText, 100),
-        (Habit::CountsWhatItSends, 100),
+    for (quirk, size) in [
+        (Quirk::OldestFirst, 5000),
+        (Quirk::NewestFirst, 5000),
+        (Quirk::OnlyLinks, 5000),
+        (Quirk::RefusesQueries, 100),
+        (Quirk::IgnoresQueriesAndSortsAsText, 100),
+        (Quirk::CountsWhatItSends, 100),
     ] {
         let counters = Arc::new([10_010, 0].map(AtomicUsize::new));
         let (bmc, shared) = (FakeBmc::new(), counters.clone());
-        let server = Server::plain(move |seen: &Seen| {
+        let server = Server::plain(move |seen: &RecordedRequest| {
             let [newest, requests] = &*shared;
             requests.fetch_add(1, Relaxed);
             let path = seen.path.trim_start_matches("/redfish/v1/");
             let (path, query) = path.split_once('?').unwrap_or((path, ""));
-            json_answer(&match path {
+            json_response(&match path {
                 "Systems/1" => json!({"LogServices": link("Logs"), "Links": {"ManagedBy": [link("Managers/1")]}}),
                 "Logs" => json!({"Members": [link("Logs/AuditLog"), link("Logs/SEL")]}),
                 "Logs/SEL" => json!({"Name": "It has no entries"}),
@@ -80,32 +80,32 @@ async fn the_newest_entries_are_found_and_an_unchanged_log_costs_one_request() {
                 "Managers/1/Logs" => json!({"Members": [link("EventLog"), link("Sel/")]}),
                 "Logs/AuditLog" | "EventLog" => json!({"Entries": link("Logins")}),
                 "Sel/" => json!({"Entries": link("Entries")}),
-                "Entries" if habit == Habit::RefusesQueries && !query.is_empty() => return answer(501, &[], ""),
-                "Entries" => page(habit, size, newest.load(Relaxed), query),
+                "Entries" if quirk == Quirk::RefusesQueries && !query.is_empty() => return http_response(501, &[], ""),
+                "Entries" => page(quirk, size, newest.load(Relaxed), query),
                 _ => match path.strip_prefix("Entries/") {
                     Some(id) => entry(id),
-                    None => return bmc.answer(seen),
+                    None => return bmc.respond(seen),
                 },
             })
         })
         .await;
         let (client, target) = (client(), target(&server.origin, json!({})));
-        let ask = async |call| client.call(&target, &call, BUDGET).await;
+        let call_bmc = async |call| client.call(&target, &call, BUDGET).await;
         let ([newest, requests], mut watch) = (&*counters, LogSource::Start);
         for last in [10_010, 10_011] {
             newest.store(last, Relaxed);
-            let read = walk(watch, &ask).await;
+            let read = walk(watch, &call_bmc).await;
             let texts = Vec::from_iter(read.entries.iter().map(|entry| entry.text.to_string()));
             assert_eq!(
                 texts,
                 Vec::from_iter((last - 29..=last).map(|id| format!("{id} [2J ***"))),
-                "{habit:?}"
+                "{quirk:?}"
             );
             assert_eq!(read.entries[0].at, Some(WallMs(1000)));
             watch = read.changed.expect("a change").1;
             requests.store(0, Relaxed);
-            assert_eq!(walk(watch.clone(), &ask).await, LogPart::default());
-            assert_eq!(requests.load(Relaxed), 1, "{habit:?}");
+            assert_eq!(walk(watch.clone(), &call_bmc).await, LogPart::default());
+            assert_eq!(requests.load(Relaxed), 1, "{quirk:?}");
         }
     }
 }
@@ -121,11 +121,11 @@ async fn neither_an_audit_log_nor_a_substitute_is_cleared() {
         let cleared = Arc::new(AtomicUsize::new(0));
         let (bmc, shared, listed) = (FakeBmc::new(), cleared.clone(), format!("Logs/{id}"));
         let clear = json!({"#LogService.ClearLog": {"target": "/redfish/v1/Clear"}});
-        let server = Server::plain(move |seen: &Seen| {
-            json_answer(&match seen.path.trim_start_matches("/redfish/v1/") {
+        let server = Server::plain(move |seen: &RecordedRequest| {
+            json_response(&match seen.path.trim_start_matches("/redfish/v1/") {
                 "Systems/1" => json!({"LogServices": link("Logs")}),
                 "Logs" => json!({"Members": [link(&listed), link("Logs/SEL")]}),
-                path if path == listed && status != 200 => return answer(status, &[], ""),
+                path if path == listed && status != 200 => return http_response(status, &[], ""),
                 path if path.starts_with("Logs/") => {
                     json!({"Entries": link("Entries"), "Actions": clear})
                 }
@@ -133,16 +133,16 @@ async fn neither_an_audit_log_nor_a_substitute_is_cleared() {
                     shared.fetch_add(1, Relaxed);
                     json!({})
                 }
-                _ => return bmc.answer(seen),
+                _ => return bmc.respond(seen),
             })
         })
         .await;
         let target = target(&server.origin, json!({}));
-        let told = client().send(&target, BmcCommand::ClearLog).await;
+        let result = client().send(&target, BmcCommand::ClearLog).await;
         assert_eq!(cleared.load(Relaxed), usize::from(refusal.is_none()));
         assert!(
-            format!("{told:?}").contains(refusal.unwrap_or("Ok")),
-            "{told:?}"
+            format!("{result:?}").contains(refusal.unwrap_or("Ok")),
+            "{result:?}"
         );
     }
 }

@@ -1,7 +1,7 @@
 //! A configurable fake BMC that follows the standard. Tests wrap its handler to add misbehaviour.
 
 use super::PASSWORD;
-use super::server::{Reply, Seen, answer};
+use super::server::{RecordedRequest, Reply, http_response};
 use base64::Engine as _;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -26,7 +26,7 @@ pub(crate) struct State {
     pub(crate) members: Vec<&'static str>,
     pub(crate) resets: Vec<String>,
     /// If set, resets get this status and body and are not carried out.
-    pub(crate) reset_answer: Option<(u16, String)>,
+    pub(crate) reset_response: Option<(u16, String)>,
 }
 
 /// Shared between the test and the server.
@@ -58,7 +58,7 @@ impl FakeBmc {
             system_path: "/redfish/v1/Systems/1",
             members: vec!["/redfish/v1/Systems/1"],
             resets: Vec::new(),
-            reset_answer: None,
+            reset_response: None,
         })))
     }
 
@@ -67,19 +67,19 @@ impl FakeBmc {
     }
 
     /// The handler for a server.
-    pub(crate) fn handler(&self) -> impl Fn(&Seen) -> Reply + Send + Sync + 'static {
+    pub(crate) fn handler(&self) -> impl Fn(&RecordedRequest) -> Reply + Send + Sync + 'static {
         let bmc = self.clone();
-        move |seen| bmc.answer(seen)
+        move |seen| bmc.respond(seen)
     }
 
-    pub(crate) fn answer(&self, seen: &Seen) -> Reply {
+    pub(crate) fn respond(&self, seen: &RecordedRequest) -> Reply {
         let mut state = self.state();
         let path = seen.path.as_str();
         if seen.line() == "POST /redfish/v1/SessionService/Sessions" {
             return state.log_in(seen);
         }
         let open = path == "/redfish/v1/" && state.root_is_open;
-        if !open && !state.knows(seen) {
+        if !open && !state.is_authenticated(seen) {
             return error(401, "Base.1.8.NoValidSession", "no valid session");
         }
         if seen.method == "DELETE" {
@@ -87,10 +87,10 @@ impl FakeBmc {
             if !state.sessions.remove(&id) {
                 return error(404, "Base.1.8.ResourceMissingAtURI", "there is nothing");
             }
-            return answer(204, &[], "");
+            return http_response(204, &[], "");
         }
         if path == "/redfish/v1/" {
-            return json_answer(&state.root());
+            return json_response(&state.root());
         }
         if path == "/redfish/v1/Systems" {
             let members: Vec<Value> = state
@@ -98,19 +98,19 @@ impl FakeBmc {
                 .iter()
                 .map(|member| json!({"@odata.id": member}))
                 .collect();
-            return json_answer(&json!({ "Members": members }));
+            return json_response(&json!({ "Members": members }));
         }
         if path == "/redfish/v1/Managers/BMC" {
-            return json_answer(&json!({"FirmwareVersion": "7.1"}));
+            return json_response(&json!({"FirmwareVersion": "7.1"}));
         }
         if path == "/redfish/v1/Systems/1/ResetActionInfo" {
             let values = state.allowed.clone();
-            return json_answer(
+            return json_response(
                 &json!({"Parameters": [{"Name": "ResetType", "AllowableValues": values}]}),
             );
         }
         if path == state.system_path {
-            return json_answer(&state.system());
+            return json_response(&state.system());
         }
         if path == format!("{}/Actions/ComputerSystem.Reset", state.system_path) {
             return state.reset(seen);
@@ -151,7 +151,7 @@ impl State {
         })
     }
 
-    fn knows(&self, seen: &Seen) -> bool {
+    fn is_authenticated(&self, seen: &RecordedRequest) -> bool {
         if let Some(token) = seen.header("x-auth-token") {
             return self.sessions.contains(token);
         }
@@ -163,7 +163,7 @@ impl State {
         self.offers_basic && seen.header("authorization") == Some(basic.as_str())
     }
 
-    fn log_in(&mut self, seen: &Seen) -> Reply {
+    fn log_in(&mut self, seen: &RecordedRequest) -> Reply {
         if !self.offers_sessions {
             return error(404, "Base.1.8.ResourceMissingAtURI", "there is nothing");
         }
@@ -182,19 +182,19 @@ impl State {
         let token = format!("token{}", self.sessions_made);
         self.sessions.insert(token.clone());
         let location = format!("https://10.1.2.3/redfish/v1/SessionService/Sessions/{token}");
-        answer(
+        http_response(
             201,
             &[("X-Auth-Token", &token), ("Location", &location)],
             "{}",
         )
     }
 
-    fn reset(&mut self, seen: &Seen) -> Reply {
+    fn reset(&mut self, seen: &RecordedRequest) -> Reply {
         let body: Value = serde_json::from_str(&seen.body).unwrap_or_default();
         let word = body["ResetType"].as_str().unwrap_or_default().to_owned();
         self.resets.push(word.clone());
-        if let Some((status, body)) = &self.reset_answer {
-            return answer(*status, &[], body);
+        if let Some((status, body)) = &self.reset_response {
+            return http_response(*status, &[], body);
         }
         if let Some(allowed) = &self.allowed
             && !allowed.contains(&word.as_str())
@@ -211,12 +211,12 @@ impl State {
             "PushPowerButton" if is_on => json!("Off"),
             _ => json!("On"),
         };
-        answer(204, &[], "")
+        http_response(204, &[], "")
     }
 }
 
-pub(crate) fn json_answer(body: &Value) -> Reply {
-    answer(
+pub(crate) fn json_response(body: &Value) -> Reply {
+    http_response(
         200,
         &[("Content-Type", "application/json")],
         &body.to_string(),
@@ -233,5 +233,5 @@ pub(crate) fn error_body(id: &str, message: &str) -> String {
 }
 
 pub(crate) fn error(status: u16, id: &str, message: &str) -> Reply {
-    answer(status, &[], &error_body(id, message))
+    http_response(status, &[], &error_body(id, message))
 }

@@ -1,9 +1,9 @@
 //! Jobs and their tasks, against BMCs that respond in the formats of several vendors.
 
-use super::fake::{FakeBmc, json_answer};
-use super::server::{Server, answer};
+use super::fake::{FakeBmc, json_response};
+use super::server::{Server, http_response};
 use super::{Calls as _, client, target};
-use baton_model::machine::{Answer, BmcCommand, BmcSession, Call, Job, TaskState};
+use baton_model::machine::{BmcCommand, BmcSession, Call, CallResponse, Job, TaskState};
 use serde_json::{Value, json};
 
 pub(super) fn start(job: Job) -> Call {
@@ -19,12 +19,12 @@ async fn serving(resources: Value) -> Server {
     let bmc = FakeBmc::new();
     let system = bmc.state().system_path;
     Server::plain(move |seen| match resources.get(&seen.path) {
-        Some(_) if seen.method == "POST" => answer(204, &[], ""),
-        Some(resource) => json_answer(resource),
-        None if seen.path == system => json_answer(&json!({
+        Some(_) if seen.method == "POST" => http_response(204, &[], ""),
+        Some(resource) => json_response(resource),
+        None if seen.path == system => json_response(&json!({
             "PowerState": "On", "Storage": link("/all"), "Links": {"ManagedBy": [link("/manager")]},
         })),
-        None => bmc.answer(seen),
+        None => bmc.respond(seen),
     })
     .await
 }
@@ -96,21 +96,21 @@ async fn a_task_is_done_only_if_the_bmc_says_so() {
         let (bmc, text) = (FakeBmc::new(), body.to_string());
         let server = Server::plain(move |seen| {
             if seen.path == path {
-                answer(status, &[], &text)
+                http_response(status, &[], &text)
             } else {
-                bmc.answer(seen)
+                bmc.respond(seen)
             }
         })
         .await;
-        let told = client()
+        let result = client()
             .call_once(
                 &target(&server.origin, json!({})),
                 Call::ReadTask(path.into()),
             )
             .await;
-        assert!(!format!("{told:?}").contains("secret"), "{told:?}");
-        let found = match told {
-            Ok(Answer::Task(task)) => Some(task.state),
+        assert!(!format!("{result:?}").contains("secret"), "{result:?}");
+        let found = match result {
+            Ok(CallResponse::Task(task)) => Some(task.state),
             _ => None,
         };
         assert_eq!(found, state, "{path} {status} {body}");
@@ -136,9 +136,9 @@ async fn storage_is_read_completely_or_not_at_all() {
     };
     read(&resources).await.expect_err("a volume is missing");
     resources["/volume"] = json!({"RAIDType": "RAID0", "Links": {"Drives": [link("/used")]}});
-    let told = read(&resources).await;
-    let Ok(Answer::Storage(found)) = told else {
-        panic!("{told:?}")
+    let result = read(&resources).await;
+    let Ok(CallResponse::Storage(found)) = result else {
+        panic!("{result:?}")
     };
     assert_eq!(found[0].volumes[0].drives[0], found[0].drives[0].path);
     assert_eq!(
@@ -155,14 +155,14 @@ async fn the_job_queue_of_a_dell_is_cleared() {
         "/clear": {},
     }))
     .await;
-    let told = client()
+    let result = client()
         .call_once(
             &target(&server.origin, json!({})),
             start(Job::ClearJobQueue),
         )
         .await;
-    told.expect("accepted");
-    let last = server.take_seen().pop().expect("a request");
+    result.expect("accepted");
+    let last = server.take_requests().pop().expect("a request");
     assert_eq!(
         (&*last.path, &*last.body),
         ("/clear", r#"{"JobID":"JID_CLEARALL"}"#)

@@ -2,11 +2,11 @@
 
 use super::Calls as _;
 use super::fake::{FakeBmc, error, error_body};
-use super::server::{Server, answer};
+use super::server::{Server, http_response};
 use super::{BUDGET, PASSWORD, client, target};
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
 use baton_model::machine::{
-    Answer, BmcCommand, BmcError, BmcSession, Call, PowerAction, PowerRead, PowerReading,
+    BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerAction, PowerRead, PowerReading,
 };
 use serde_json::json;
 use std::sync::Arc;
@@ -61,7 +61,7 @@ async fn a_storm_of_401_ends_after_one_new_login() {
     let handler = bmc.handler();
     let server = Server::plain(move |seen| {
         if seen.path == "/redfish/v1/Systems/1" {
-            answer(401, &[], "")
+            http_response(401, &[], "")
         } else {
             handler(seen)
         }
@@ -96,7 +96,7 @@ async fn a_user_without_a_right_is_no_refused_login() {
             if seen.path == at {
                 error(403, "Base.1.8.InsufficientPrivilege", "you may not")
             } else {
-                bmc.answer(seen)
+                bmc.respond(seen)
             }
         })
         .await;
@@ -114,14 +114,14 @@ async fn a_user_without_a_right_is_no_refused_login() {
 #[tokio::test]
 async fn a_command_that_the_user_may_not_send_is_declined_in_the_bmcs_words() {
     let bmc = FakeBmc::new();
-    bmc.state().reset_answer = Some((
+    bmc.state().reset_response = Some((
         403,
         error_body("Base.1.8.InsufficientPrivilege", "you may not"),
     ));
     let server = Server::plain(bmc.handler()).await;
     let (client, target) = (client(), target(&server.origin, json!({})));
     let read = client.call(&target, &Call::ReadPower, BUDGET).await;
-    let Ok(Answer::Power(PowerRead {
+    let Ok(CallResponse::Power(PowerRead {
         session: Some(BmcSession::Redfish(session)),
         ..
     })) = read
@@ -143,15 +143,18 @@ async fn a_command_that_the_user_may_not_send_is_declined_in_the_bmcs_words() {
 #[tokio::test]
 async fn basic_credentials_that_have_worked_are_not_refused_by_403() {
     let bmc = FakeBmc::new();
-    bmc.state().reset_answer = Some((403, error_body("Base.1.8.InsufficientPrivilege", "no")));
+    bmc.state().reset_response = Some((403, error_body("Base.1.8.InsufficientPrivilege", "no")));
     let server = Server::plain(bmc.handler()).await;
     let target = target(&server.origin, json!({"redfish_auth_type": "basic"}));
     let client = client();
     assert!(client.power_state(&target, BUDGET).await.is_ok());
-    let told = client
+    let result = client
         .power_action(&target, PowerAction::Reset, BUDGET)
         .await;
-    assert!(matches!(told, Err(BmcError::Declined { .. })), "{told:?}");
+    assert!(
+        matches!(result, Err(BmcError::Declined { .. })),
+        "{result:?}"
+    );
 }
 
 /// Some services return 403 for a session that has ended.
@@ -163,7 +166,7 @@ async fn a_session_that_has_done_nothing_in_this_call_is_renewed_after_403() {
     let server = Server::plain(move |seen| {
         let is_old = seen.header("x-auth-token") == Some("token1");
         if is_old && ended.load(Ordering::SeqCst) {
-            return answer(403, &[], "");
+            return http_response(403, &[], "");
         }
         handler(seen)
     })
@@ -193,7 +196,7 @@ async fn wrong_credentials_cost_as_few_tries_as_possible() {
             .expect_err("refused");
         assert!(matches!(error, BmcError::Refused { .. }), "{auth}: {error}");
         assert!(!error.to_string().contains(PASSWORD));
-        let seen = server.take_seen();
+        let seen = server.take_requests();
         let with_credentials = seen
             .iter()
             .filter(|seen| seen.method == "POST" || seen.header("authorization").is_some())
@@ -208,10 +211,10 @@ async fn auto_costs_one_failed_login_once_it_knows_the_bmc() {
     let server = Server::plain(bmc.handler()).await;
     let wrong = target(&server.origin, json!({"redfish_password": "wrong"}));
     let failed_logins = async |client: &RedfishClient| {
-        server.take_seen();
+        server.take_requests();
         let error = client.power_state(&wrong, BUDGET).await;
         assert!(matches!(error, Err(BmcError::Refused { .. })), "{error:?}");
-        let seen = server.take_seen().into_iter();
+        let seen = server.take_requests().into_iter();
         seen.filter(|seen| seen.method == "POST" || seen.header("authorization").is_some())
             .count()
     };
@@ -273,7 +276,7 @@ async fn once_a_session_worked_basic_is_never_tried() {
         .await
         .expect_err("refused");
     assert!(matches!(error, BmcError::Refused { .. }), "{error}");
-    let seen = server.take_seen();
+    let seen = server.take_requests();
     assert!(
         seen.iter()
             .all(|seen| seen.header("authorization").is_none()),
@@ -313,7 +316,7 @@ async fn patience_that_a_bmc_asks_for_is_passed_on() {
         let handler = bmc.handler();
         let server = Server::plain(move |seen| {
             if seen.path == at {
-                answer(status, &[("Retry-After", "7")], "")
+                http_response(status, &[("Retry-After", "7")], "")
             } else {
                 handler(seen)
             }
@@ -391,7 +394,7 @@ async fn new_credentials_are_a_new_start() {
 async fn a_bmc_without_credentials_is_asked_without_any() {
     let server = Server::plain(|seen| {
         assert!(seen.header("authorization").is_none() && seen.header("x-auth-token").is_none());
-        answer(401, &[], "")
+        http_response(401, &[], "")
     })
     .await;
     let target = target(&server.origin, json!({"redfish_username": null}));
@@ -412,7 +415,7 @@ async fn a_command_bound_to_a_session_dies_with_it() {
     let target = target(&server.origin, json!({}));
     let (late, successor) = (client(), client());
     let read = late.call(&target, &Call::ReadPower, BUDGET).await;
-    let Ok(Answer::Power(PowerRead {
+    let Ok(CallResponse::Power(PowerRead {
         session: Some(BmcSession::Redfish(session)),
         ..
     })) = read
@@ -429,7 +432,7 @@ async fn a_command_bound_to_a_session_dies_with_it() {
     assert!(bmc.state().sessions.contains(id));
     for _ in 0..2 {
         let ended = successor.call(&target, &end, BUDGET).await;
-        assert_eq!(ended, Ok(Answer::Done), "also when it is gone");
+        assert_eq!(ended, Ok(CallResponse::Done), "also when it is gone");
         assert!(!bmc.state().sessions.contains(id));
     }
     for _ in 0..2 {

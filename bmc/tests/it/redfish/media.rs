@@ -2,8 +2,8 @@
 //! inserted image.
 
 use super::Calls as _;
-use super::fake::{FakeBmc, error, json_answer};
-use super::server::{Reply, Seen, Server, answer};
+use super::fake::{FakeBmc, error, json_response};
+use super::server::{RecordedRequest, Reply, Server, http_response};
 use super::world::{Machine, World, from};
 use super::{client, target};
 use baton_bmc_sim::Fault;
@@ -36,7 +36,7 @@ fn image_in(world: &World, machine: &Machine) -> Option<String> {
 async fn every_simulated_maker_boots_the_image_that_it_is_given() {
     let world = World::start(16).await;
     for machine in &world.machines {
-        let name = machine.person.name;
+        let name = machine.personality.name;
         world
             .act(machine, insert("http://files.example/old.iso"))
             .await;
@@ -64,10 +64,10 @@ async fn every_simulated_maker_boots_the_image_that_it_is_given() {
         assert_eq!(image_in(&world, machine), None, "{name}");
         world.act(machine, eject(Some("cd"))).await;
         world.act(machine, eject(None)).await;
-        let told = world.send(machine, eject(Some("usb"))).await;
+        let result = world.send(machine, eject(Some("usb"))).await;
         assert!(
-            matches!(told, Err(BmcError::Unsupported { .. })),
-            "{name}: {told:?}"
+            matches!(result, Err(BmcError::Unsupported { .. })),
+            "{name}: {result:?}"
         );
     }
     world.farm.stop().await;
@@ -90,16 +90,16 @@ async fn an_image_that_is_inserted_later_is_waited_for() {
         session: BmcSession::Unbound,
     };
     let short = Duration::from_millis(900);
-    let told = world.client.call(&machine.target, &call, short).await;
+    let result = world.client.call(&machine.target, &call, short).await;
     assert!(
         matches!(
-            &told,
+            &result,
             Err(BmcError::Busy {
                 retry_after: Some(_),
                 ..
             })
         ),
-        "{told:?}"
+        "{result:?}"
     );
     assert_eq!(image_in(&world, machine), None);
     world.act(machine, insert(IMAGE)).await;
@@ -125,18 +125,18 @@ async fn a_drive_that_still_ejects_is_told_again() {
 /// other than GET.
 async fn with_drives(
     drives: Value,
-    judge: impl Fn(&Seen) -> Option<Reply> + Send + Sync + 'static,
+    on_change: impl Fn(&RecordedRequest) -> Option<Reply> + Send + Sync + 'static,
 ) -> Server {
     const MEDIA: &str = "/redfish/v1/Managers/BMC/VirtualMedia";
     let bmc = FakeBmc::new();
-    Server::plain(move |seen: &Seen| {
+    Server::plain(move |seen: &RecordedRequest| {
         if seen.method != "GET"
-            && let Some(reply) = judge(seen)
+            && let Some(reply) = on_change(seen)
         {
             return reply;
         }
         if seen.path == "/redfish/v1/Managers/BMC" {
-            return json_answer(&json!({"VirtualMedia": {"@odata.id": MEDIA}}));
+            return json_response(&json!({"VirtualMedia": {"@odata.id": MEDIA}}));
         }
         let all = drives.as_array().expect("a list");
         let path = |at: usize| format!("{MEDIA}/{at}");
@@ -144,7 +144,7 @@ async fn with_drives(
             let links: Vec<Value> = (0..all.len())
                 .map(|at| json!({"@odata.id": path(at)}))
                 .collect();
-            return json_answer(&json!({ "Members": links }));
+            return json_response(&json!({ "Members": links }));
         }
         for (at, drive) in all.iter().enumerate() {
             if seen.path == path(at) {
@@ -154,10 +154,10 @@ async fn with_drives(
                     "#VirtualMedia.InsertMedia": {"target": format!("{}/insert", path(at))},
                     "#VirtualMedia.EjectMedia": {"target": format!("{}/eject", path(at))},
                 });
-                return json_answer(&drive);
+                return json_response(&drive);
             }
         }
-        bmc.answer(seen)
+        bmc.respond(seen)
     })
     .await
 }
@@ -173,7 +173,7 @@ async fn a_drive_that_does_not_tell_whether_it_is_full_is_taken_by_its_image() {
     let server = with_drives(drives, move |seen| {
         seen.path.ends_with("/eject").then(|| {
             count.fetch_add(1, Ordering::SeqCst);
-            answer(204, &[], "")
+            http_response(204, &[], "")
         })
     })
     .await;
@@ -187,10 +187,10 @@ async fn a_drive_that_does_not_tell_whether_it_is_full_is_taken_by_its_image() {
 async fn the_address_of_an_image_does_not_reach_an_error() {
     let drives = json!([{"MediaTypes": ["CD"], "Inserted": false}]);
     let server = with_drives(drives, |seen| {
-        let words = format!("The resource at the URI {IMAGE} was not found.");
+        let message = format!("The resource at the URI {IMAGE} was not found.");
         seen.path
             .ends_with("/insert")
-            .then(|| error(400, "Base.1.8.ResourceAtUriInUnknownFormat", &words))
+            .then(|| error(400, "Base.1.8.ResourceAtUriInUnknownFormat", &message))
     })
     .await;
     let target = target(&server.origin, json!({}));

@@ -25,7 +25,7 @@ use baton_bmc::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::redfish::{RedfishTarget, parse};
 use baton_model::ids::NodeId;
 use baton_model::machine::{
-    Answer, BmcCommand, BmcError, BmcIdentity, BmcSession, BootState, Call, PowerAction,
+    BmcCommand, BmcError, BmcIdentity, BmcSession, BootState, Call, CallResponse, PowerAction,
 };
 use serde_json::{Value, json};
 use std::future::Future;
@@ -61,7 +61,11 @@ fn target(origin: &str, extra: Value) -> Arc<RedfishTarget> {
 
 /// Single calls, as the tests make them.
 trait Calls {
-    async fn call_once(&self, target: &Arc<RedfishTarget>, call: Call) -> Result<Answer, BmcError>;
+    async fn call_once(
+        &self,
+        target: &Arc<RedfishTarget>,
+        call: Call,
+    ) -> Result<CallResponse, BmcError>;
 
     async fn identify(
         &self,
@@ -69,7 +73,7 @@ trait Calls {
         _: Duration,
     ) -> Result<BmcIdentity, BmcError> {
         match self.call_once(target, Call::Identify).await? {
-            Answer::Identity(identity) => Ok(identity),
+            CallResponse::Identity(identity) => Ok(identity),
             other => panic!("{other:?}"),
         }
     }
@@ -80,7 +84,7 @@ trait Calls {
         _: Duration,
     ) -> Result<BootState, BmcError> {
         match self.call_once(target, Call::ReadBoot).await? {
-            Answer::Boot(state) => Ok(state),
+            CallResponse::Boot(state) => Ok(state),
             other => panic!("{other:?}"),
         }
     }
@@ -94,7 +98,7 @@ trait Calls {
     ) -> Result<(), BmcError> {
         let session = session.map_or(BmcSession::Unbound, |path| BmcSession::Redfish(path.into()));
         let answer = self.call_once(target, Call::Send { command, session });
-        assert_eq!(answer.await?, Answer::Done);
+        assert_eq!(answer.await?, CallResponse::Done);
         Ok(())
     }
 
@@ -113,7 +117,11 @@ trait Calls {
 }
 
 impl Calls for RedfishClient {
-    async fn call_once(&self, target: &Arc<RedfishTarget>, call: Call) -> Result<Answer, BmcError> {
+    async fn call_once(
+        &self,
+        target: &Arc<RedfishTarget>,
+        call: Call,
+    ) -> Result<CallResponse, BmcError> {
         self.call(target, &call, BUDGET).await
     }
 }

@@ -1,8 +1,8 @@
 //! Reading the power state: which requests are sent, how often, and over how many connections.
 
 use super::Calls as _;
-use super::fake::{FakeBmc, json_answer};
-use super::server::{Reply, Seen, Server, answer};
+use super::fake::{FakeBmc, json_response};
+use super::server::{RecordedRequest, Reply, Server, http_response};
 use super::world::from;
 use super::{BUDGET, client, target};
 use baton_model::machine::{BmcError, BootDevice, PowerReading};
@@ -56,7 +56,7 @@ async fn a_cold_read_with_basic_and_a_known_system_is_one_get() {
         client().power_state(&target, BUDGET).await,
         Ok(PowerReading::On)
     );
-    let seen = server.take_seen();
+    let seen = server.take_requests();
     assert_eq!(seen.len(), 1);
     assert!(
         seen[0]
@@ -97,7 +97,7 @@ async fn a_connection_that_the_bmc_closed_meanwhile_is_replaced_silently() {
 async fn an_announced_close_is_heeded() {
     let server = Server::plain(|_| {
         let body = json!({"PowerState": "Off"}).to_string();
-        answer(200, &[("Connection", "close")], &body)
+        http_response(200, &[("Connection", "close")], &body)
     })
     .await;
     let target = target(
@@ -217,7 +217,7 @@ async fn a_call_behind_a_stuck_one_is_told_so_and_a_dropped_call_frees_the_bmc()
         if hangs.load(Ordering::SeqCst) {
             Reply::Hang
         } else {
-            json_answer(&json!({"PowerState": "On"}))
+            json_response(&json!({"PowerState": "On"}))
         }
     })
     .await;
@@ -249,13 +249,13 @@ async fn a_call_behind_a_stuck_one_is_told_so_and_a_dropped_call_frees_the_bmc()
 
 #[tokio::test]
 async fn follows_a_redirect_on_the_same_bmc_only() {
-    let elsewhere = Server::plain(|_| json_answer(&json!({"PowerState": "On"}))).await;
+    let elsewhere = Server::plain(|_| json_response(&json!({"PowerState": "On"}))).await;
     let away = elsewhere.origin.clone();
     let server = Server::plain(move |seen| match seen.path.as_str() {
-        "/s" => answer(308, &[("Location", "/moved")], ""),
-        "/moved" => json_answer(&json!({"PowerState": "Off"})),
-        "/away" => answer(301, &[("Location", &format!("{away}/s"))], ""),
-        _ => answer(302, &[("Location", &seen.path)], ""),
+        "/s" => http_response(308, &[("Location", "/moved")], ""),
+        "/moved" => json_response(&json!({"PowerState": "Off"})),
+        "/away" => http_response(301, &[("Location", &format!("{away}/s"))], ""),
+        _ => http_response(302, &[("Location", &seen.path)], ""),
     })
     .await;
     let client = client();
@@ -295,12 +295,12 @@ async fn a_redirected_change_is_sent_again_whole_and_the_new_place_is_remembered
                 seen.path = path.to_owned();
             }
             if seen.method == "PATCH" {
-                return answer(204, &[], "");
+                return http_response(204, &[], "");
             }
-            return bmc.answer(&seen);
+            return bmc.respond(&seen);
         }
         let status = if seen.method == "POST" { 307 } else { 308 };
-        answer(status, &[("Location", &format!("{}/", seen.path))], "")
+        http_response(status, &[("Location", &format!("{}/", seen.path))], "")
     })
     .await;
     let extra =
@@ -310,11 +310,11 @@ async fn a_redirected_change_is_sent_again_whole_and_the_new_place_is_remembered
         client.power_state(&target, BUDGET).await,
         Ok(PowerReading::On)
     );
-    server.take_seen();
+    server.take_requests();
     let order = from(BootDevice::Pxe, false);
     assert_eq!(client.send(&target, order).await, Ok(()));
-    let seen = server.take_seen();
-    let lines: Vec<String> = seen.iter().map(Seen::line).collect();
+    let seen = server.take_requests();
+    let lines: Vec<String> = seen.iter().map(RecordedRequest::line).collect();
     assert_eq!(
         lines,
         ["GET /redfish/v1/Systems/1/", "PATCH /redfish/v1/Systems/1/"]
@@ -326,9 +326,9 @@ async fn a_redirected_change_is_sent_again_whole_and_the_new_place_is_remembered
 async fn insists_less_on_identity_encoding_where_that_is_refused() {
     let server = Server::plain(|seen| {
         if seen.header("accept-encoding").is_some() {
-            answer(406, &[], "")
+            http_response(406, &[], "")
         } else {
-            json_answer(&json!({"PowerState": "On"}))
+            json_response(&json!({"PowerState": "On"}))
         }
     })
     .await;

@@ -1,10 +1,10 @@
 //! Sensors in the older and the newer model of Redfish, with the quirks of real BMCs.
 
-use super::fake::{FakeBmc, json_answer};
-use super::server::{Seen, Server};
+use super::fake::{FakeBmc, json_response};
+use super::server::{RecordedRequest, Server};
 use super::{BUDGET, client, target};
 use crate::sensors::walk;
-use baton_model::machine::{Answer, Call, Health, PowerReading, Sensor};
+use baton_model::machine::{Call, CallResponse, Health, PowerReading, Sensor};
 use serde_json::{Value, json};
 
 pub(super) fn link(path: &str) -> Value {
@@ -14,16 +14,16 @@ pub(super) fn link(path: &str) -> Value {
 /// A BMC with this system and these resources, each with its schema at the end of its path.
 async fn serve(system: Value, resources: Value) -> Server {
     let bmc = FakeBmc::new();
-    Server::plain(move |seen: &Seen| {
+    Server::plain(move |seen: &RecordedRequest| {
         let path = seen.path.trim_start_matches("/redfish/v1/");
         match resources.get(path).cloned() {
             Some(mut resource) => {
                 let schema = path.rsplit('/').next().expect("a word");
                 resource["@odata.type"] = format!("#{schema}.v1_0_0.{schema}").into();
-                json_answer(&resource)
+                json_response(&resource)
             }
-            None if path == "Systems/1" => json_answer(&system),
-            None => bmc.answer(seen),
+            None if path == "Systems/1" => json_response(&system),
+            None => bmc.respond(seen),
         }
     })
     .await
@@ -132,7 +132,8 @@ async fn health_comes_with_the_power_state_and_an_odd_one_does_not_hide_it() {
         let (client, target) = (client(), target(&server.origin, json!({})));
         // Read twice, because the first read of a BMC uses a different code path.
         for _ in 0..2 {
-            let Ok(Answer::Power(read)) = client.call(&target, &Call::ReadPower, BUDGET).await
+            let Ok(CallResponse::Power(read)) =
+                client.call(&target, &Call::ReadPower, BUDGET).await
             else {
                 panic!("no power state with {status}");
             };

@@ -9,7 +9,7 @@ use tokio_rustls::TlsAcceptor;
 
 /// A request as it arrived.
 #[derive(Clone, Debug)]
-pub(crate) struct Seen {
+pub(crate) struct RecordedRequest {
     pub(crate) method: String,
     pub(crate) path: String,
     /// Lower-case names.
@@ -17,7 +17,7 @@ pub(crate) struct Seen {
     pub(crate) body: String,
 }
 
-impl Seen {
+impl RecordedRequest {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers
             .iter()
@@ -44,7 +44,7 @@ pub(crate) enum Reply {
 }
 
 /// Builds a well-formed response.
-pub(crate) fn answer(status: u16, headers: &[(&str, &str)], body: &str) -> Reply {
+pub(crate) fn http_response(status: u16, headers: &[(&str, &str)], body: &str) -> Reply {
     let mut text = format!(
         "HTTP/1.1 {status} Some Words\r\nContent-Length: {}\r\n",
         body.len()
@@ -57,32 +57,34 @@ pub(crate) fn answer(status: u16, headers: &[(&str, &str)], body: &str) -> Reply
     Reply::Bytes(text.into_bytes())
 }
 
-type Handler = dyn Fn(&Seen) -> Reply + Send + Sync;
+type Handler = dyn Fn(&RecordedRequest) -> Reply + Send + Sync;
 
 /// A running server. Ends with the test's runtime.
 pub(crate) struct Server {
     pub(crate) origin: String,
-    seen: Arc<Mutex<Vec<Seen>>>,
+    seen: Arc<Mutex<Vec<RecordedRequest>>>,
     connections: Arc<AtomicUsize>,
     busy: Arc<AtomicUsize>,
     pub(crate) busiest: Arc<AtomicUsize>,
 }
 
 impl Server {
-    pub(crate) async fn plain(handler: impl Fn(&Seen) -> Reply + Send + Sync + 'static) -> Self {
+    pub(crate) async fn plain(
+        handler: impl Fn(&RecordedRequest) -> Reply + Send + Sync + 'static,
+    ) -> Self {
         Self::start(None, handler).await
     }
 
     pub(crate) async fn tls(
         acceptor: TlsAcceptor,
-        handler: impl Fn(&Seen) -> Reply + Send + Sync + 'static,
+        handler: impl Fn(&RecordedRequest) -> Reply + Send + Sync + 'static,
     ) -> Self {
         Self::start(Some(acceptor), handler).await
     }
 
     async fn start(
         acceptor: Option<TlsAcceptor>,
-        handler: impl Fn(&Seen) -> Reply + Send + Sync + 'static,
+        handler: impl Fn(&RecordedRequest) -> Reply + Send + Sync + 'static,
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound");
@@ -124,13 +126,16 @@ impl Server {
     }
 
     /// Returns the requests that were received since the last call.
-    pub(crate) fn take_seen(&self) -> Vec<Seen> {
+    pub(crate) fn take_requests(&self) -> Vec<RecordedRequest> {
         std::mem::take(&mut *self.seen.lock().expect("not poisoned"))
     }
 
     /// The request lines since the last call.
     pub(crate) fn take_lines(&self) -> Vec<String> {
-        self.take_seen().iter().map(Seen::line).collect()
+        self.take_requests()
+            .iter()
+            .map(RecordedRequest::line)
+            .collect()
     }
 
     pub(crate) fn connections(&self) -> usize {
@@ -143,7 +148,7 @@ impl<T: AsyncRead + AsyncWrite + Send> Io for T {}
 
 async fn serve(
     mut io: Pin<Box<dyn Io>>,
-    seen: &Mutex<Vec<Seen>>,
+    seen: &Mutex<Vec<RecordedRequest>>,
     handler: &Arc<Handler>,
     busy: &AtomicUsize,
     busiest: &AtomicUsize,
@@ -187,7 +192,7 @@ async fn serve(
     }
 }
 
-async fn read_request(io: &mut Pin<Box<dyn Io>>, buffer: &mut Vec<u8>) -> Option<Seen> {
+async fn read_request(io: &mut Pin<Box<dyn Io>>, buffer: &mut Vec<u8>) -> Option<RecordedRequest> {
     let mut chunk = [0_u8; 4096];
     let head_end = loop {
         if let Some(at) = buffer.windows(4).position(|four| four == b"\r\n\r\n") {
@@ -222,7 +227,7 @@ async fn read_request(io: &mut Pin<Box<dyn Io>>, buffer: &mut Vec<u8>) -> Option
     }
     let body = String::from_utf8_lossy(&buffer[..length]).into_owned();
     buffer.drain(..length);
-    Some(Seen {
+    Some(RecordedRequest {
         method,
         path,
         headers,

@@ -6,14 +6,14 @@
 //! `PATH`.
 
 use super::Calls as _;
-use super::server::{Server, answer};
+use super::server::{Server, http_response};
 use super::tls::Authority;
 use super::{BUDGET, PASSWORD, client, target, until};
 use baton_bmc::redfish::RedfishClient;
 use baton_model::driver::redfish::RedfishTarget;
 use baton_model::json::Json;
 use baton_model::machine::{
-    Answer, BmcCommand, BmcError, BootDevice, BootMode, BootOrder, Call, Job, PowerAction,
+    BmcCommand, BmcError, BootDevice, BootMode, BootOrder, Call, CallResponse, Job, PowerAction,
     PowerReading, TaskState,
 };
 use serde_json::{Value, json};
@@ -179,21 +179,21 @@ async fn tells_the_emulator_what_to_boot_from_and_how() {
             persistent: true,
             mode: BootMode::Uefi,
         };
-        let told = client.send(&target, BmcCommand::SetBootDevice(order));
-        assert_eq!(told.await, Ok(()), "{device}");
+        let result = client.send(&target, BmcCommand::SetBootDevice(order));
+        assert_eq!(result.await, Ok(()), "{device}");
         let state = client.boot_state(&target, BUDGET).await.expect("it tells");
         assert_eq!(state.device, Some(device));
         assert_eq!(state.persistent, Some(true));
     }
     for mode in [BootMode::Bios, BootMode::Uefi] {
-        let told = client.send(&target, BmcCommand::SetBootMode(mode));
-        assert_eq!(told.await, Ok(()), "{mode}");
+        let result = client.send(&target, BmcCommand::SetBootMode(mode));
+        assert_eq!(result.await, Ok(()), "{mode}");
         let state = client.boot_state(&target, BUDGET).await.expect("it tells");
         assert_eq!(state.mode, Some(mode));
     }
     for on in [true, false] {
-        let told = client.send(&target, BmcCommand::SetSecureBoot(on));
-        assert_eq!(told.await, Ok(()), "secure boot {on}");
+        let result = client.send(&target, BmcCommand::SetSecureBoot(on));
+        assert_eq!(result.await, Ok(()), "secure boot {on}");
         let state = client.boot_state(&target, BUDGET).await.expect("it tells");
         assert_eq!(state.secure_boot, Some(on));
     }
@@ -204,18 +204,19 @@ async fn asks_the_emulator_what_its_machine_is_made_of_and_changes_its_bios() {
     let emulator = Emulator::start(Options::default()).await;
     let (client, target) = (client(), emulator.target(json!({})));
     let found = client.call(&target, &Call::ReadInventory, BUDGET).await;
-    let Ok(Answer::Inventory(found)) = found else {
+    let Ok(CallResponse::Inventory(found)) = found else {
         panic!("{found:?}");
     };
     assert!(found.document.to_map().contains_key("cpu"), "{found:?}");
-    let Ok(Answer::Firmware(before)) = client.call(&target, &Call::ReadFirmware, BUDGET).await
+    let Ok(CallResponse::Firmware(before)) =
+        client.call(&target, &Call::ReadFirmware, BUDGET).await
     else {
         panic!("no findings");
     };
     let settings = before.bios.expect("settings").to_map();
     let name = settings.keys().next().expect("a setting");
-    let wish = Json::parse(&json!({ name: "changed" }).to_string()).expect("JSON");
-    for command in [BmcCommand::ApplyBios(wish), BmcCommand::ResetBios] {
+    let settings_json = Json::parse(&json!({ name: "changed" }).to_string()).expect("JSON");
+    for command in [BmcCommand::ApplyBios(settings_json), BmcCommand::ResetBios] {
         assert_eq!(client.send(&target, command).await, Ok(()));
     }
 }
@@ -283,12 +284,12 @@ async fn the_emulator_understands_an_update_and_shows_its_task_and_drives() {
         address: format!("{}/bios.bin", emulator.origin).into(),
         targets: None,
     };
-    let told = client.call_once(&target, super::jobs::start(flash)).await;
-    let Ok(Answer::Receipt(receipt)) = told else {
-        panic!("{told:?}")
+    let result = client.call_once(&target, super::jobs::start(flash)).await;
+    let Ok(CallResponse::Receipt(receipt)) = result else {
+        panic!("{result:?}")
     };
     let found = client.call_once(&target, Call::ReadFirmware).await;
-    let Ok(Answer::Firmware(found)) = found else {
+    let Ok(CallResponse::Firmware(found)) = found else {
         panic!("{found:?}")
     };
     let versions = found.firmware.expect("versions").to_map();
@@ -297,12 +298,12 @@ async fn the_emulator_understands_an_update_and_shows_its_task_and_drives() {
         .call_once(&target, Call::ReadTask(receipt.task.expect("a task")))
         .await;
     assert!(
-        matches!(&task, Ok(Answer::Task(task)) if task.state == TaskState::Done),
+        matches!(&task, Ok(CallResponse::Task(task)) if task.state == TaskState::Done),
         "{task:?}"
     );
     let media = client.call_once(&target, Call::ReadMedia).await;
     assert!(
-        matches!(&media, Ok(Answer::Media(drives)) if drives[0].to_map()["inserted"] == false),
+        matches!(&media, Ok(CallResponse::Media(drives)) if drives[0].to_map()["inserted"] == false),
         "{media:?}"
     );
 }
@@ -311,16 +312,16 @@ async fn the_emulator_understands_an_update_and_shows_its_task_and_drives() {
 async fn the_emulator_describes_its_bios_settings_and_fetches_an_image_for_http_boot() {
     let emulator = Emulator::start(Options::default()).await;
     let (client, target) = (client(), emulator.target(json!({})));
-    let told = client.call_once(&target, Call::ReadBiosRegistry).await;
-    let Ok(Answer::BiosRegistry(Some(registry))) = told else {
-        panic!("{told:?}")
+    let result = client.call_once(&target, Call::ReadBiosRegistry).await;
+    let Ok(CallResponse::BiosRegistry(Some(registry))) = result else {
+        panic!("{result:?}")
     };
     assert_eq!(
         registry.body.to_map()["ProcTurboMode"][1],
         json!(["Enabled", "Disabled"])
     );
 
-    let files = Server::plain(|_| answer(200, &[], "an image")).await;
+    let files = Server::plain(|_| http_response(200, &[], "an image")).await;
     let order = BootOrder {
         device: BootDevice::UefiHttp,
         persistent: false,
@@ -335,8 +336,8 @@ async fn the_emulator_describes_its_bios_settings_and_fetches_an_image_for_http_
             .send(&target, BmcCommand::SetBootMode(mode))
             .await
             .unwrap();
-        let told = client.send(&target, boot.clone()).await;
-        assert_eq!(told.is_ok(), mode == BootMode::Uefi, "{told:?}");
+        let result = client.send(&target, boot.clone()).await;
+        assert_eq!(result.is_ok(), mode == BootMode::Uefi, "{result:?}");
     }
     assert_eq!(files.take_lines(), ["GET /boot.iso"]);
 }

@@ -71,7 +71,7 @@ impl Identity {
 
     /// Creates a certificate as a BMC does: self-signed, marked as a CA, and issued for an
     /// unrelated name.
-    fn homemade() -> Self {
+    fn self_signed() -> Self {
         let mut params = CertificateParams::new(["bmc.local".to_owned()]).expect("a name");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().expect("a key");
@@ -123,12 +123,12 @@ async fn checks_the_certificate_as_configured() {
     for path in ["/nowhere/ca.pem", empty.to_str().expect("UTF-8")] {
         let error = read(json!(path)).await.expect_err("no certificate");
         assert!(matches!(error, BmcError::Misconfigured { .. }), "{error}");
-        let said = error.to_string().replace(path, "PATH");
+        let message = error.to_string().replace(path, "PATH");
         assert!(
-            said.ends_with(
+            message.ends_with(
                 "redfish_verify_ca PATH is not a readable file or directory with PEM certificates"
             ),
-            "{said}"
+            "{message}"
         );
     }
 }
@@ -199,7 +199,7 @@ async fn a_certificate_for_another_name_is_refused_unless_it_is_the_configured_o
         .expect_err("wrong name");
     assert!(error.to_string().contains("other.example"), "{error}");
 
-    let homemade = Identity::homemade();
+    let homemade = Identity::self_signed();
     let server = tls_server(&homemade).await;
     let file = authority.write("bmc.pem", &homemade.certificate);
     let pinned = target(&server.origin, json!({ "redfish_verify_ca": file }));
@@ -212,7 +212,7 @@ async fn a_certificate_for_another_name_is_refused_unless_it_is_the_configured_o
 #[tokio::test]
 async fn a_changed_certificate_is_an_error_until_the_file_follows() {
     let authority = Authority::new();
-    let (old, new) = (Identity::homemade(), Identity::homemade());
+    let (old, new) = (Identity::self_signed(), Identity::self_signed());
     let server = tls_server(&new).await;
     let file = authority.write("bmc.pem", &old.certificate);
     let (client, target) = (
@@ -265,7 +265,7 @@ async fn reconnects_resume_the_tls_session() {
 /// that has no length.
 #[tokio::test]
 async fn an_answer_may_end_with_its_connection_and_half_of_one_is_none() {
-    let identity = Identity::homemade();
+    let identity = Identity::self_signed();
     for (body, is_whole) in [
         ("{\"PowerState\": \"On\"}", true),
         ("{\"PowerState\": \"O", false),

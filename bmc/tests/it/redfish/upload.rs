@@ -1,12 +1,12 @@
 //! Uploads of firmware.
 
-use super::fake::{FakeBmc, json_answer};
+use super::fake::{FakeBmc, json_response};
 use super::jobs::start;
-use super::server::{Server, answer};
+use super::server::{Server, http_response};
 use super::world::{Machine, World};
 use super::{Calls as _, client, target};
 use baton_bmc_sim::redfish::personality::OPENBMC;
-use baton_model::machine::{Answer, BmcError, Call, Job, TaskState};
+use baton_model::machine::{BmcError, Call, CallResponse, Job, TaskState};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use serde_json::json;
@@ -20,7 +20,7 @@ async fn uploading(third: u8, count: usize, file: Bytes) -> World {
     });
     for machine in &world.machines {
         world
-            .ask(
+            .call(
                 machine,
                 start(Job::Flash {
                     address: "/bios-2.bin".into(),
@@ -33,10 +33,10 @@ async fn uploading(third: u8, count: usize, file: Bytes) -> World {
 }
 
 /// Polls the upload until its state is not `Running`, and returns that state.
-async fn rests(world: &World, machine: &Machine) -> TaskState {
+async fn settled_state(world: &World, machine: &Machine) -> TaskState {
     loop {
-        match world.ask(machine, Call::ReadTask("upload:1".into())).await {
-            Answer::Task(task) if task.state != TaskState::Running => return task.state,
+        match world.call(machine, Call::ReadTask("upload:1".into())).await {
+            CallResponse::Task(task) if task.state != TaskState::Running => return task.state,
             _ => tokio::time::sleep(Duration::from_millis(5)).await,
         }
     }
@@ -47,32 +47,35 @@ async fn uploads_take_turns_block_no_read_and_have_no_effect_before_their_end() 
     let world = uploading(71, 17, "abc".into()).await;
     let (last, others) = world.machines.split_last().expect("machines");
     for machine in others {
-        assert_eq!(rests(&world, machine).await, TaskState::Uploaded);
-        world.ask(machine, Call::ReadPower).await;
+        assert_eq!(settled_state(&world, machine).await, TaskState::Uploaded);
+        world.call(machine, Call::ReadPower).await;
     }
-    assert_eq!(rests(&world, last).await, TaskState::Waiting);
+    assert_eq!(settled_state(&world, last).await, TaskState::Waiting);
     let task = async || {
         let read = Call::ReadResource("/redfish/v1/TaskService/Tasks/1".into());
-        match world.ask(&others[0], read).await {
-            Answer::Resource(task) => task,
+        match world.call(&others[0], read).await {
+            CallResponse::Resource(task) => task,
             other => panic!("{other:?}"),
         }
     };
     world
-        .ask(&others[0], start(Job::FinishUpload("upload:2".into())))
+        .call(&others[0], start(Job::FinishUpload("upload:2".into())))
         .await;
     assert!(task().await.is_empty());
     world
-        .ask(&others[0], start(Job::FinishUpload("upload:1".into())))
+        .call(&others[0], start(Job::FinishUpload("upload:1".into())))
         .await;
     assert!(task().await.as_str().contains(r"\r\n\r\nabc\r\n--"));
-    assert_eq!(rests(&world, last).await, TaskState::Uploaded);
+    assert_eq!(settled_state(&world, last).await, TaskState::Uploaded);
 }
 
 #[tokio::test]
 async fn a_file_that_is_too_large_for_the_bmc_is_not_uploaded() {
     let world = uploading(72, 1, vec![0; 401 << 20].into()).await;
-    assert_eq!(rests(&world, &world.machines[0]).await, TaskState::Failed);
+    assert_eq!(
+        settled_state(&world, &world.machines[0]).await,
+        TaskState::Failed
+    );
 }
 
 #[tokio::test]
@@ -80,14 +83,14 @@ async fn a_busy_answer_to_a_whole_file_leaves_it_in_doubt() {
     let bmc = FakeBmc::new();
     let system = bmc.state().system_path;
     let server = Server::plain(move |seen| match seen.path.trim_end_matches('/') {
-        "/redfish/v1" => json_answer(&json!({"UpdateService": {"@odata.id": "/service"}})),
-        "/service" => json_answer(&json!({"MultipartHttpPushUri": "/push"})),
-        "/push" => answer(
+        "/redfish/v1" => json_response(&json!({"UpdateService": {"@odata.id": "/service"}})),
+        "/service" => json_response(&json!({"MultipartHttpPushUri": "/push"})),
+        "/push" => http_response(
             503,
             &[],
             r#"{"error": {"code": "Base.1.8.ServiceTemporarilyUnavailable"}}"#,
         ),
-        _ => bmc.answer(seen),
+        _ => bmc.respond(seen),
     })
     .await;
     let info = json!({"redfish_auth_type": "basic", "redfish_system_id": system});
@@ -102,15 +105,18 @@ async fn a_busy_answer_to_a_whole_file_leaves_it_in_doubt() {
         .call_once(&target, start(flash))
         .await
         .expect("planned");
-    while let Ok(Answer::Task(task)) = client
+    while let Ok(CallResponse::Task(task)) = client
         .call_once(&target, Call::ReadTask("upload:1".into()))
         .await
         && task.state == TaskState::Running
     {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    let told = client
+    let result = client
         .call_once(&target, start(Job::FinishUpload("upload:1".into())))
         .await;
-    assert!(matches!(told, Err(BmcError::Garbled { .. })), "{told:?}");
+    assert!(
+        matches!(result, Err(BmcError::Garbled { .. })),
+        "{result:?}"
+    );
 }

@@ -2,13 +2,13 @@
 //! collections, and BMCs that break connections.
 
 use super::Calls as _;
-use super::fake::{FakeBmc, error, json_answer};
-use super::server::{Reply, Seen, Server, answer};
+use super::fake::{FakeBmc, error, json_response};
+use super::server::{RecordedRequest, Reply, Server, http_response};
 use super::world::World;
 use super::{BUDGET, client, target};
 use baton_bmc_sim::Fault;
 use baton_bmc_sim::redfish::personality::{GENERIC, ILO};
-use baton_model::machine::{Answer, BmcError, Call, Inventory, PowerAction, PowerReading};
+use baton_model::machine::{BmcError, Call, CallResponse, Inventory, PowerAction, PowerReading};
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -16,34 +16,36 @@ use std::time::Duration;
 async fn inventory(server: &Server, budget: Duration) -> Result<Inventory, BmcError> {
     let target = target(&server.origin, json!({}));
     match client().call(&target, &Call::ReadInventory, budget).await? {
-        Answer::Inventory(found) => Ok(*found),
+        CallResponse::Inventory(found) => Ok(*found),
         other => panic!("{other:?}"),
     }
 }
 
 /// Starts a BMC with two network cards. `intercept` may override any response.
-async fn with_cards(judge: impl Fn(&Seen) -> Option<Reply> + Send + Sync + 'static) -> Server {
+async fn with_cards(
+    intercept: impl Fn(&RecordedRequest) -> Option<Reply> + Send + Sync + 'static,
+) -> Server {
     const CARDS: &str = "/redfish/v1/Systems/1/EthernetInterfaces";
     let bmc = FakeBmc::new();
-    Server::plain(move |seen: &Seen| {
-        if let Some(reply) = judge(seen) {
+    Server::plain(move |seen: &RecordedRequest| {
+        if let Some(reply) = intercept(seen) {
             return reply;
         }
         match seen.path.as_str() {
-            "/redfish/v1/Systems/1" => json_answer(&json!({
+            "/redfish/v1/Systems/1" => json_response(&json!({
                 "PowerState": "On", "EthernetInterfaces": {"@odata.id": CARDS},
                 "Storage": {"@odata.id": "/redfish/v1/Systems/1/Storage"},
             })),
             CARDS => {
                 let members = [1, 2].map(|card| json!({"@odata.id": format!("{CARDS}/{card}")}));
-                json_answer(&json!({ "Members": members }))
+                json_response(&json!({ "Members": members }))
             }
             path => match path.strip_prefix(CARDS) {
                 Some(card) => {
                     let mac = format!("02:00:00:00:00:0{}", card.trim_matches('/'));
-                    json_answer(&json!({"Id": card, "MACAddress": mac}))
+                    json_response(&json!({"Id": card, "MACAddress": mac}))
                 }
-                None => bmc.answer(seen),
+                None => bmc.respond(seen),
             },
         }
     })
@@ -67,8 +69,8 @@ async fn a_bmc_that_stumbles_is_asked_again_and_one_that_falls_fails_the_inspect
         is_broken.then(|| error(500, "Base.1.8.InternalError", "try again"))
     })
     .await;
-    let told = inventory(&server, Duration::from_millis(1200)).await;
-    let text = told.expect_err("a port would be missing").to_string();
+    let result = inventory(&server, Duration::from_millis(1200)).await;
+    let text = result.expect_err("a port would be missing").to_string();
     assert!(
         text.contains("EthernetInterfaces/2") && text.contains("HTTP 500"),
         "{text}"
@@ -93,7 +95,7 @@ async fn a_collection_that_contains_itself_ends() {
         let link = json!({ "@odata.id": path });
         let has_no_end = path.contains("Storage");
         has_no_end.then(|| {
-            json_answer(&json!({
+            json_response(&json!({
                 "Members": vec![&link; 200], "Drives": vec![&link; 200], "Volumes": link, "CapacityBytes": 1_u64 << 40,
             }))
         })
@@ -101,23 +103,23 @@ async fn a_collection_that_contains_itself_ends() {
     .await;
     let found = inventory(&server, BUDGET).await.expect("it ends");
     assert_eq!(found.local_gb, 1023);
-    let asked = server.take_seen().len();
-    assert!(asked < 600, "{asked} requests");
+    let requests = server.take_requests().len();
+    assert!(requests < 600, "{requests} requests");
 }
 
 #[tokio::test]
 async fn what_no_client_can_read_fails_the_call_and_says_why() {
     let deep = format!("{{\"Name\": {}1{}}}", "[".repeat(1000), "]".repeat(1000));
     let huge = format!("{{\"Name\": \"{}\"}}", "x".repeat(300 << 10));
-    for (body, words) in [(deep, "recursion limit"), (huge, "larger than")] {
+    for (body, expected) in [(deep, "recursion limit"), (huge, "larger than")] {
         let server = with_cards(move |seen| {
             let is_odd = seen.path.ends_with("/EthernetInterfaces/2");
-            is_odd.then(|| answer(200, &[], &body))
+            is_odd.then(|| http_response(200, &[], &body))
         })
         .await;
         let error = inventory(&server, BUDGET).await.expect_err("it is odd");
         assert!(matches!(error, BmcError::Garbled { .. }), "{error}");
-        assert!(error.to_string().contains(words), "{error}");
+        assert!(error.to_string().contains(expected), "{error}");
     }
 }
 
@@ -129,7 +131,7 @@ async fn bytes_that_are_no_text_do_not_hide_the_rest() {
     world.inject(machine, Fault::NoSerial);
     let read = world.client.power_state(&machine.target, BUDGET).await;
     assert_eq!(read, Ok(PowerReading::Off));
-    let Answer::Inventory(found) = world.ask(machine, Call::ReadInventory).await else {
+    let CallResponse::Inventory(found) = world.call(machine, Call::ReadInventory).await else {
         panic!("another answer");
     };
     let serial: &Value = &found.document.to_map()["system_vendor"]["serial_number"];
@@ -151,8 +153,8 @@ async fn a_bmc_that_breaks_each_connection_at_its_second_request_is_managed_all_
             (PowerAction::On, PowerReading::On),
             (PowerAction::Off, PowerReading::Off),
         ] {
-            let told = world.client.power_action(&machine.target, action, BUDGET);
-            assert_eq!(told.await, Ok(()), "{action}");
+            let result = world.client.power_action(&machine.target, action, BUDGET);
+            assert_eq!(result.await, Ok(()), "{action}");
             let read = world.client.power_state(&machine.target, BUDGET).await;
             assert_eq!(read, Ok(power));
         }

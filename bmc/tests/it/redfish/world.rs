@@ -7,7 +7,9 @@ use baton_bmc_sim::bmc::BootSource;
 use baton_bmc_sim::redfish::personality::{self, Personality};
 use baton_bmc_sim::{Farm, FarmConfig, Fault, Layout};
 use baton_model::driver::redfish::RedfishTarget;
-use baton_model::machine::{Answer, BmcCommand, BmcError, BootDevice, BootMode, BootOrder, Call};
+use baton_model::machine::{
+    BmcCommand, BmcError, BootDevice, BootMode, BootOrder, Call, CallResponse,
+};
 use serde_json::json;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -15,7 +17,7 @@ use std::sync::Arc;
 /// A machine, by its number in the farm.
 pub(super) struct Machine {
     pub(super) number: u32,
-    pub(super) person: &'static Personality,
+    pub(super) personality: &'static Personality,
     pub(super) target: Arc<RedfishTarget>,
 }
 
@@ -30,7 +32,7 @@ impl World {
     /// `127.2.<third>.*`.
     pub(super) async fn start(third: u8) -> Self {
         let all = personality::ALL.iter().copied();
-        let all = all.filter(|one| one.habits.unlicensed.is_none());
+        let all = all.filter(|one| one.quirks.unlicensed.is_none());
         Self::of(third, all.collect()).await
     }
 
@@ -46,17 +48,20 @@ impl World {
             ..FarmConfig::default()
         };
         let farm = Farm::start(config).await.expect("a farm");
-        let machines = farm.machines().zip(personalities).map(|(machine, person)| {
-            let extra = json!({
-                "redfish_password": "password", "redfish_system_id": machine.redfish_system_id,
+        let machines = farm
+            .machines()
+            .zip(personalities)
+            .map(|(machine, personality)| {
+                let extra = json!({
+                    "redfish_password": "password", "redfish_system_id": machine.redfish_system_id,
+                });
+                let origin = machine.redfish.as_deref().expect("it speaks Redfish");
+                Machine {
+                    number: machine.number,
+                    personality,
+                    target: target(origin, extra),
+                }
             });
-            let origin = machine.redfish.as_deref().expect("it speaks Redfish");
-            Machine {
-                number: machine.number,
-                person,
-                target: target(origin, extra),
-            }
-        });
         let machines = machines.collect();
         Self {
             machines,
@@ -65,9 +70,9 @@ impl World {
         }
     }
 
-    pub(super) async fn ask(&self, machine: &Machine, call: Call) -> Answer {
-        let told = self.client.call(&machine.target, &call, BUDGET).await;
-        told.unwrap_or_else(|error| panic!("{}: {call:?}: {error}", machine.person.name))
+    pub(super) async fn call(&self, machine: &Machine, call: Call) -> CallResponse {
+        let result = self.client.call(&machine.target, &call, BUDGET).await;
+        result.unwrap_or_else(|error| panic!("{}: {call:?}: {error}", machine.personality.name))
     }
 
     pub(super) async fn send(
@@ -80,8 +85,8 @@ impl World {
 
     /// Sends a command that must succeed.
     pub(super) async fn act(&self, machine: &Machine, command: BmcCommand) {
-        let told = self.send(machine, command.clone()).await;
-        assert_eq!(told, Ok(()), "{}: {command}", machine.person.name);
+        let result = self.send(machine, command.clone()).await;
+        assert_eq!(result, Ok(()), "{}: {command}", machine.personality.name);
     }
 
     pub(super) fn inject(&self, machine: &Machine, fault: Fault) {

@@ -6,7 +6,7 @@
 use super::{Event, Machine};
 use baton_model::env::Mono;
 use baton_model::json::Json;
-use baton_model::machine::{AgentCall, AgentFailure, AgentSteps, Answer, Flow, Inventory};
+use baton_model::machine::{AgentCall, AgentFailure, AgentSteps, CallResponse, Flow, Inventory};
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
@@ -52,17 +52,17 @@ impl Agent {
         step.into_iter().chain(heartbeat).min()
     }
 
-    fn run(&mut self, number: u32, step: &Json, end: Mono) -> Result<Answer, AgentFailure> {
+    fn run(&mut self, number: u32, step: &Json, end: Mono) -> Result<CallResponse, AgentFailure> {
         let number = usize::try_from(number).unwrap_or(usize::MAX);
         match self.ended.get(number) {
-            Some(true) => Ok(Answer::Done),
-            Some(false) => Err(AgentFailure::never("the disk is broken")),
+            Some(true) => Ok(CallResponse::Done),
+            Some(false) => Err(AgentFailure::permanent("the disk is broken")),
             None if number > self.ended.len() => {
-                Err(AgentFailure::never("the agent was restarted"))
+                Err(AgentFailure::permanent("the agent was restarted"))
             }
             None => {
                 self.running.get_or_insert((name_of(step), end));
-                Ok(Answer::Running("the deploy agent to finish".into()))
+                Ok(CallResponse::Running("the deploy agent to finish".into()))
             }
         }
     }
@@ -89,14 +89,16 @@ impl Machine {
         &mut self,
         node: &NodeRecord,
         call: &AgentCall,
-    ) -> Result<Answer, AgentFailure> {
+    ) -> Result<CallResponse, AgentFailure> {
         let step_ends = self.now + self.durations.step;
         match call {
             AgentCall::Connect(network) => self.connections.connect(node, *network),
-            AgentCall::PrepareFirmware(_) => return Ok(Answer::FirmwareFile(Default::default())),
+            AgentCall::PrepareFirmware(_) => {
+                return Ok(CallResponse::FirmwareFile(Default::default()));
+            }
             AgentCall::PrepareImage | AgentCall::FindVif(_) | AgentCall::CallWeb(_) => {}
             AgentCall::ListSteps(flow) => {
-                return self.agent(node).map(|_| Answer::Steps(steps(*flow)));
+                return self.agent(node).map(|_| CallResponse::Steps(steps(*flow)));
             }
             AgentCall::RunStep { number, step, .. } => {
                 return self.agent(node)?.run(*number, step, step_ends);
@@ -104,7 +106,7 @@ impl Machine {
             AgentCall::ReadInventory => {
                 return self.agent(node).map(|_| inventory());
             }
-            AgentCall::FinishDisk => return self.agent(node).map(|_| Answer::Done),
+            AgentCall::FinishDisk => return self.agent(node).map(|_| CallResponse::Done),
             AgentCall::Rescue => self.agent(node)?.is_serving = false,
             AgentCall::LockDown => {
                 if let Ok(agent) = self.agent(node) {
@@ -112,7 +114,7 @@ impl Machine {
                 }
             }
         }
-        Ok(Answer::Done)
+        Ok(CallResponse::Done)
     }
 
     /// Makes the agent's next heartbeat due now.
@@ -130,10 +132,10 @@ impl Machine {
 
     fn agent(&mut self, node: &NodeRecord) -> Result<&mut Agent, AgentFailure> {
         let agent = self.agent.as_mut().filter(|agent| agent.is_serving);
-        let agent = agent.ok_or_else(|| AgentFailure::later("the agent is unreachable"))?;
+        let agent = agent.ok_or_else(|| AgentFailure::transient("the agent is unreachable"))?;
         match Ramdisk::of(node) {
             Some(ramdisk) if *ramdisk.token() == *agent.token => Ok(agent),
-            _ => Err(AgentFailure::never("the agent has refused the token")),
+            _ => Err(AgentFailure::permanent("the agent has refused the token")),
         }
     }
 
@@ -160,8 +162,8 @@ impl Machine {
     }
 }
 
-pub(super) fn inventory() -> Answer {
-    Answer::Inventory(Box::new(Inventory {
+pub(super) fn inventory() -> CallResponse {
+    CallResponse::Inventory(Box::new(Inventory {
         memory_mb: Some(4096),
         cpu_arch: Some("x86_64".into()),
         ..Inventory::default()

@@ -3,8 +3,8 @@
 use super::{Edge, Event, Machine, agent};
 use baton_model::json::Json;
 use baton_model::machine::{
-    Answer, BmcCommand, BmcError, BmcIdentity, BmcSession, BootState, Call, Findings, PowerAction,
-    PowerRead, PowerReading,
+    BmcCommand, BmcError, BmcIdentity, BmcSession, BootState, Call, CallResponse, Findings,
+    PowerAction, PowerRead, PowerReading,
 };
 use serde_json::{Map, json};
 
@@ -17,7 +17,11 @@ impl Machine {
     ///
     /// # Errors
     /// The BMC refuses the call.
-    pub fn call_bmc(&mut self, session: &mut Option<u32>, call: &Call) -> Result<Answer, BmcError> {
+    pub fn call_bmc(
+        &mut self,
+        session: &mut Option<u32>,
+        call: &Call,
+    ) -> Result<CallResponse, BmcError> {
         let (bmc, operation) = (NAME.into(), call.operation());
         Ok(match call {
             Call::ReadPower => {
@@ -28,11 +32,11 @@ impl Machine {
                 } else {
                     PowerReading::Off
                 };
-                Answer::Power(PowerRead::new(power, Some(BmcSession::Ipmi(id))))
+                CallResponse::Power(PowerRead::new(power, Some(BmcSession::Ipmi(id))))
             }
             Call::EndSession(ended) => {
                 self.sessions.retain(|id| BmcSession::Ipmi(*id) != *ended);
-                Answer::Done
+                CallResponse::Done
             }
             Call::Send { command, session } => match session {
                 BmcSession::Ipmi(id) if !self.sessions.contains(id) => {
@@ -40,13 +44,13 @@ impl Machine {
                 }
                 _ => self.execute(command)?,
             },
-            Call::Identify => Answer::Identity(BmcIdentity::default()),
-            Call::ReadBoot => Answer::Boot(BootState::default()),
-            Call::ReadFirmware => Answer::Firmware(self.findings()),
-            Call::ReadBiosRegistry => Answer::BiosRegistry(None),
+            Call::Identify => CallResponse::Identity(BmcIdentity::default()),
+            Call::ReadBoot => CallResponse::Boot(BootState::default()),
+            Call::ReadFirmware => CallResponse::Firmware(self.findings()),
+            Call::ReadBiosRegistry => CallResponse::BiosRegistry(None),
             Call::ReadInventory => agent::inventory(),
-            Call::ReadTask(path) => Answer::Task(self.jobs.task(path)),
-            Call::ReadStorage => Answer::Storage(self.jobs.controllers(self.is_on)),
+            Call::ReadTask(path) => CallResponse::Task(self.jobs.task(path)),
+            Call::ReadStorage => CallResponse::Storage(self.jobs.controllers(self.is_on)),
             _ => {
                 return Err(BmcError::Unsupported {
                     bmc,
@@ -75,7 +79,7 @@ impl Machine {
         self.last_session
     }
 
-    fn execute(&mut self, command: &BmcCommand) -> Result<Answer, BmcError> {
+    fn execute(&mut self, command: &BmcCommand) -> Result<CallResponse, BmcError> {
         match command {
             BmcCommand::Power(PowerAction::On) => self.switch(Edge::On, true),
             BmcCommand::Power(PowerAction::Off | PowerAction::SoftOff) => {
@@ -106,11 +110,11 @@ impl Machine {
             BmcCommand::Job(job) => {
                 let (description, receipt) = self.jobs.accept(&job.1, self.now);
                 self.record(Event::Job(description));
-                return Ok(Answer::Receipt(receipt));
+                return Ok(CallResponse::Receipt(receipt));
             }
             _ => {}
         }
-        Ok(Answer::Done)
+        Ok(CallResponse::Done)
     }
 
     fn findings(&self) -> Findings {

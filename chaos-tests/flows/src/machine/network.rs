@@ -38,11 +38,11 @@ impl Connections {
     /// Removes unwanted connections, and then adds the wanted ones. Ports that the record does not
     /// name are removed only by a clean-up, or when the machine leaves all networks.
     pub(super) fn connect(&mut self, node: &NodeRecord, wanted: Network) {
-        let why = match node.intent.as_ref().map(|intent| &intent.kind) {
+        let reason = match node.intent.as_ref().map(|intent| &intent.kind) {
             Some(IntentKind::Connect(why)) => Some(why),
             _ => None,
         };
-        let leaves_all = wanted == Network::Nothing || why == Some(&Rewiring::CleanUp);
+        let leaves_all = wanted == Network::Nothing || reason == Some(&Rewiring::CleanUp);
         self.ramdisk = false;
         self.networks
             .retain(|tenant| !leaves_all && Some(*tenant) != node.instance_uuid);

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 pub(crate) struct Finding {
     pub(crate) violation: Violation,
     /// The scenario, the point and the fault.
-    place: String,
+    location: String,
     trace: Vec<String>,
 }
 
@@ -54,7 +54,7 @@ fn conclude(
     if is_complete && !state.is_failed() {
         return Ok(());
     }
-    let start = world.rest_state();
+    let start = world.fingerprint();
     if recovered.contains(&start) {
         return Ok(());
     }
@@ -136,7 +136,7 @@ impl Report {
         assert_eq!(again.as_ref(), Err(&violation), "runs are deterministic");
         self.findings.push(Finding {
             violation,
-            place: format!("{}: {:.200}", scenario.name, format!("{fault:?}")),
+            location: format!("{}: {:.200}", scenario.name, format!("{fault:?}")),
             trace: traced.trace.unwrap_or_default(),
         });
         false
@@ -155,7 +155,7 @@ fn all_hold(scenarios: impl IntoIterator<Item = Scenario>) {
     if let Some(first) = report.findings.first() {
         let all = report.findings.iter();
         let all: Vec<_> = all
-            .map(|one| format!("{}\n    {}", one.place, one.violation))
+            .map(|one| format!("{}\n    {}", one.location, one.violation))
             .collect();
         let (trace, count) = (first.trace.join("\n"), all.len());
         panic!(

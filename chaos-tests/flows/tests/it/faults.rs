@@ -5,7 +5,7 @@ use baton_flows::invariants::{Invariant, Violation};
 use baton_flows::requests::{power, verb};
 use baton_model::ids::RequestId;
 use baton_model::machine::{AgentCall, AgentFailure, BmcCommand, BmcError, Call};
-use baton_model::node::core::{Effect, Input, Knobs, ReadError};
+use baton_model::node::core::{CallError, Effect, Input, NodeSettings};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::provision::{ProvisionState as State, Verb};
@@ -194,9 +194,9 @@ impl Fault {
                 world.recover();
             }
             Self::Maintenance { pauses } => {
-                world.knobs = Arc::new(Knobs {
+                world.settings = Arc::new(NodeSettings {
                     pauses,
-                    ..Knobs::clone(&world.knobs)
+                    ..NodeSettings::clone(&world.settings)
                 });
                 if !world.node().maintenance {
                     let (on, reason) = (true, None);
@@ -222,18 +222,18 @@ impl Fault {
             }
             other => unreachable!("{other:?} cannot be lost"),
         };
-        let error: ReadError = match (call, self) {
-            (Call::Agent(_), Self::Refused) => AgentFailure::never("it is refused").into(),
-            (Call::Agent(_), _) => AgentFailure::later("no response").into(),
+        let error: CallError = match (call, self) {
+            (Call::Agent(_), Self::Refused) => AgentFailure::permanent("it is refused").into(),
+            (Call::Agent(_), _) => AgentFailure::transient("no response").into(),
             (_, Self::Refused) => world.machine.decline(call).into(),
-            _ => ReadError::Bmc(BmcError::Silent {
+            _ => CallError::Bmc(BmcError::Silent {
                 bmc: "fake".into(),
                 operation: call.operation(),
                 within: Duration::ZERO,
                 attempts: 1,
             }),
         };
-        Input::Answer {
+        Input::Response {
             ticket,
             result: Err(error),
             rtt: Duration::ZERO,

@@ -33,7 +33,7 @@ impl World {
     }
 
     /// Sends a request, and returns an error if it is refused immediately.
-    fn ask(&mut self, request: NodeRequest) -> Result<(), NodeError> {
+    fn try_request(&mut self, request: NodeRequest) -> Result<(), NodeError> {
         self.refusal = None;
         self.request(RequestId(format!("{request:?}").into()), request);
         self.refusal.take().map_or(Ok(()), Err)
@@ -90,16 +90,19 @@ fn after_a_lock_is_broken_during_a_job_only_an_operator_switches_the_machine() {
             power(PowerRequest::Off, Caller::Compute),
             power(PowerRequest::Off, Caller::Relative),
         ] {
-            assert!(is_refused(world.ask(request), "end the maintenance"));
+            assert!(is_refused(
+                world.try_request(request),
+                "end the maintenance"
+            ));
         }
         let mut emergency = world.clone();
         let stop = power(PowerRequest::Off, Caller::Operator);
-        assert_eq!(emergency.ask(stop), Ok(()));
+        assert_eq!(emergency.try_request(stop), Ok(()));
         emergency.run_until(|world| !world.machine.is_on());
 
         assert_eq!(world.finish(), Ok(()));
         world.set_maintenance(false);
-        assert_eq!(world.ask(verb(Verb::Delete)), Ok(()));
+        assert_eq!(world.try_request(verb(Verb::Delete)), Ok(()));
         world.ends_in(State::Available);
     }
 }
@@ -131,7 +134,7 @@ fn an_agent_is_locked_down_before_its_running_machine_enters_the_network_of_a_te
 #[test]
 fn neutron_moves_no_running_machine_unless_the_operator_allows_it() {
     let mut scenario = scenarios::deploy().with_power_off_disabled();
-    scenario.knobs.provided.rewires_running = false;
+    scenario.settings.provided.rewires_running = false;
     let world = World::until(&scenario, |world| world.refusal.is_some());
     let refusal = world.refusal.expect("a refusal").to_string();
     assert!(refusal.contains("allow_disabling_power_off"), "{refusal}");
@@ -141,7 +144,7 @@ fn neutron_moves_no_running_machine_unless_the_operator_allows_it() {
 fn a_machine_that_is_switched_off_while_it_boots_stays_off_until_its_node_times_out() {
     let mut world = World::until(&scenarios::deploy(), boots);
     let stop = power(PowerRequest::Off, Caller::Operator);
-    assert_eq!(world.ask(stop), Ok(()));
+    assert_eq!(world.try_request(stop), Ok(()));
     world.run_until(|world| !world.machine.is_on() && !world.node().is_locked());
     assert_eq!(world.node().provision_state, State::WaitCallBack);
     world.ends_in(State::DeployFailed);
@@ -152,7 +155,7 @@ fn a_machine_that_is_switched_off_while_it_boots_stays_off_until_its_node_times_
 fn a_reboot_during_a_step_of_the_agent_fails_the_flow_at_once() {
     let mut world = World::until(&scenarios::deploy(), runs_step);
     let reboot = power(PowerRequest::Reboot, Caller::Operator);
-    assert_eq!(world.ask(reboot), Ok(()));
+    assert_eq!(world.try_request(reboot), Ok(()));
     world.ends_in(State::DeployFailed);
     assert!(world.error().starts_with("A power request has stopped"));
 }
@@ -162,7 +165,10 @@ fn nova_does_not_interrupt_a_step_that_cannot_be_aborted() {
     let scenario = scenarios::service("service", &["deploy.flash_controller"], State::Active);
     let mut world = World::until(&scenario, runs_step);
     let stop = power(PowerRequest::Off, Caller::Compute);
-    assert!(is_refused(world.ask(stop), "must not be interrupted"));
+    assert!(is_refused(
+        world.try_request(stop),
+        "must not be interrupted"
+    ));
     world.ends_in(State::Active);
 }
 
@@ -177,7 +183,7 @@ fn a_vif_is_detached_from_a_waiting_node_whose_flow_continues() {
         let reply = world.commit(Command::Object(ObjectCommand::Create(Box::new(port))));
         assert!(matches!(reply, Reply::Done { .. }), "{reply:?}");
         let detach = NodeRequest::Connect(Rewiring::Detach("vif".into()));
-        assert_eq!(world.ask(detach), Ok(()));
+        assert_eq!(world.try_request(detach), Ok(()));
         world.ends_in(State::Active);
         assert_eq!(world.refusal, None);
         assert_eq!(world.edges(), [Edge::On, Edge::Off, Edge::On]);
@@ -286,7 +292,7 @@ fn a_service_whose_lock_was_broken_is_aborted_at_each_feature_level() {
         let mut world = World::until(&scenario, |world| Ramdisk::of(world.node()).is_some());
         world.break_lock();
         assert_eq!(world.node().provision_state, State::ServiceFailed);
-        assert_eq!(world.ask(verb(Verb::Abort)), Ok(()));
+        assert_eq!(world.try_request(verb(Verb::Abort)), Ok(()));
         world.ends_in(State::Active);
     }
 }

@@ -6,7 +6,7 @@ use baton_flows::machine::{Durations, Machine};
 use baton_flows::nodes::{self, instance_info};
 use baton_flows::requests::{power, rescue, verb, with_steps};
 use baton_model::level::LEVEL;
-use baton_model::node::core::Knobs;
+use baton_model::node::core::NodeSettings;
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
@@ -26,7 +26,7 @@ const DURATIONS: Durations = Durations {
 pub(crate) struct Scenario {
     pub(crate) name: String,
     pub(crate) node: NodeRecord,
-    pub(crate) knobs: Knobs,
+    pub(crate) settings: NodeSettings,
     pub(crate) level: u32,
     pub(crate) script: Vec<Line>,
     pub(crate) goal: State,
@@ -41,14 +41,14 @@ pub(crate) struct Scenario {
 impl Scenario {
     /// A Redfish machine with virtual media, connected by Neutron.
     pub(crate) fn new(name: &str, state: State, goal: State) -> Self {
-        let knobs = Knobs {
+        let settings = NodeSettings {
             sync_interval: Some(Duration::from_secs(15)),
-            ..Knobs::default()
+            ..NodeSettings::default()
         };
         Self {
             name: name.to_owned(),
             node: nodes::redfish(NODE, "192.0.2.1", state),
-            knobs: nodes::knobs(knobs, Duration::from_secs(80)),
+            settings: nodes::settings(settings, Duration::from_secs(80)),
             level: LEVEL,
             script: Vec::new(),
             goal,
@@ -100,7 +100,7 @@ impl Scenario {
 
     pub(crate) fn with_fast_track(&self) -> Self {
         let mut scenario = self.clone();
-        scenario.knobs.fast_track = Some(Duration::from_secs(300));
+        scenario.settings.fast_track = Some(Duration::from_secs(300));
         scenario.name += ", fast_track";
         scenario
     }

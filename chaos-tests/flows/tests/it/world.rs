@@ -12,9 +12,11 @@ use baton_model::command::{
 };
 use baton_model::env::Mono;
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, StartCount, WallMs};
-use baton_model::machine::{AgentCall, Answer, Call};
+use baton_model::machine::{AgentCall, Call, CallResponse};
 use baton_model::node::cleanup;
-use baton_model::node::core::{Context, Effect, FirstRead, Input, Knobs, NodeCore, ReadError};
+use baton_model::node::core::{
+    CallError, Context, Effect, FirstRead, Input, NodeCore, NodeSettings,
+};
 use baton_model::node::early_end;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::record::NodeRecord;
@@ -61,7 +63,7 @@ pub(crate) struct World {
     pub(crate) state: ClusterState,
     pub(crate) machine: Machine,
     pub(crate) operator: Operator,
-    pub(crate) knobs: Arc<Knobs>,
+    pub(crate) settings: Arc<NodeSettings>,
     pub(crate) now: Mono,
     /// The time by which the node must be stable.
     pub(crate) deadline: Mono,
@@ -85,37 +87,37 @@ pub(crate) struct World {
     busy_until: Mono,
 }
 
-fn context(knobs: &Knobs, now: Mono, level: u32, chance: u64) -> Context<'_> {
+fn context(settings: &NodeSettings, now: Mono, level: u32, random: u64) -> Context<'_> {
     Context {
         level,
         now,
         wall: WallMs(now.0),
         lease_until: Mono(u64::MAX),
         is_owner: true,
-        other_holds: false,
+        is_locked_by_other: false,
         has_children: false,
         relative_flashes: false,
         turn: None,
         parent: None,
         usual_boot: None,
-        written: &[],
-        knobs,
+        objects: &[],
+        settings,
         host: "conductor",
-        chance: [chance; 6],
+        randomness: [random; 6],
     }
 }
 
 impl World {
     pub(crate) fn new(scenario: &Scenario) -> Self {
-        let (node, knobs) = (&scenario.node, Arc::new(scenario.knobs.clone()));
-        let start = context(&knobs, Mono(0), scenario.level, 0);
+        let (node, settings) = (&scenario.node, Arc::new(scenario.settings.clone()));
+        let start = context(&settings, Mono(0), scenario.level, 0);
         let mut world = Self {
             state: ClusterState::default(),
             machine: scenario.machine(),
             operator: Operator::new(&scenario.script),
             core: NodeCore::new(Arc::new(node.clone()), start, FirstRead::Soon, 0),
-            checker: Some(Checker::new(node, knobs.automated_clean)),
-            knobs,
+            checker: Some(Checker::new(node, settings.automated_clean)),
+            settings,
             now: Mono(0),
             deadline: Mono(0) + DEADLINE,
             late: None,
@@ -159,8 +161,7 @@ impl World {
         self.busy_until = self.busy_until.max(self.now + span + QUIET);
     }
 
-    // --- The
-    // cluster ------------------------------------------------------------------------------
+    // --- The cluster -----------------------------------------------------------------------------
 
     pub(crate) fn commit(&mut self, command: Command) -> Reply {
         self.index += 1;
@@ -200,7 +201,7 @@ impl World {
             version: "".into(),
             page: "".into(),
         }));
-        let context = context(&self.knobs, self.now, self.state.level(), 0);
+        let context = context(&self.settings, self.now, self.state.level(), 0);
         self.core = NodeCore::new(
             self.node().clone(),
             context,
@@ -240,26 +241,26 @@ impl World {
 
     pub(crate) fn request(&mut self, id: RequestId, request: NodeRequest) {
         self.step(Input::Request {
-            asker: 0,
+            caller: 0,
             id,
             request,
         });
     }
 
-    // --- The
-    // core ---------------------------------------------------------------------------------
+    // --- The core --------------------------------------------------------------------------------
 
     fn show_record(&mut self) {
         self.step(Input::Record(self.node().clone()));
     }
 
     fn step(&mut self, input: Input) {
-        let context = context(&self.knobs, self.now, self.state.level(), self.index);
+        let context = context(&self.settings, self.now, self.state.level(), self.index);
         for effect in self.core.step(context, input) {
             match effect {
                 Effect::WakeAt(at) => self.wake = at,
-                Effect::Answer {
-                    answer: Err(error), ..
+                Effect::Respond {
+                    response: Err(error),
+                    ..
                 } => {
                     self.log(|| format!("refused: {error}"));
                     if matches!(error, NodeError::Unavailable { .. }) {
@@ -279,7 +280,7 @@ impl World {
     pub(crate) fn perform(&mut self, effect: Effect) -> Input {
         self.log(|| format!("{effect:?}"));
         match effect {
-            Effect::Call { ticket, call, .. } => Input::Answer {
+            Effect::Call { ticket, call, .. } => Input::Response {
                 ticket,
                 result: self.call(&call),
                 rtt: Duration::ZERO,
@@ -319,17 +320,17 @@ impl World {
         self.step(response);
     }
 
-    fn call(&mut self, call: &Call) -> Result<Answer, ReadError> {
+    fn call(&mut self, call: &Call) -> Result<CallResponse, CallError> {
         // The real actor also sends nothing once it has seen that the lock is lost.
         let node = self.node().clone();
         if call.needs_lease() && !node.is_locked() {
-            return Err(ReadError::NoRoom("the lock is lost".into()));
+            return Err(CallError::QueueFull("the lock is lost".into()));
         }
         let calls = self.bug.map_or_else(
             || vec![call.clone()],
             |bug| bug.calls(call, &self.machine, &node),
         );
-        let mut result = Ok(Answer::Done);
+        let mut result = Ok(CallResponse::Done);
         for call in calls {
             result = match &call {
                 Call::Agent(call) => self.machine.call_agent(&node, call).map_err(Into::into),
@@ -457,7 +458,7 @@ impl World {
     }
 
     /// Returns a fingerprint of all state that affects which flows a stable node can run next.
-    pub(crate) fn rest_state(&self) -> String {
+    pub(crate) fn fingerprint(&self) -> String {
         let (node, machine) = (self.node(), &self.machine);
         let keys: Vec<String> = node
             .driver_internal_info

@@ -4,24 +4,27 @@
 //! The `linearizable` check covers the last written values, because the history includes the final
 //! reads from every member.
 
-use crate::blackbox::history::{Ask, Told};
+use crate::blackbox::history::{ClientRequest, ClientResult};
 use crate::blackbox::world::{Final, Records};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
 pub(super) fn check(records: &Records, last: &Final) -> Vec<String> {
     let mut wrong = Vec::new();
-    let told = |ask: &Ask, done: bool| -> BTreeSet<&str> {
-        let calls = records.calls.iter().filter(|call| call.ask == *ask);
-        let calls = calls.filter(|call| match call.told {
-            Told::Done => true,
-            Told::Unknown(_) => !done,
-            Told::Saw(_) | Told::Absent | Told::Refused(..) => false,
+    let nodes_with = |ask: &ClientRequest, done: bool| -> BTreeSet<&str> {
+        let calls = records.calls.iter().filter(|call| call.request == *ask);
+        let calls = calls.filter(|call| match call.result {
+            ClientResult::Done => true,
+            ClientResult::Unknown(_) => !done,
+            ClientResult::Saw(_) | ClientResult::Absent | ClientResult::Refused(..) => false,
         });
         calls.map(|call| &*call.node).collect()
     };
-    let created = told(&Ask::Create, true);
-    let (deleted, maybe_deleted) = (told(&Ask::Delete, true), told(&Ask::Delete, false));
+    let created = nodes_with(&ClientRequest::Create, true);
+    let (deleted, maybe_deleted) = (
+        nodes_with(&ClientRequest::Delete, true),
+        nodes_with(&ClientRequest::Delete, false),
+    );
     for (member, nodes) in &last.nodes {
         for node in &created {
             if !nodes.contains_key(*node) && !maybe_deleted.contains(node) {

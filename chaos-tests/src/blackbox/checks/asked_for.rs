@@ -5,8 +5,8 @@
 //! later change must lead to the state that was recorded at that time. For machines that share a
 //! power supply, a request for one justifies changes of all.
 
-use crate::blackbox::history::{Ask, Call, Ms, Seconds, Told};
-use crate::blackbox::services::{Entry, What, family};
+use crate::blackbox::history::{Call, ClientRequest, ClientResult, Ms, Seconds};
+use crate::blackbox::services::{Entry, PowerActivity, family};
 use crate::blackbox::views::machine_of;
 use crate::blackbox::world::Records;
 
@@ -18,32 +18,32 @@ const SLACK_MS: Ms = 1000;
 const UNKNOWN_MS: Ms = 30_000;
 
 /// A power request, and the time until which it justifies power changes.
-struct Cover<'a> {
+struct RequestWindow<'a> {
     call: &'a Call,
     machine: usize,
     until: Ms,
 }
 
 pub(super) fn check(records: &Records) -> Vec<String> {
-    let covers: Vec<Cover<'_>> = records
+    let covers: Vec<RequestWindow<'_>> = records
         .calls
         .iter()
         .filter_map(|call| cover(records, call))
         .collect();
     let journal = records.journal.iter();
     journal
-        .filter_map(|entry| wrong(records, &covers, entry))
+        .filter_map(|entry| violation(records, &covers, entry))
         .collect()
 }
 
-fn cover<'a>(records: &'a Records, call: &'a Call) -> Option<Cover<'a>> {
-    let Ask::Power(_) = call.ask else {
+fn cover<'a>(records: &'a Records, call: &'a Call) -> Option<RequestWindow<'a>> {
+    let ClientRequest::Power(_) = call.request else {
         return None;
     };
-    let settled_from = match call.told {
-        Told::Done => call.end,
-        Told::Unknown(_) => call.start + UNKNOWN_MS,
-        Told::Saw(_) | Told::Absent | Told::Refused(..) => return None,
+    let settled_from = match call.result {
+        ClientResult::Done => call.end,
+        ClientResult::Unknown(_) => call.start + UNKNOWN_MS,
+        ClientResult::Saw(_) | ClientResult::Absent | ClientResult::Refused(..) => return None,
     };
     let machine = machine_of(&call.node)?;
     let views = records
@@ -58,15 +58,15 @@ fn cover<'a>(records: &'a Records, call: &'a Call) -> Option<Cover<'a>> {
         *until = (*until).min(view.end);
     }
     let until = last.values().copied().max().unwrap_or(Ms::MAX);
-    Some(Cover {
+    Some(RequestWindow {
         call,
         machine,
         until: until.saturating_add(SLACK_MS),
     })
 }
 
-fn wrong(records: &Records, covers: &[Cover<'_>], entry: &Entry) -> Option<String> {
-    let What::Edge(edge) = &entry.what else {
+fn violation(records: &Records, covers: &[RequestWindow<'_>], entry: &Entry) -> Option<String> {
+    let PowerActivity::Edge(edge) = &entry.event else {
         return None;
     };
     let by = entry.by?;
@@ -75,7 +75,7 @@ fn wrong(records: &Records, covers: &[Cover<'_>], entry: &Entry) -> Option<Strin
         is_kin
             && cover.call.start <= entry.at
             && entry.at <= cover.until
-            && allows(&cover.call.ask, edge)
+            && allows(&cover.call.request, edge)
     });
     if is_covered {
         return None;
@@ -99,11 +99,11 @@ fn wrong(records: &Records, covers: &[Cover<'_>], entry: &Entry) -> Option<Strin
     })
 }
 
-fn allows(ask: &Ask, edge: &str) -> bool {
+fn allows(ask: &ClientRequest, edge: &str) -> bool {
     match ask {
-        Ask::Power("power on") => edge == "on",
-        Ask::Power("power off" | "soft power off") => edge == "off",
-        Ask::Power(_) => true,
+        ClientRequest::Power("power on") => edge == "on",
+        ClientRequest::Power("power off" | "soft power off") => edge == "off",
+        ClientRequest::Power(_) => true,
         _ => false,
     }
 }

@@ -1,7 +1,7 @@
 //! Every node reaches a stable state. A flow that no operator has interrupted reaches its target
 //! whatever happens to the conductors, unless the manual documents the failure.
 
-use crate::blackbox::flows::{Flow, Interruption, is_at_rest, is_failed};
+use crate::blackbox::flows::{Flow, Interruption, is_failed, is_idle};
 use crate::blackbox::history::Ms;
 use crate::blackbox::world::Records;
 use baton_bmc_sim::activity::Event;
@@ -20,8 +20,8 @@ fn had_fault(records: &Records, flow: &Flow, from: Ms, names: &[&str]) -> bool {
 
 /// Whether the manual names this failure, and a fault that can cause it has happened.
 fn is_documented(records: &Records, flow: &Flow, error: &str) -> bool {
-    let says = |words: &str| error.contains(words);
-    if says("the machine was booted 2 times") {
+    let contains = |text: &str| error.contains(text);
+    if contains("the machine was booted 2 times") {
         // A machine keeps the address of the conductor from which it has booted.
         let boot = flow
             .journal
@@ -29,15 +29,17 @@ fn is_documented(records: &Records, flow: &Flow, error: &str) -> bool {
         let after = boot.unwrap_or(0).saturating_sub(flow.began);
         return had_fault(records, flow, flow.start + after, &[]);
     }
-    if says("the conductor that served its file was replaced") || says("did not reach the BMC") {
+    if contains("the conductor that served its file was replaced")
+        || contains("did not reach the BMC")
+    {
         return had_fault(records, flow, flow.start, &[]);
     }
-    says("Too many open files") && had_fault(records, flow, flow.start, &["few files"])
+    contains("Too many open files") && had_fault(records, flow, flow.start, &["few files"])
 }
 
 pub(super) fn check(records: &Records, flow: &Flow) -> Option<String> {
     let error = flow.node["last_error"].as_str().unwrap_or_default();
-    if !is_at_rest(&flow.node) {
+    if !is_idle(&flow.node) {
         let holder = &flow.node["reservation"];
         return Some(format!(
             "it did not come to rest; reservation: {holder}, last_error: {error}"

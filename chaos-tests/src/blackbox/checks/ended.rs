@@ -1,30 +1,37 @@
 //! Each accepted power request ends: when its node is unlocked again, the record has the requested
 //! state, or `last_error` gives the reason. `asked_for` checks that no request is executed twice.
 
-use crate::blackbox::history::{Ask, Call, Told};
+use crate::blackbox::history::{Call, ClientRequest, ClientResult};
 use crate::blackbox::services::family;
 use crate::blackbox::views::machine_of;
 use crate::blackbox::world::Records;
 
 pub(super) fn check(records: &Records) -> Vec<String> {
     let changes = |call: &&Call| {
-        let may_change = !matches!(call.told, Told::Refused(..) | Told::Absent);
-        may_change && matches!(call.ask, Ask::Power(_) | Ask::BreakLock)
+        let may_change = !matches!(
+            call.result,
+            ClientResult::Refused(..) | ClientResult::Absent
+        );
+        may_change
+            && matches!(
+                call.request,
+                ClientRequest::Power(_) | ClientRequest::BreakLock
+            )
     };
     let changes: Vec<&Call> = records.calls.iter().filter(changes).collect();
     changes
         .iter()
-        .filter_map(|call| wrong(records, &changes, call))
+        .filter_map(|call| violation(records, &changes, call))
         .collect()
 }
 
-fn wrong(records: &Records, changes: &[&Call], call: &Call) -> Option<String> {
-    let wanted = match call.ask {
-        Ask::Power("power on" | "rebooting") => true,
-        Ask::Power("power off" | "soft power off") => false,
+fn violation(records: &Records, changes: &[&Call], call: &Call) -> Option<String> {
+    let wanted = match call.request {
+        ClientRequest::Power("power on" | "rebooting") => true,
+        ClientRequest::Power("power off" | "soft power off") => false,
         _ => return None,
     };
-    if call.told != Told::Done {
+    if call.result != ClientResult::Done {
         return None;
     }
     let machine = machine_of(&call.node)?;

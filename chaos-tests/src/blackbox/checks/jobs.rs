@@ -3,7 +3,7 @@
 //! No flow has the same job twice. A job whose file the BMC could not fetch may be sent again.
 
 use crate::blackbox::flows::Flow;
-use crate::blackbox::services::What;
+use crate::blackbox::services::PowerActivity;
 use baton_bmc_sim::activity::Event;
 use std::collections::BTreeSet;
 
@@ -29,9 +29,9 @@ fn switched(flow: &Flow) -> Option<String> {
     let mut entries = flow.journal.power.iter().filter(|one| one.at >= flow.since);
     entries.find_map(|entry| {
         let by = entry.by?;
-        let what = match &entry.what {
-            What::Command(_, outcome) if outcome != "started" => return None,
-            What::Command(what, _) | What::Edge(what) => what,
+        let what = match &entry.event {
+            PowerActivity::Command(_, outcome) if outcome != "started" => return None,
+            PowerActivity::Command(what, _) | PowerActivity::Edge(what) => what,
         };
         let mut jobs = flow.journal.jobs();
         let (job, runs) = jobs.find(|(_, runs)| runs.start < entry.at && entry.at < runs.end)?;

@@ -3,7 +3,7 @@
 //! value: a created node is visible to the next request.
 
 use super::zones::{Op, contradiction};
-use crate::blackbox::history::{Ask, Call, Field, INITIAL, Ms, Told};
+use crate::blackbox::history::{Call, ClientRequest, ClientResult, Field, INITIAL, Ms};
 use crate::blackbox::world::Records;
 use std::collections::BTreeMap;
 
@@ -17,10 +17,12 @@ pub(super) fn check(records: &Records) -> Vec<String> {
     }
     let mut wrong = Vec::new();
     for (node, mut calls) in nodes {
-        let deleted = calls.iter().filter(|call| call.ask == Ask::Delete);
+        let deleted = calls
+            .iter()
+            .filter(|call| call.request == ClientRequest::Delete);
         let deleted = deleted.map(|call| call.start).min().unwrap_or(Ms::MAX);
         calls.retain(|call| {
-            let is_missed = call.told == Told::Absent && call.end < deleted;
+            let is_missed = call.result == ClientResult::Absent && call.end < deleted;
             if is_missed {
                 wrong.push(format!(
                     "node {node} was not found, although it was there: {call}"
@@ -47,14 +49,18 @@ pub(super) fn check(records: &Records) -> Vec<String> {
 /// Converts a call into a register operation on a field. Returns `None` if the call neither wrote
 /// nor read the field.
 fn op(call: &Call, at: usize, field: Field) -> Option<Op<&Call>> {
-    let (value, is_write) = match (&call.ask, &call.told) {
-        (_, Told::Refused(..)) => return None,
-        (Ask::Create, Told::Done | Told::Unknown(_)) => (INITIAL, true),
-        (Ask::Delete, Told::Done | Told::Unknown(_)) => (ABSENT, true),
-        (Ask::Write(of, value), Told::Done | Told::Unknown(_)) if *of == field => (*value, true),
-        (Ask::Read, Told::Saw(values)) => (values[at], false),
+    let (value, is_write) = match (&call.request, &call.result) {
+        (_, ClientResult::Refused(..)) => return None,
+        (ClientRequest::Create, ClientResult::Done | ClientResult::Unknown(_)) => (INITIAL, true),
+        (ClientRequest::Delete, ClientResult::Done | ClientResult::Unknown(_)) => (ABSENT, true),
+        (ClientRequest::Write(of, value), ClientResult::Done | ClientResult::Unknown(_))
+            if *of == field =>
+        {
+            (*value, true)
+        }
+        (ClientRequest::Read, ClientResult::Saw(values)) => (values[at], false),
         // Any request that did not find the node counts as a read.
-        (_, Told::Absent) => (ABSENT, false),
+        (_, ClientResult::Absent) => (ABSENT, false),
         _ => return None,
     };
     let end: Ms = if is_write { call.latest() } else { call.end };
@@ -63,6 +69,6 @@ fn op(call: &Call, at: usize, field: Field) -> Option<Op<&Call>> {
         is_write,
         start: call.start,
         end,
-        of: call,
+        source: call,
     })
 }

@@ -2,12 +2,12 @@
 //!
 //! Nothing can stop a delayed request to Neutron, so baton must repair its effect in time.
 
-use crate::blackbox::flows::{Flow, Kind, NetworkChange, REPAIR_LIMIT_MS, TENANT, is_at_rest};
+use crate::blackbox::flows::{Flow, Kind, NetworkChange, REPAIR_LIMIT_MS, TENANT, is_idle};
 use baton_bmc_sim::activity::Device;
 
 /// Reports a node in a stable state whose machine is not in the networks that belong to that state.
 pub(super) fn left_behind(flow: &Flow) -> Option<String> {
-    if !is_at_rest(&flow.node) {
+    if !is_idle(&flow.node) {
         return None;
     }
     let (found, tenant) = (flow.networks.as_slice(), flow.tenant.as_slice());

@@ -9,8 +9,8 @@
 //! session. The new holder does that before its own first command, so a late command is a violation
 //! only after another member has commanded the machine.
 
-use crate::blackbox::history::{Ask, Ms, Seconds};
-use crate::blackbox::services::{Entry, What};
+use crate::blackbox::history::{ClientRequest, Ms, Seconds};
+use crate::blackbox::services::{Entry, PowerActivity};
 use crate::blackbox::views::{View, machine_of};
 use crate::blackbox::world::Records;
 
@@ -22,11 +22,13 @@ const SLACK_MS: Ms = 5;
 
 pub(super) fn check(records: &Records) -> Vec<String> {
     let journal = records.journal.iter();
-    journal.filter_map(|entry| wrong(records, entry)).collect()
+    journal
+        .filter_map(|entry| violation(records, entry))
+        .collect()
 }
 
-fn wrong(records: &Records, entry: &Entry) -> Option<String> {
-    let What::Command(command, outcome) = &entry.what else {
+fn violation(records: &Records, entry: &Entry) -> Option<String> {
+    let PowerActivity::Command(command, outcome) = &entry.event else {
         return None;
     };
     let by = entry.by?;
@@ -57,7 +59,7 @@ fn wrong(records: &Records, entry: &Entry) -> Option<String> {
     }
     // A lock that a client broke immediately may have been held unobserved.
     let is_broken = records.calls.iter().any(|call| {
-        call.ask == Ask::BreakLock
+        call.request == ClientRequest::BreakLock
             && machine_of(&call.node) == Some(entry.machine)
             && call.start <= after.end
             && before.start <= call.end
@@ -86,7 +88,7 @@ fn has_other_commanded(records: &Records, late: &Entry, by: usize) -> bool {
     records.journal.iter().any(|entry| {
         entry.machine == late.machine
             && (since..late.at).contains(&entry.at)
-            && matches!(entry.what, What::Command(..))
+            && matches!(entry.event, PowerActivity::Command(..))
             && entry.by.is_some_and(|other| other != by)
     })
 }

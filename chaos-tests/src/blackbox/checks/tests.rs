@@ -2,7 +2,7 @@
 
 use super::{active, at_rest, cleaned, jobs, networks, stays_on};
 use crate::blackbox::flows::{Flow, Interruption, Journal, Kind, NetworkChange};
-use crate::blackbox::services::{Entry, What};
+use crate::blackbox::services::{Entry, PowerActivity};
 use crate::blackbox::world::Records;
 use baton_bmc_sim::activity::{self, Device, Event};
 use serde_json::json;
@@ -36,13 +36,13 @@ fn flow(kind: Kind, state: &str, events: Vec<Event>) -> Flow {
 }
 
 fn switch_off(flow: &mut Flow, at: u64) {
-    let (by, what) = (Some(1), What::Edge("off".to_owned()));
+    let (by, event) = (Some(1), PowerActivity::Edge("off".to_owned()));
     flow.journal.power.push(Entry {
         machine: 0,
         number: 1,
         at,
         by,
-        what,
+        event,
     });
 }
 
@@ -53,9 +53,9 @@ fn finished(step: &str) -> Event {
 }
 
 #[track_caller]
-fn finds(found: Option<String>, words: &str) {
+fn finds(found: Option<String>, expected: &str) {
     assert!(
-        found.as_ref().is_some_and(|text| text.contains(words)),
+        found.as_ref().is_some_and(|text| text.contains(expected)),
         "{found:?}"
     );
 }
@@ -80,10 +80,10 @@ fn each_part_of_active_is_checked() {
     ];
     let mut deployed = flow(Kind::Deploy, "active", events);
     assert_eq!(active::check(&deployed), None);
-    for (index, words) in [(2, "image"), (3, "medium"), (4, "ramdisk")] {
+    for (index, expected) in [(2, "image"), (3, "medium"), (4, "ramdisk")] {
         let mut without = deployed.clone();
         without.journal.activity.remove(index);
-        finds(active::check(&without), words);
+        finds(active::check(&without), expected);
     }
     deployed.is_token_valid = true;
     finds(active::check(&deployed), "token");

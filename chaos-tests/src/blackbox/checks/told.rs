@@ -2,7 +2,7 @@
 //! state.
 
 use crate::blackbox::history::Seconds;
-use crate::blackbox::services::{What, instance};
+use crate::blackbox::services::{PowerActivity, instance};
 use crate::blackbox::world::{Final, Records, World};
 use std::collections::BTreeSet;
 
@@ -16,13 +16,13 @@ pub(super) fn check(world: &World, records: &Records, last: &Final) -> Vec<Strin
             .journal
             .iter()
             .filter(|one| one.machine == machine.number);
-        let mut edges = edges.filter_map(|entry| match &entry.what {
-            What::Edge(edge) if edge == "on" || edge == "off" => Some(edge == "on"),
-            What::Edge(_) | What::Command(..) => None,
+        let mut edges = edges.filter_map(|entry| match &entry.event {
+            PowerActivity::Edge(edge) if edge == "on" || edge == "off" => Some(edge == "on"),
+            PowerActivity::Edge(_) | PowerActivity::Command(..) => None,
         });
         let mut known = None;
         for event in records
-            .told
+            .power_events
             .iter()
             .filter(|event| event.instance == instance)
         {
@@ -47,15 +47,15 @@ pub(super) fn check(world: &World, records: &Records, last: &Final) -> Vec<Strin
             .values()
             .find_map(|nodes| nodes.get(&format!("m{}", machine.number)));
         let recorded = node.map(|node| node["power_state"] == "power on");
-        let told = last.compute["servers"][&instance]["on"].as_bool();
+        let reported = last.compute["servers"][&instance]["on"].as_bool();
         // A machine that was never switched needs no power event.
         let views = records.views.iter();
         let powers =
             views.filter_map(|view| (view.machine == machine.number).then_some(view.power)?);
-        let is_news = told.is_some() || powers.collect::<BTreeSet<bool>>().len() > 1;
-        if is_news && recorded.is_some() && recorded != told {
+        let needs_event = reported.is_some() || powers.collect::<BTreeSet<bool>>().len() > 1;
+        if needs_event && recorded.is_some() && recorded != reported {
             wrong.push(format!(
-                "m{} is recorded on: {recorded:?}, and compute takes it for on: {told:?}",
+                "m{} is recorded on: {recorded:?}, and compute takes it for on: {reported:?}",
                 machine.number
             ));
         }

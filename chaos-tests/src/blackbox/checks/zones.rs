@@ -20,7 +20,7 @@ pub(super) struct Op<T> {
     /// never.
     pub(super) end: Ms,
     /// Identifies the operation in reports.
-    pub(super) of: T,
+    pub(super) source: T,
 }
 
 struct Zone {
@@ -49,14 +49,14 @@ pub(super) fn contradiction<T>(ops: &[Op<T>]) -> Option<(&'static str, Vec<&T>)>
     let mut zones = Vec::new();
     for (write, reads) in clusters.values() {
         let Some(write) = *write else {
-            let reads = reads.iter().map(|read| &ops[*read].of).collect();
+            let reads = reads.iter().map(|read| &ops[*read].source).collect();
             return Some(("a value was read that nobody wrote", reads));
         };
         if ops[write].end == Ms::MAX && reads.is_empty() {
             continue; // it need not have happened
         }
         if let Some(early) = reads.iter().find(|read| ops[**read].end < ops[write].start) {
-            let both = vec![&ops[*early].of, &ops[write].of];
+            let both = vec![&ops[*early].source, &ops[write].source];
             return Some(("a value was read before it was written", both));
         }
         let all = || reads.iter().copied().chain([write]);
@@ -80,7 +80,7 @@ pub(super) fn contradiction<T>(ops: &[Op<T>]) -> Option<(&'static str, Vec<&T>)>
             other.first_end,
             other.last_start,
         ];
-        all.map(|(_, at)| &ops[at].of).to_vec()
+        all.map(|(_, at)| &ops[at].source).to_vec()
     };
     let forward: Vec<&Zone> = zones.iter().filter(|zone| zone.is_forward()).collect();
     for pair in forward.windows(2) {
@@ -113,7 +113,7 @@ mod tests {
             is_write: true,
             start,
             end,
-            of: (),
+            source: (),
         }
     }
 

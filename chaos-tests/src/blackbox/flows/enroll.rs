@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// How long a new node may take to become manageable.
 const ENROLL_LIMIT_MS: Ms = 60_000;
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Node {
     /// Creates the node with its ports, and makes it manageable.
@@ -19,7 +19,7 @@ impl Node {
         let number = self.machine.number;
         let member = world.member(number % world.members.len() + 1);
         let must = async |method: &str, path: &str, body: Value| match member
-            .api(method, path, &body, PATIENCE)
+            .api(method, path, &body, REQUEST_TIMEOUT)
             .await
         {
             Ok((200..=299, _)) => Ok(()),
@@ -56,7 +56,7 @@ impl Node {
         }
         let limit = world.now() + ENROLL_LIMIT_MS;
         while world.now() < limit {
-            let node = member.look(&self.path("")).await.unwrap_or_default();
+            let node = member.get_json(&self.path("")).await.unwrap_or_default();
             match state(&node) {
                 "manageable" => return Ok(()),
                 "enroll" => {

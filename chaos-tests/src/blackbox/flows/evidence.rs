@@ -2,7 +2,7 @@
 
 use super::fleet::CONTROL_PORT;
 use crate::blackbox::history::Ms;
-use crate::blackbox::services::{self, Entry, What, compute_control, control_at};
+use crate::blackbox::services::{self, Entry, PowerActivity, compute_control, control_at};
 use anyhow::{Context as _, ensure};
 use baton_bmc_sim::activity::{self, Device, Event};
 use serde::Deserialize;
@@ -54,15 +54,15 @@ impl Journal {
     /// The power changes from this time on, with their times.
     pub(in crate::blackbox) fn edges(&self, from: Ms) -> impl Iterator<Item = (Ms, &str)> {
         let later = self.power.iter().filter(move |one| one.at >= from);
-        later.filter_map(|one| match &one.what {
-            What::Edge(edge) => Some((one.at, edge.as_str())),
-            What::Command(..) => None,
+        later.filter_map(|one| match &one.event {
+            PowerActivity::Edge(edge) => Some((one.at, edge.as_str())),
+            PowerActivity::Command(..) => None,
         })
     }
 
     /// Returns the time of the last event that satisfies the predicate.
-    pub(in crate::blackbox) fn last(&self, is_it: impl Fn(&Event) -> bool) -> Option<Ms> {
-        let events = self.events(0).filter(|(_, event)| is_it(event));
+    pub(in crate::blackbox) fn last(&self, predicate: impl Fn(&Event) -> bool) -> Option<Ms> {
+        let events = self.events(0).filter(|(_, event)| predicate(event));
         events.map(|(at, _)| at).last()
     }
 

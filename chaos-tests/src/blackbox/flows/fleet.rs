@@ -36,7 +36,7 @@ pub(in crate::blackbox) struct Node {
 
 /// A request that the simulated Neutron holds back.
 #[derive(Clone, Debug)]
-pub(in crate::blackbox) struct Late {
+pub(in crate::blackbox) struct HeldRequest {
     /// The UUID of the node that the request concerns.
     pub(in crate::blackbox) host: String,
     /// The machine has progressed so far that the request would do harm, and its operator waits for
@@ -54,7 +54,7 @@ pub(in crate::blackbox) struct Fleet {
     pub(super) fast_track: bool,
     /// How often each flow was started.
     started: Mutex<BTreeMap<Kind, u64>>,
-    late: Mutex<Option<Late>>,
+    late: Mutex<Option<HeldRequest>>,
 }
 
 /// Creates a resource in the simulated Neutron and returns its id.
@@ -146,7 +146,7 @@ impl Fleet {
         self.started.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(in crate::blackbox) fn late(&self) -> MutexGuard<'_, Option<Late>> {
+    pub(in crate::blackbox) fn late(&self) -> MutexGuard<'_, Option<HeldRequest>> {
         self.late.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -12,7 +12,7 @@ mod kind;
 mod operator;
 
 pub(super) use evidence::{Journal, NetworkChange, network_changes};
-pub(super) use fleet::{Fleet, Late, TENANT, is_flow_node};
+pub(super) use fleet::{Fleet, HeldRequest, TENANT, is_flow_node};
 pub(super) use kind::Kind;
 pub(super) use operator::run;
 
@@ -83,7 +83,7 @@ fn is_final(state: &str) -> bool {
 }
 
 /// Whether a node is in a final state (see `is_final`) and not locked.
-pub(super) fn is_at_rest(node: &Value) -> bool {
+pub(super) fn is_idle(node: &Value) -> bool {
     is_final(state(node)) && node["reservation"].is_null()
 }
 

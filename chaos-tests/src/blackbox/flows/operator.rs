@@ -8,11 +8,11 @@ mod interrupt;
 mod prepare;
 
 use super::fleet::Node;
-use super::{Flow, Journal, Kind, REPAIR_LIMIT_MS, evidence, is_at_rest, is_failed, state};
+use super::{Flow, Journal, Kind, REPAIR_LIMIT_MS, evidence, is_failed, is_idle, state};
 use crate::blackbox::checks;
-use crate::blackbox::clients::Work;
+use crate::blackbox::clients::ClientState;
 use crate::blackbox::history::Ms;
-use crate::blackbox::http::{Answer, Lost};
+use crate::blackbox::http::{HttpResult, NoResponse};
 use crate::blackbox::member::Member;
 use crate::blackbox::services::compute_control;
 use crate::blackbox::world::{World, pause};
@@ -23,10 +23,10 @@ use std::time::Duration;
 /// Between two reads of the node.
 const POLL_MS: Ms = 250;
 /// The timeout of a request: longer than any conductor is paused.
-const PATIENCE: Duration = Duration::from_secs(35);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
 /// How long a flow may take. Without faults it takes less than 10 s. Two boots that bring no agent
 /// take 40 s, and baton waits 125 s for a BMC session that cannot be ended.
-const REST_LIMIT_MS: Ms = 180_000;
+const FLOW_LIMIT_MS: Ms = 180_000;
 /// How long to wait for a request without a response to take effect on the node.
 const UNKNOWN_MS: Ms = 10_000;
 /// How long after a completed flow the machine may take to reach the matching state: a reset takes
@@ -50,7 +50,7 @@ struct Operator<'a> {
 /// Runs flows on one node until `work` is stopped, and finishes the last one.
 pub(in crate::blackbox) async fn run(
     world: &World,
-    work: &Work,
+    work: &ClientState,
     node: &Node,
     rng: Rng,
 ) -> anyhow::Result<()> {
@@ -71,7 +71,7 @@ pub(in crate::blackbox) async fn run(
         };
         let flow = operator.finish(flow).await?;
         // Stop after a flow that ended wrongly: later flows would only repeat the violation.
-        let is_wrong = !is_at_rest(&flow.node) || checks::is_unsettled(&flow);
+        let is_wrong = !is_idle(&flow.node) || checks::is_unsettled(&flow);
         operator.since = flow.journal.now;
         world.records().flows.push(flow);
         if is_wrong {
@@ -92,7 +92,7 @@ impl Operator<'_> {
     }
 
     async fn read(&mut self) -> Option<Value> {
-        let node = self.member().look(&self.node.path("")).await;
+        let node = self.member().get_json(&self.node.path("")).await;
         if node.is_none() {
             self.change_member();
         }
@@ -111,9 +111,11 @@ impl Operator<'_> {
         None
     }
 
-    async fn send(&self, method: &str, below: &str, body: &Value) -> Answer {
+    async fn send(&self, method: &str, below: &str, body: &Value) -> HttpResult {
         let path = self.node.path(below);
-        self.member().api(method, &path, body, PATIENCE).await
+        self.member()
+            .api(method, &path, body, REQUEST_TIMEOUT)
+            .await
     }
 
     async fn journal(&self) -> anyhow::Result<Journal> {
@@ -153,7 +155,7 @@ impl Operator<'_> {
 
     /// Starts a flow; returns `None` if a fault or a lock prevented that.
     async fn start(&mut self) -> anyhow::Result<Option<Flow>> {
-        let Some(before) = self.read().await.filter(is_at_rest) else {
+        let Some(before) = self.read().await.filter(is_idle) else {
             return Ok(None);
         };
         if before["maintenance"] == true {
@@ -175,8 +177,8 @@ impl Operator<'_> {
                 self.world.records().refusals.push((start, text));
                 false
             }
-            Ok((401..=499, _)) | Err(Lost::NotSent) => false,
-            Ok(_) | Err(Lost::Unknown(_)) => {
+            Ok((401..=499, _)) | Err(NoResponse::NotSent) => false,
+            Ok(_) | Err(NoResponse::Unknown(_)) => {
                 let keys = ["provision_state", "provision_updated_at"];
                 let has_moved = |node: &Value| keys.iter().any(|key| node[*key] != before[*key]);
                 self.wait(UNKNOWN_MS, has_moved).await.is_some()
@@ -203,10 +205,10 @@ impl Operator<'_> {
     /// Polls the node until the flow has ended, and collects the simulators' observations.
     async fn finish(&mut self, mut flow: Flow) -> anyhow::Result<Flow> {
         let mut plan = self.plan(flow.kind);
-        while self.world.now() < flow.start + REST_LIMIT_MS {
+        while self.world.now() < flow.start + FLOW_LIMIT_MS {
             if let Some(node) = self.read().await {
                 flow.node = node;
-                if is_at_rest(&flow.node) && !flow.awaits_instance() {
+                if is_idle(&flow.node) && !flow.awaits_instance() {
                     break;
                 }
                 self.interfere(&mut flow, &mut plan).await?;
@@ -214,13 +216,13 @@ impl Operator<'_> {
             pause(POLL_MS).await;
         }
         flow.end = self.world.now();
-        if !is_at_rest(&flow.node) {
+        if !is_idle(&flow.node) {
             self.observe(&mut flow).await?;
             return Ok(flow);
         }
         if flow.kind == Kind::Adopt && flow.is_completed() {
             // Adoption connects no networks, so attach a VIF to connect the machine.
-            while !self.attach_next_vif().await && self.world.now() < flow.end + REST_LIMIT_MS {
+            while !self.attach_next_vif().await && self.world.now() < flow.end + FLOW_LIMIT_MS {
                 self.change_member();
                 pause(POLL_MS).await;
             }

@@ -1,7 +1,7 @@
 //! Faults of disks: full ones, calls and syncs that fail, old copies and flipped bits.
 
-use super::{Made, Scene};
-use crate::blackbox::member::Handicap;
+use super::{Injected, Injector};
+use crate::blackbox::member::StartFaults;
 use crate::blackbox::shell;
 use anyhow::Context as _;
 use std::io::Write as _;
@@ -47,10 +47,10 @@ fn files(dir: &Path, found: &mut Vec<(u64, PathBuf)>) -> anyhow::Result<()> {
     Ok(())
 }
 
-impl Scene<'_> {
+impl Injector<'_> {
     /// Fills the disks of these running members, and sometimes restarts the members while the disks
     /// are full.
-    pub(super) async fn fill(&mut self, members: &[usize]) -> anyhow::Result<Made> {
+    pub(super) async fn fill(&mut self, members: &[usize]) -> anyhow::Result<Injected> {
         for number in members {
             fill(&self.world.member(*number).data())?;
         }
@@ -59,46 +59,46 @@ impl Scene<'_> {
             for number in members {
                 let member = self.world.member(*number);
                 member.kill().await?;
-                member.start(&Handicap::default())?;
+                member.start(&StartFaults::default())?;
             }
         }
         self.hold(1500, 5000).await;
         for number in members {
             std::fs::remove_file(self.world.member(*number).data().join(FILLER))?;
         }
-        Ok(Made::Yes(String::new()))
+        Ok(Injected::Yes(String::new()))
     }
 
     /// Makes one file system call of a start fail, or kills the process at that call. The calls are
     /// chosen in sequence, not randomly, so that each is covered.
-    pub(super) async fn file_call(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn file_call(&mut self) -> anyhow::Result<Injected> {
         let victim = self.world.member(self.victim);
         let turn = self.seed * CALLS_OF_A_ROUND + self.before;
         let hows = ["eio", "enospc", "kill"];
         let how = hows[usize::try_from((turn + turn / CALLS_OF_A_START) % 3)?];
         let call = (turn % CALLS_OF_A_START + 1, how);
         victim.kill().await?;
-        victim.start(&Handicap {
+        victim.start(&StartFaults {
             call: Some(call),
-            ..Handicap::default()
+            ..StartFaults::default()
         })?;
         self.hold(1500, 3000).await;
-        Ok(Made::Yes(format!("{} at call {}", call.1, call.0)))
+        Ok(Injected::Yes(format!("{} at call {}", call.1, call.0)))
     }
 
     /// Makes every fsync fail for a while, and then lets the disk work again.
-    pub(super) async fn failing_sync(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn failing_sync(&mut self) -> anyhow::Result<Injected> {
         let file = self.world.member(self.victim).fault("fsync");
         std::fs::write(&file, "")?;
         self.hold(500, 3000).await;
         std::fs::remove_file(&file)?;
-        Ok(Made::Yes(String::new()))
+        Ok(Injected::Yes(String::new()))
     }
 
     /// Restarts a member with an older copy of its disk, as after the restore of a virtual machine.
-    pub(super) async fn old_copy(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn old_copy(&mut self) -> anyhow::Result<Injected> {
         if !self.settled(5000).await {
-            return Ok(Made::No("not every member is up".to_owned()));
+            return Ok(Injected::No("not every member is up".to_owned()));
         }
         let victim = self.world.member(self.victim);
         let (data, copy) = (victim.data(), victim.beside("copy"));
@@ -114,15 +114,15 @@ impl Scene<'_> {
         std::fs::remove_dir_all(&copy)?;
         // Only the other members can detect that the data is outdated.
         victim.spoil();
-        victim.start(&Handicap::default())?;
+        victim.start(&StartFaults::default())?;
         let back = self.settled(BACK_MS).await;
-        Ok(Made::Yes(format!("{age} ms old; back: {back}")))
+        Ok(Injected::Yes(format!("{age} ms old; back: {back}")))
     }
 
     /// Flips one bit in the store.
-    pub(super) async fn flipped_bit(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn flipped_bit(&mut self) -> anyhow::Result<Injected> {
         if !self.settled(5000).await {
-            return Ok(Made::No("not every member is up".to_owned()));
+            return Ok(Injected::No("not every member is up".to_owned()));
         }
         let victim = self.world.member(self.victim);
         victim.kill().await?;
@@ -143,9 +143,9 @@ impl Scene<'_> {
         file.read_exact_at(&mut byte, at)?;
         file.write_all_at(&[byte[0] ^ (1 << self.rng.below(8))], at)?;
         victim.spoil();
-        victim.start(&Handicap::default())?;
+        victim.start(&StartFaults::default())?;
         let back = self.settled(BACK_MS).await;
         let name = path.file_name().unwrap_or_default().display();
-        Ok(Made::Yes(format!("byte {at} of {name}; back: {back}")))
+        Ok(Injected::Yes(format!("byte {at} of {name}; back: {back}")))
     }
 }

@@ -1,22 +1,22 @@
 //! Faults of the network between members.
 
-use super::{Made, Scene};
+use super::{Injected, Injector};
 use crate::blackbox::network;
 
-impl Scene<'_> {
+impl Injector<'_> {
     fn others(&self) -> Vec<usize> {
         let all = 1..=self.world.members.len();
         all.filter(|other| *other != self.victim).collect()
     }
 
-    async fn heal(&mut self) -> anyhow::Result<Made> {
+    async fn heal(&mut self) -> anyhow::Result<Injected> {
         let away = self.hold(500, 6000).await;
         network::heal(self.world.members.len()).await?;
-        Ok(Made::Yes(format!("for {away} ms")))
+        Ok(Injected::Yes(format!("for {away} ms")))
     }
 
     /// Partitions one member from all others, in both directions.
-    pub(super) async fn isolate(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn isolate(&mut self) -> anyhow::Result<Injected> {
         for other in self.others() {
             network::cut(self.victim, other).await?;
             network::cut(other, self.victim).await?;
@@ -25,7 +25,7 @@ impl Scene<'_> {
     }
 
     /// Drops all packets to one member, or all packets from it.
-    pub(super) async fn one_way(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn one_way(&mut self) -> anyhow::Result<Injected> {
         let is_deaf = self.rng.chance(50);
         for other in self.others() {
             if is_deaf {
@@ -39,7 +39,7 @@ impl Scene<'_> {
 
     /// Splits the cluster into two halves that cannot reach each other, and one member that reaches
     /// both.
-    pub(super) async fn bridge(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn bridge(&mut self) -> anyhow::Result<Injected> {
         let others = self.others();
         let (one, other) = others.split_at(others.len() / 2);
         for one in one {

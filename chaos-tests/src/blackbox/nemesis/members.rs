@@ -1,8 +1,8 @@
 //! Operator actions: drains, members that leave and join, upgrades and rollbacks.
 
-use super::{Made, Scene};
+use super::{Injected, Injector};
 use crate::blackbox::history::Ms;
-use crate::blackbox::member::{Handicap, Member};
+use crate::blackbox::member::{Member, StartFaults};
 use crate::blackbox::world::pause;
 use serde_json::json;
 use std::path::Path;
@@ -10,30 +10,30 @@ use std::path::Path;
 /// How long a member may take to leave: a flow whose agent does not call takes 40 s.
 const LEAVE_LIMIT_MS: Ms = 60_000;
 
-impl Scene<'_> {
+impl Injector<'_> {
     /// Any other member than the victim.
     fn helper(&self) -> usize {
         self.victim % self.world.members.len() + 1
     }
 
     /// Drains a member for a while.
-    pub(super) async fn drain(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn drain(&mut self) -> anyhow::Result<Injected> {
         let host = &self.world.member(self.victim).host;
         let helper = self.world.member(self.helper());
         let order = async |word: &str| {
             let path = format!("/admin/v1/conductors/{host}/{word}");
-            helper.operate(&path, &json!({})).await
+            helper.admin_post(&path, &json!({})).await
         };
         let drained = order("drain").await;
         if !matches!(drained, Ok((200, _))) {
             // The drain may have taken effect despite the error.
             order("undrain").await.ok();
-            return Ok(Made::No(format!("{drained:?}")));
+            return Ok(Injected::No(format!("{drained:?}")));
         }
         self.hold(1000, 5000).await;
         for _ in 0..20 {
             if matches!(order("undrain").await, Ok((200, _))) {
-                return Ok(Made::Yes(String::new()));
+                return Ok(Injected::Yes(String::new()));
             }
             self.hold(300, 300).await;
         }
@@ -41,15 +41,17 @@ impl Scene<'_> {
     }
 
     /// Makes a member leave the cluster, and a new member join under its name.
-    pub(super) async fn leave(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn leave(&mut self) -> anyhow::Result<Injected> {
         if !self.settled(5000).await {
-            return Ok(Made::No("not every member is up".to_owned()));
+            return Ok(Injected::No("not every member is up".to_owned()));
         }
         let victim = self.world.member(self.victim);
         let process = victim.id()?;
-        let left = victim.operate("/admin/v1/cluster/leave", &json!({})).await;
+        let left = victim
+            .admin_post("/admin/v1/cluster/leave", &json!({}))
+            .await;
         if !matches!(left, Ok((200..=299, _))) {
-            return Ok(Made::No(format!("{left:?}")));
+            return Ok(Injected::No(format!("{left:?}")));
         }
         victim.spoil();
         // The member finishes its running flows first, and appears as a member until then.
@@ -59,25 +61,27 @@ impl Scene<'_> {
             pause(100).await;
         }
         self.hold(1000, 3000).await;
-        victim.start(&Handicap::default())?;
+        victim.start(&StartFaults::default())?;
         let back = self.settled(25_000).await;
-        Ok(Made::Yes(format!("back: {back}")))
+        Ok(Injected::Yes(format!("back: {back}")))
     }
 
     /// Upgrades some members and rolls them back, or upgrades all members. After a full upgrade the
     /// cluster uses features of the next version, so the older version must refuse to start and
     /// must change nothing.
-    pub(super) async fn upgrade(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn upgrade(&mut self) -> anyhow::Result<Injected> {
         let Some(next) = self.programs.next.clone() else {
-            return Ok(Made::No("there is no build of a next version".to_owned()));
+            return Ok(Injected::No(
+                "there is no build of a next version".to_owned(),
+            ));
         };
         let old = self.programs.baton.clone();
         let members = &self.world.members;
         if members.iter().any(|member| member.has_installed(&next)) {
-            return Ok(Made::No("the cluster runs the next version".to_owned()));
+            return Ok(Injected::No("the cluster runs the next version".to_owned()));
         }
         if !self.settled(5000).await {
-            return Ok(Made::No("not every member is up".to_owned()));
+            return Ok(Injected::No("not every member is up".to_owned()));
         }
         let upgraded = usize::try_from(self.rng.between(1, members.len() as u64))?;
         for member in members.iter().take(upgraded) {
@@ -88,7 +92,7 @@ impl Scene<'_> {
             for member in members.iter().take(upgraded) {
                 self.replace(member, &old).await?;
             }
-            return Ok(Made::Yes(format!("{upgraded} members, and back")));
+            return Ok(Injected::Yes(format!("{upgraded} members, and back")));
         }
         let member = self.world.member(self.victim);
         anyhow::ensure!(
@@ -96,14 +100,16 @@ impl Scene<'_> {
             "an older version took part in a cluster that uses a newer one"
         );
         self.replace(member, &next).await?;
-        Ok(Made::Yes("all members; one could not go back".to_owned()))
+        Ok(Injected::Yes(
+            "all members; one could not go back".to_owned(),
+        ))
     }
 
     /// Restarts a member with this binary. Returns whether all members are up afterwards.
     async fn replace(&self, member: &Member, program: &Path) -> anyhow::Result<bool> {
         member.stop().await?;
         member.install(program.to_owned());
-        member.start(&Handicap::default())?;
+        member.start(&StartFaults::default())?;
         Ok(self.settled(10_000).await)
     }
 }

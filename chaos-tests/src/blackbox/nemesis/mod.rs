@@ -10,7 +10,7 @@ mod neutron;
 mod processes;
 
 use super::history::Ms;
-use super::member::{HOLD, Handicap};
+use super::member::{HOLD, StartFaults};
 use super::network;
 use super::world::{Injection, Outcome, World, pause};
 use super::{Plan, Programs};
@@ -82,7 +82,7 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
 }
 
 /// The context of one injection.
-struct Scene<'a> {
+struct Injector<'a> {
     world: &'a World,
     programs: &'a Programs,
     rng: Rng,
@@ -94,7 +94,7 @@ struct Scene<'a> {
 }
 
 /// The result of an injection that had no error.
-enum Made {
+enum Injected {
     /// The fault was injected; holds details for the report.
     Yes(String),
     No(String),
@@ -102,7 +102,7 @@ enum Made {
 
 /// Injects faults for the duration given in the plan.
 pub(super) async fn run(world: &World, plan: &Plan, rng: Rng) {
-    let end = world.now() + plan.trouble_ms;
+    let end = world.now() + plan.faults_ms;
     let wanted = |name: &str| plan.only.is_empty() || plan.only.iter().any(|only| only == name);
     let is_possible = |fault: Fault| fault != Fault::LateNetworkRequest || plan.flow_machines > 0;
     let table = FAULTS
@@ -129,7 +129,7 @@ pub(super) async fn run(world: &World, plan: &Plan, rng: Rng) {
         let start = world.now();
         let made = |one: &&Injection| one.name == *name;
         let before = world.records().injections.iter().filter(made).count() as u64;
-        let mut scene = Scene {
+        let mut scene = Injector {
             world,
             programs: &plan.programs,
             rng,
@@ -137,10 +137,10 @@ pub(super) async fn run(world: &World, plan: &Plan, rng: Rng) {
             seed: plan.seed,
             before,
         };
-        let made = scene.make(*fault).await;
+        let made = scene.inject(*fault).await;
         let (detail, outcome) = match made {
-            Ok(Made::Yes(detail)) => (detail, Outcome::Installed),
-            Ok(Made::No(reason)) => (String::new(), Outcome::Skipped(reason)),
+            Ok(Injected::Yes(detail)) => (detail, Outcome::Installed),
+            Ok(Injected::No(reason)) => (String::new(), Outcome::Skipped(reason)),
             Err(error) => (String::new(), Outcome::Indeterminate(format!("{error:#}"))),
         };
         world.records().injections.push(Injection {
@@ -170,8 +170,8 @@ fn victim(world: &World, rng: &mut Rng) -> usize {
     leader.filter(|_| leads).unwrap_or(any)
 }
 
-impl Scene<'_> {
-    async fn make(&mut self, fault: Fault) -> anyhow::Result<Made> {
+impl Injector<'_> {
+    async fn inject(&mut self, fault: Fault) -> anyhow::Result<Injected> {
         match fault {
             Fault::Kill => self.kill().await,
             Fault::KillAll => self.kill_all().await,
@@ -233,7 +233,7 @@ pub(super) async fn end(world: &World) -> anyhow::Result<()> {
         if member.is_running() {
             member.signal("CONT").await?;
         } else {
-            member.start(&Handicap::default())?;
+            member.start(&StartFaults::default())?;
         }
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! A request to Neutron that arrives after its sender has lost the node. Neutron cannot refuse it.
 
-use super::{Made, Scene};
-use crate::blackbox::flows::{Late, TENANT};
+use super::{Injected, Injector};
+use crate::blackbox::flows::{HeldRequest, TENANT};
 use crate::blackbox::history::Ms;
 use crate::blackbox::network::member_at;
 use crate::blackbox::services::{change_compute, compute_control};
@@ -14,10 +14,10 @@ const REQUEST_LIMIT_MS: Ms = 20_000;
 /// The longest pause: time for the rest of a deployment, an undeployment and the next deployment.
 const PAUSE_LIMIT_MS: Ms = 30_000;
 
-impl Scene<'_> {
+impl Injector<'_> {
     /// Makes Neutron hold a request back, and pauses its sender. The request is executed after
     /// another conductor has continued with the machine.
-    pub(super) async fn late_network_request(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn late_network_request(&mut self) -> anyhow::Result<Injected> {
         let holds = [(true, TENANT), (true, TENANT), (true, ""), (false, TENANT)];
         let (binds, network) = self.rng.pick(&holds).copied().unwrap_or(holds[0]);
         change_compute("PUT", "/hold", &json!({"binds": binds, "network": network})).await?;
@@ -25,15 +25,15 @@ impl Scene<'_> {
         let released = change_compute("DELETE", "/hold", &Value::Null).await;
         *self.world.fleet.late() = None;
         let Some(away) = paused? else {
-            return Ok(Made::No("no such request came".to_owned()));
+            return Ok(Injected::No("no such request came".to_owned()));
         };
         self.world.member(self.victim).signal("CONT").await?;
         let released = released?;
         let (meant, effect) = (&released["meant"], &released["effect"]);
         Ok(if effect.is_null() {
-            Made::Yes(format!("{meant} came {away} ms late, and changed nothing"))
+            Injected::Yes(format!("{meant} came {away} ms late, and changed nothing"))
         } else {
-            Made::Yes(format!("{effect} came {away} ms late"))
+            Injected::Yes(format!("{effect} came {away} ms late"))
         })
     }
 
@@ -58,7 +58,7 @@ impl Scene<'_> {
             .as_str()
             .unwrap_or_default()
             .to_owned();
-        *self.world.fleet.late() = Some(Late {
+        *self.world.fleet.late() = Some(HeldRequest {
             host,
             is_due: false,
         });

@@ -1,70 +1,70 @@
 //! Faults of processes and their environment: kills, pauses, clock jumps, file descriptor limits,
 //! and machines that are switched by hand.
 
-use super::{Made, Scene};
+use super::{Injected, Injector};
 use crate::blackbox::clients::perform;
-use crate::blackbox::history::Ask;
-use crate::blackbox::member::{HOLD, Handicap};
+use crate::blackbox::history::ClientRequest;
+use crate::blackbox::member::{HOLD, StartFaults};
 use crate::blackbox::services::control;
 use crate::blackbox::world::pause;
 use serde_json::json;
 
-impl Scene<'_> {
+impl Injector<'_> {
     /// `kill -9`, and a start after a while.
-    pub(super) async fn kill(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn kill(&mut self) -> anyhow::Result<Injected> {
         let victim = self.world.member(self.victim);
         victim.kill().await?;
         let away = self.hold(0, 7000).await;
-        victim.start(&Handicap::default())?;
-        Ok(Made::Yes(format!("started again after {away} ms")))
+        victim.start(&StartFaults::default())?;
+        Ok(Injected::Yes(format!("started again after {away} ms")))
     }
 
     /// Kills all members at once and restarts them.
-    pub(super) async fn kill_all(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn kill_all(&mut self) -> anyhow::Result<Injected> {
         for member in &self.world.members {
             member.kill().await?;
         }
         let away = self.hold(0, 2000).await;
         self.start_all()?;
-        Ok(Made::Yes(format!("started again after {away} ms")))
+        Ok(Injected::Yes(format!("started again after {away} ms")))
     }
 
     /// Stops all members gracefully, one after another, and restarts them.
-    pub(super) async fn restart_all(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn restart_all(&mut self) -> anyhow::Result<Injected> {
         for member in &self.world.members {
             member.stop().await?;
         }
         self.start_all()?;
-        Ok(Made::Yes(String::new()))
+        Ok(Injected::Yes(String::new()))
     }
 
     pub(super) fn start_all(&self) -> anyhow::Result<()> {
         let mut members = self.world.members.iter();
-        members.try_for_each(|member| member.start(&Handicap::default()))
+        members.try_for_each(|member| member.start(&StartFaults::default()))
     }
 
     /// Pauses the process with SIGSTOP and SIGCONT, so that time passes without the process
     /// noticing.
-    pub(super) async fn pause(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn pause(&mut self) -> anyhow::Result<Injected> {
         let victim = self.world.member(self.victim);
         if !victim.is_running() {
-            return Ok(Made::No("it does not run".to_owned()));
+            return Ok(Injected::No("it does not run".to_owned()));
         }
         victim.signal("STOP").await?;
         let away = self.hold(100, 7000).await;
         victim.signal("CONT").await?;
-        Ok(Made::Yes(format!("for {away} ms")))
+        Ok(Injected::Yes(format!("for {away} ms")))
     }
 
     /// Pauses a process between its last lease check and the sending of a power command. The
     /// process resumes after other members have taken over.
-    pub(super) async fn late_command(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn late_command(&mut self) -> anyhow::Result<Injected> {
         let victim = self.world.member(self.victim);
         let (hold, reached) = (victim.fault(HOLD), victim.fault("hold.reached"));
         drop(std::fs::remove_file(&reached));
         std::fs::write(&hold, "")?;
         if let Some((node, target)) = self.own_machine() {
-            drop(perform(self.world, self.victim, &node, Ask::Power(target)).await);
+            drop(perform(self.world, self.victim, &node, ClientRequest::Power(target)).await);
         }
         let waits_until = self.world.now() + 5000;
         while !reached.exists() && self.world.now() < waits_until {
@@ -73,7 +73,7 @@ impl Scene<'_> {
         let made = if reached.exists() && victim.is_running() {
             self.pause().await
         } else {
-            Ok(Made::No("it sent no command in 5 s".to_owned()))
+            Ok(Injected::No("it sent no command in 5 s".to_owned()))
         };
         std::fs::remove_file(&hold)?;
         made
@@ -93,40 +93,40 @@ impl Scene<'_> {
     }
 
     /// The wall clock jumps; the monotonic clock does not.
-    pub(super) async fn clock(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn clock(&mut self) -> anyhow::Result<Injected> {
         let steps = ["-86400", "-3600", "-30", "30", "3600", "86400"];
         let step = self.rng.pick(&steps).copied().unwrap_or("30");
         let file = self.world.member(self.victim).fault("clock");
         std::fs::write(&file, step)?;
         self.hold(1000, 5000).await;
         std::fs::remove_file(&file)?;
-        Ok(Made::Yes(format!("off by {step} s")))
+        Ok(Injected::Yes(format!("off by {step} s")))
     }
 
     /// Too few file descriptors, from the start on.
-    pub(super) async fn few_files(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn few_files(&mut self) -> anyhow::Result<Injected> {
         let victim = self.world.member(self.victim);
         let max = self.rng.between(8, 60);
         victim.kill().await?;
-        victim.start(&Handicap {
+        victim.start(&StartFaults {
             files_max: Some(max),
-            ..Handicap::default()
+            ..StartFaults::default()
         })?;
         self.hold(2000, 5000).await;
         victim.kill().await?;
-        victim.start(&Handicap::default())?;
-        Ok(Made::Yes(format!("{max} file descriptors")))
+        victim.start(&StartFaults::default())?;
+        Ok(Injected::Yes(format!("{max} file descriptors")))
     }
 
     /// Switches a machine on or off, bypassing baton.
-    pub(super) async fn plug(&mut self) -> anyhow::Result<Made> {
+    pub(super) async fn plug(&mut self) -> anyhow::Result<Injected> {
         let Some(machine) = self.rng.pick(&self.world.services.machines).cloned() else {
-            return Ok(Made::No("there are no machines".to_owned()));
+            return Ok(Injected::No("there are no machines".to_owned()));
         };
         let state = if self.rng.chance(50) { "on" } else { "off" };
         let path = format!("/v1/machines/{}/power", machine.number);
         control("PUT", &path, &json!({ "state": state })).await?;
-        Ok(Made::Yes(format!(
+        Ok(Injected::Yes(format!(
             "m{} is switched {state}",
             machine.number
         )))

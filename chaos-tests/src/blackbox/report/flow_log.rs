@@ -23,7 +23,7 @@ pub(super) fn write(round: &Round) -> anyhow::Result<()> {
             let by = entry
                 .by
                 .map_or("the agent".to_owned(), |by| format!("c{by}"));
-            lines.push((entry.at, format!("{:?} by {by}", entry.what)));
+            lines.push((entry.at, format!("{:?} by {by}", entry.event)));
         }
         lines.sort_by_key(|(at, _)| *at);
         for (at, line) in lines {

@@ -5,7 +5,7 @@ mod flow_log;
 mod timeline;
 
 use super::flows::Interruption;
-use super::history::{Ms, Seconds, Told};
+use super::history::{ClientResult, Ms, Seconds};
 use super::round::Round;
 use super::takeovers;
 use super::world::{Outcome, Records};
@@ -56,7 +56,7 @@ impl Run {
             "rounds": self.rounds.len(), "seconds": sum("seconds"), "faults": sum("faults"),
             "requests": sum("requests"), "flows": sum("flows"), "violations": sum("violations_found"),
         });
-        let words = format!(
+        let headline = format!(
             "{} rounds, {} minutes, {} faults, {} requests, {} flows, {} violations",
             self.rounds.len(),
             sum("seconds") / 60,
@@ -66,7 +66,7 @@ impl Run {
             sum("violations_found")
         );
         let page = FRAME
-            .replace("<!--total-->", &words)
+            .replace("<!--total-->", &headline)
             .replace("<!--rounds-->", &self.sections.concat());
         let all = json!({"total": total, "rounds": self.rounds});
         let write = |name: &str, text: &str| {
@@ -95,12 +95,12 @@ fn faults(records: &Records) -> BTreeMap<&'static str, (u64, u64)> {
 fn requests(records: &Records) -> BTreeMap<&'static str, u64> {
     let mut counts = BTreeMap::new();
     for call in &records.calls {
-        let word = match call.told {
-            Told::Done => "done",
-            Told::Saw(_) => "read",
-            Told::Absent => "not found",
-            Told::Refused(..) => "refused",
-            Told::Unknown(_) => "unknown",
+        let word = match call.result {
+            ClientResult::Done => "done",
+            ClientResult::Saw(_) => "read",
+            ClientResult::Absent => "not found",
+            ClientResult::Refused(..) => "refused",
+            ClientResult::Unknown(_) => "unknown",
         };
         *counts.entry(word).or_default() += 1;
     }
@@ -183,7 +183,7 @@ fn summary(round: &Round) -> Value {
 }
 
 /// Returns the summary of a round for standard output.
-pub(super) fn words(round: &Round) -> String {
+pub(super) fn text_summary(round: &Round) -> String {
     let counts = |all: Vec<(String, u64)>| {
         let parts: Vec<String> = all.iter().map(|(name, n)| format!("{n} {name}")).collect();
         parts.join(", ")
@@ -229,20 +229,20 @@ pub(super) fn words(round: &Round) -> String {
             text,
             "    logs and data: {}\n    again: {}",
             round.plan.dir.display(),
-            again(round)
+            repeat_command(round)
         );
     }
     text
 }
 
 /// The command that repeats a round.
-fn again(round: &Round) -> String {
+fn repeat_command(round: &Round) -> String {
     let plan = &round.plan;
     let mut text = format!(
         "cargo run -p baton-chaos-tests -- blackbox --minutes 0 --seed {} --members {} --trouble-s {}",
         plan.seed,
         plan.members,
-        plan.trouble_ms / 1000
+        plan.faults_ms / 1000
     );
     let (machines, fast_track) = (plan.flow_machines, plan.fast_track);
     let _infallible = write!(

@@ -15,7 +15,7 @@ const LANE: u64 = 18;
 const CURVE: u64 = 50;
 
 /// Escapes text for HTML.
-fn safe(text: &str) -> String {
+fn escape(text: &str) -> String {
     text.replace('&', "&amp;")
         .replace('<', "&lt;")
         .replace('"', "&quot;")
@@ -45,18 +45,18 @@ pub(super) fn section(round: &Round) -> String {
                 out,
                 "<li><b>{}</b>: {}",
                 violation.check,
-                safe(&violation.what)
+                escape(&violation.what)
             );
         }
         put!(
             out,
             "</ul><p>Again: <code>{}</code><br>",
-            safe(&super::again(round))
+            escape(&super::repeat_command(round))
         );
         put!(
             out,
             "Logs and data: <code>{}</code>",
-            safe(&round.plan.dir.display().to_string())
+            escape(&round.plan.dir.display().to_string())
         );
     }
     let takeovers = super::takeovers(&round.records);
@@ -93,7 +93,7 @@ fn draw(round: &Round, out: &mut String) {
         );
         put!(out, "<text x={x} y={}>{} s</text>", height - 3, at / 1000);
     }
-    let peace = x(round, round.peace_ms);
+    let peace = x(round, round.faults_end_ms);
     put!(
         out,
         "<rect class=peace x={peace} y=0 width={} height={}><title>no more faults</title></rect>",
@@ -114,7 +114,7 @@ fn draw(round: &Round, out: &mut String) {
                 y + 1,
                 (to - from).max(2),
                 LANE - 2,
-                safe(&format!("{}: {}", injection.name, injection.detail)),
+                escape(&format!("{}: {}", injection.name, injection.detail)),
                 from + 2,
                 y + 13,
                 injection.name
@@ -123,7 +123,7 @@ fn draw(round: &Round, out: &mut String) {
     }
     for event in round.records.events.iter().filter(|event| event.member > 0) {
         let (x, y) = (x(round, event.at), event.member as u64 * LANE - LANE / 2);
-        let text = safe(&event.text);
+        let text = escape(&event.text);
         put!(
             out,
             "<circle class=bad cx={x} cy={y} r=3><title>{text}</title></circle>"
@@ -197,7 +197,7 @@ fn table(round: &Round, out: &mut String) {
         rows.push((
             injection.start,
             members.join(" "),
-            format!("<b>{}</b> {}", injection.name, safe(&outcome)),
+            format!("<b>{}</b> {}", injection.name, escape(&outcome)),
         ));
     }
     for event in &round.records.events {
@@ -206,7 +206,7 @@ fn table(round: &Round, out: &mut String) {
         } else {
             format!("c{}", event.member)
         };
-        rows.push((event.at, member, safe(&event.text)));
+        rows.push((event.at, member, escape(&event.text)));
     }
     rows.sort();
     out.push_str("<details><summary>Everything that happened</summary><table>");

@@ -1,6 +1,6 @@
 //! The kinds of faults, their probabilities, and how each is injected and undone.
 
-use super::{Temper, Undo};
+use super::{FaultMix, Undo};
 use crate::flows::Breakpoint;
 use crate::rng::Rng;
 use crate::world::World;
@@ -141,7 +141,7 @@ pub enum Injection {
 
 impl Injection {
     /// Picks a random fault. It may turn out not to be applicable.
-    pub fn draw(world: &World, temper: Temper, chance: &mut Rng) -> Self {
+    pub fn draw(world: &World, fault_mix: FaultMix, chance: &mut Rng) -> Self {
         let hosts = world.hosts();
         let any = |chance: &mut Rng| chance.pick(&hosts).copied().unwrap_or(1);
         // Half of all faults target the leader.
@@ -158,9 +158,9 @@ impl Injection {
         let machine = |chance: &mut Rng| chance.pick(&addresses).cloned().unwrap_or_default();
         let mut bmcs = world.fleet().each(|machine| Box::from(machine.address()));
         if !bmcs.is_empty() {
-            let point = match (chance.below(100), temper) {
+            let point = match (chance.below(100), fault_mix) {
                 (0..2, _) => Some(Breakpoint::AfterJob),
-                (2..10, _) | (10..25, Temper::Isolating) => Some(Breakpoint::BeforeConnect),
+                (2..10, _) | (10..25, FaultMix::Isolating) => Some(Breakpoint::BeforeConnect),
                 _ => None,
             };
             if let Some(point) = point {
@@ -169,10 +169,10 @@ impl Injection {
             }
         }
         bmcs.extend(addresses.iter().cloned());
-        let kind = match temper {
-            Temper::Mixed => chance.below(151),
+        let kind = match fault_mix {
+            FaultMix::Mixed => chance.below(151),
             // Only pauses, partitions, button presses (which cause work) and leadership transfers.
-            Temper::Isolating => *chance.pick(&[26, 44, 44, 68, 136]).unwrap_or(&44),
+            FaultMix::Isolating => *chance.pick(&[26, 44, 44, 68, 136]).unwrap_or(&44),
         };
         match kind {
             0..14 => Self::Kill {
@@ -294,7 +294,7 @@ impl Injection {
             Self::Silence { address, for_ms } => {
                 world.farm().set_silent(address, true);
                 world.fleet().set_silent(address, true);
-                Ok(vec![(*for_ms, Undo::Speak(address.clone()))])
+                Ok(vec![(*for_ms, Undo::Unsilence(address.clone()))])
             }
             Self::Drain { host, for_ms } => {
                 if world.to_be_drained.len() + 1 >= world.hosts().len() {
@@ -308,7 +308,7 @@ impl Injection {
             Self::DiskFull { host, for_ms } => {
                 let disk = world.disk(*host).ok_or("it has no disk")?;
                 disk.set_full(true);
-                Ok(vec![(*for_ms, Undo::Room(*host))])
+                Ok(vec![(*for_ms, Undo::FreeDisk(*host))])
             }
             Self::FailSync { host } => {
                 let disk = world.disk(*host).ok_or("it has no disk")?;

@@ -4,12 +4,12 @@
 //! overlap. An injection that is not applicable, such as killing a dead process, is skipped and
 //! traced. [`Nemesis::heal`] undoes all faults that are still active.
 
+mod display;
 mod inject;
-mod words;
 
 pub use inject::Injection;
 
-pub use crate::plan::Temper;
+pub use crate::plan::FaultMix;
 use crate::rng::Rng;
 use crate::timeline::Timeline;
 use crate::trace::Trace;
@@ -33,20 +33,20 @@ pub enum Undo {
     /// Remove the added delay from these links.
     Faster(Vec<(Host, Host)>),
     /// This BMC responds again.
-    Speak(Box<str>),
+    Unsilence(Box<str>),
     /// This host reaches the BMCs again.
     ReachBmcs(Host),
     /// Operators want this host to serve again.
     Undrain(Host),
     /// This disk has room again.
-    Room(Host),
+    FreeDisk(Host),
     /// The compute service is back.
     ComputeUp,
     /// The compute service is fast again.
     ComputeFast,
 }
 
-impl fmt::Display for Temper {
+impl fmt::Display for FaultMix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Mixed => "mixed",
@@ -57,9 +57,9 @@ impl fmt::Display for Temper {
 
 /// The fault injector of the simulation.
 pub struct Nemesis {
-    chance: Rng,
+    randomness: Rng,
     trace: Trace,
-    awake: Option<Temper>,
+    active_mix: Option<FaultMix>,
     next_at: u64,
     undo: Timeline<Undo>,
     /// How often each kind of injection was made.
@@ -69,11 +69,11 @@ pub struct Nemesis {
 impl Nemesis {
     /// Creates a nemesis that injects nothing until `enable` is called.
     #[must_use]
-    pub fn new(chance: Rng, trace: Trace) -> Self {
+    pub fn new(randomness: Rng, trace: Trace) -> Self {
         Self {
-            chance,
+            randomness,
             trace,
-            awake: None,
+            active_mix: None,
             next_at: 0,
             undo: Timeline::default(),
             made: BTreeMap::new(),
@@ -81,51 +81,51 @@ impl Nemesis {
     }
 
     /// Starts injecting faults.
-    pub fn wake(&mut self, now: u64, temper: Temper) {
-        self.awake = Some(temper);
-        self.next_at = now + self.chance.between(PAUSE_MS.0, PAUSE_MS.1);
+    pub fn enable(&mut self, now: u64, fault_mix: FaultMix) {
+        self.active_mix = Some(fault_mix);
+        self.next_at = now + self.randomness.between(PAUSE_MS.0, PAUSE_MS.1);
     }
 
     /// Runs the undo actions and the injection that are due.
-    pub(crate) fn step(world: &mut World) {
+    pub(crate) fn tick(world: &mut World) {
         let now = world.now();
         world.nemesis.undo.advance(now);
         while let Some(undo) = world.nemesis.undo.take_due() {
             Self::undo(world, &undo);
         }
         if let Some((host, for_ms)) = world.fleet().take_pause() {
-            Self::make(world, &Injection::Pause { host, for_ms });
+            Self::inject(world, &Injection::Pause { host, for_ms });
         }
-        if let Some(temper) = world.nemesis.awake
+        if let Some(fault_mix) = world.nemesis.active_mix
             && now >= world.nemesis.next_at
         {
             let nemesis = &mut world.nemesis;
-            nemesis.next_at = now + nemesis.chance.between(PAUSE_MS.0, PAUSE_MS.1);
-            let mut chance = nemesis.chance.clone();
-            let injection = Injection::draw(world, temper, &mut chance);
-            world.nemesis.chance = chance;
-            Self::make(world, &injection);
+            nemesis.next_at = now + nemesis.randomness.between(PAUSE_MS.0, PAUSE_MS.1);
+            let mut chance = nemesis.randomness.clone();
+            let injection = Injection::draw(world, fault_mix, &mut chance);
+            world.nemesis.randomness = chance;
+            Self::inject(world, &injection);
         }
     }
 
     /// Injects a fault now, or traces why it is skipped.
-    pub fn make(world: &mut World, injection: &Injection) {
+    pub fn inject(world: &mut World, injection: &Injection) {
         match injection.apply(world) {
             Ok(undo) => {
                 world
                     .nemesis
                     .trace
-                    .note(format_args!("NEMESIS: {injection}"));
+                    .log(format_args!("NEMESIS: {injection}"));
                 *world.nemesis.made.entry(injection.name()).or_default() += 1;
                 for (after_ms, undo) in undo {
                     world.nemesis.undo.send(after_ms, undo);
                 }
             }
-            Err(why) => {
+            Err(reason) => {
                 world
                     .nemesis
                     .trace
-                    .note(format_args!("nemesis skips {injection}: {why}"));
+                    .log(format_args!("nemesis skips {injection}: {reason}"));
                 *world.nemesis.made.entry("skipped").or_default() += 1;
             }
         }
@@ -133,61 +133,61 @@ impl Nemesis {
 
     /// Stops injecting faults and undoes all active ones.
     pub fn heal(world: &mut World) {
-        world.nemesis.awake = None;
+        world.nemesis.active_mix = None;
         world.fleet().clear_breakpoints();
-        world.nemesis.trace.note("NEMESIS sleeps; all is undone");
+        world.nemesis.trace.log("NEMESIS sleeps; all is undone");
         for undo in world.nemesis.undo.take_all() {
             Self::undo(world, &undo);
         }
     }
 
     fn undo(world: &mut World, undo: &Undo) {
-        let note = |what: String| world.trace().note(format_args!("healed: {what}"));
+        let log = |what: String| world.trace().log(format_args!("healed: {what}"));
         match undo {
             Undo::Start(host) => world.start(*host),
             Undo::Resume(host) => {
                 if world.is_paused(*host) {
-                    note(format!("conductor {host} goes on"));
+                    log(format!("conductor {host} goes on"));
                     world.resume(*host);
                 }
             }
             Undo::Join(links) => {
-                note(format!("joined {links:?}"));
+                log(format!("joined {links:?}"));
                 for (from, to) in links {
                     world.net().set_cut(*from, *to, false);
                 }
             }
             Undo::Faster(links) => {
-                note(format!("usual speed on {links:?}"));
+                log(format!("usual speed on {links:?}"));
                 for (from, to) in links {
                     world.net().set_slower(*from, *to, 0);
                 }
             }
-            Undo::Speak(address) => {
-                note(format!("BMC {address} answers"));
+            Undo::Unsilence(address) => {
+                log(format!("BMC {address} answers"));
                 world.farm().set_silent(address, false);
                 world.fleet().set_silent(address, false);
             }
             Undo::Undrain(host) => {
-                note(format!("conductor {host} is to serve again"));
+                log(format!("conductor {host} is to serve again"));
                 world.to_be_drained.remove(host);
             }
-            Undo::Room(host) => {
-                note(format!("the disk of conductor {host} has room"));
+            Undo::FreeDisk(host) => {
+                log(format!("the disk of conductor {host} has room"));
                 if let Some(disk) = world.disk(*host) {
                     disk.set_full(false);
                 }
             }
             Undo::ComputeUp => {
-                note("compute is back".to_owned());
+                log("compute is back".to_owned());
                 world.nova().set_down(false);
             }
             Undo::ComputeFast => {
-                note("compute is fast".to_owned());
+                log("compute is fast".to_owned());
                 world.nova().set_slow(false);
             }
             Undo::ReachBmcs(host) => {
-                note(format!("conductor {host} reaches the BMCs"));
+                log(format!("conductor {host} reaches the BMCs"));
                 world.farm().set_cut(*host, false);
             }
         }

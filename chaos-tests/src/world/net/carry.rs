@@ -18,10 +18,10 @@ const REPEATED_AFTER_MS: (u64, u64) = (200, 450);
 
 pub(super) struct Inner {
     pub(super) due: Timeline<Event>,
-    pub(super) chance: Rng,
+    pub(super) randomness: Rng,
     pub(super) links: BTreeMap<(Host, Host), Link>,
     pub(super) pipes: BTreeMap<u64, Pipe>,
-    pub(super) doors: BTreeMap<String, Door>,
+    pub(super) listeners: BTreeMap<String, ListenQueue>,
     pub(super) numbers: u64,
     /// Hosts with power. A host without power drops all packets.
     pub(super) powered: BTreeSet<Host>,
@@ -30,7 +30,7 @@ pub(super) struct Inner {
 }
 
 pub(super) struct Link {
-    pub(super) chance: Rng,
+    pub(super) randomness: Rng,
     pub(super) cut: bool,
     pub(super) slower_ms: u64,
     pub(super) held: Vec<Event>,
@@ -39,10 +39,10 @@ pub(super) struct Link {
 pub(super) struct Event {
     pub(super) from: Host,
     pub(super) to: Host,
-    pub(super) what: What,
+    pub(super) packet: Packet,
 }
 
-pub(super) enum What {
+pub(super) enum Packet {
     Bytes {
         pipe: u64,
         bytes: Vec<u8>,
@@ -59,7 +59,7 @@ pub(super) enum What {
         address: String,
         slot: Slot,
     },
-    Answered {
+    DialResult {
         slot: Slot,
         outcome: Result<(u64, u64), io::ErrorKind>,
     },
@@ -78,14 +78,14 @@ pub(super) struct Pipe {
     pub(super) finished: bool,
     pub(super) reset: bool,
     /// The reading end is gone: closed, or its process was killed.
-    pub(super) deaf: bool,
+    pub(super) is_reader_gone: bool,
     /// The writing process was killed, so its remaining handles send nothing more.
     pub(super) dead: bool,
     pub(super) reader: Option<Waker>,
     pub(super) writer: Option<Waker>,
 }
 
-pub(super) struct Door {
+pub(super) struct ListenQueue {
     pub(super) number: u64,
     pub(super) host: Host,
     pub(super) waiting: VecDeque<(Host, u64, u64)>,
@@ -102,13 +102,13 @@ pub(super) struct SlotState {
 
 impl Inner {
     /// A network without any host.
-    pub(super) fn new(chance: Rng) -> Self {
+    pub(super) fn new(randomness: Rng) -> Self {
         Self {
             due: Timeline::default(),
-            chance,
+            randomness,
             links: BTreeMap::new(),
             pipes: BTreeMap::new(),
-            doors: BTreeMap::new(),
+            listeners: BTreeMap::new(),
             numbers: 0,
             powered: BTreeSet::new(),
             wake: Vec::new(),
@@ -122,9 +122,9 @@ impl Inner {
     }
 
     pub(super) fn link(&mut self, from: Host, to: Host) -> &mut Link {
-        let chance = &self.chance;
+        let chance = &self.randomness;
         self.links.entry((from, to)).or_insert_with(|| Link {
-            chance: chance.child(&format!("{from} to {to}")),
+            randomness: chance.child(&format!("{from} to {to}")),
             cut: false,
             slower_ms: 0,
             held: Vec::new(),
@@ -132,17 +132,17 @@ impl Inner {
     }
 
     /// Sends a packet that arrives no earlier than `not_before`. Returns its arrival time.
-    pub(super) fn send(&mut self, from: Host, to: Host, what: What, not_before: u64) -> u64 {
+    pub(super) fn send(&mut self, from: Host, to: Host, packet: Packet, not_before: u64) -> u64 {
         let now = self.due.now();
         let link = self.link(from, to);
-        let mut delay = link.chance.between(DELAY_MS.0, DELAY_MS.1) + link.slower_ms;
-        if link.chance.below(LOST_ONE_IN) == 0 {
+        let mut delay = link.randomness.between(DELAY_MS.0, DELAY_MS.1) + link.slower_ms;
+        if link.randomness.below(LOST_ONE_IN) == 0 {
             delay += link
-                .chance
+                .randomness
                 .between(REPEATED_AFTER_MS.0, REPEATED_AFTER_MS.1);
         }
         let due = (now + delay).max(not_before);
-        self.due.send_at(due, Event { from, to, what });
+        self.due.send_at(due, Event { from, to, packet });
         due
     }
 
@@ -157,29 +157,29 @@ impl Inner {
             return;
         }
         self.carried += 1;
-        match event.what {
-            What::Bytes { pipe, bytes } => {
+        match event.packet {
+            Packet::Bytes { pipe, bytes } => {
                 let Some(open) = self.pipes.get_mut(&pipe) else {
                     return;
                 };
-                if open.deaf {
+                if open.is_reader_gone {
                     // The reading end is closed, so send the writer a reset.
                     let (read, write) = (open.back, pipe);
                     if !open.dead {
-                        self.send(to, from, What::Reset { read, write }, 0);
+                        self.send(to, from, Packet::Reset { read, write }, 0);
                     }
                     return;
                 }
                 open.ready.extend(bytes);
                 self.wake.extend(open.reader.take());
             }
-            What::Finished { pipe } => {
+            Packet::Finished { pipe } => {
                 if let Some(open) = self.pipes.get_mut(&pipe) {
                     open.finished = true;
                     self.wake.extend(open.reader.take());
                 }
             }
-            What::Reset { read, write } => {
+            Packet::Reset { read, write } => {
                 for pipe in [read, write] {
                     if let Some(open) = self.pipes.get_mut(&pipe) {
                         open.reset = true;
@@ -188,19 +188,19 @@ impl Inner {
                     }
                 }
             }
-            What::Dial { address, slot } => {
-                let outcome = self.answer(from, to, &address);
-                self.send(to, from, What::Answered { slot, outcome }, 0);
+            Packet::Dial { address, slot } => {
+                let outcome = self.accept(from, to, &address);
+                self.send(to, from, Packet::DialResult { slot, outcome }, 0);
             }
-            What::Answered { slot, outcome } => {
+            Packet::DialResult { slot, outcome } => {
                 if Arc::strong_count(&slot) == 1 {
                     // The caller has abandoned the connection attempt.
                     if let Ok((read, write)) = outcome {
-                        self.send(from, to, What::Reset { read, write }, 0);
+                        self.send(from, to, Packet::Reset { read, write }, 0);
                         self.send(
                             to,
                             from,
-                            What::Reset {
+                            Packet::Reset {
                                 read: write,
                                 write: read,
                             },
@@ -216,13 +216,13 @@ impl Inner {
         }
     }
 
-    fn answer(&mut self, from: Host, to: Host, address: &str) -> Result<(u64, u64), io::ErrorKind> {
+    fn accept(&mut self, from: Host, to: Host, address: &str) -> Result<(u64, u64), io::ErrorKind> {
         let (there, back) = (self.number(), self.number());
-        let Some(door) = self.doors.get_mut(address) else {
+        let Some(listener) = self.listeners.get_mut(address) else {
             return Err(io::ErrorKind::ConnectionRefused);
         };
-        door.waiting.push_back((from, there, back));
-        self.wake.extend(door.acceptor.take());
+        listener.waiting.push_back((from, there, back));
+        self.wake.extend(listener.acceptor.take());
         let pipe = |from, to, back| Pipe {
             from,
             to,
@@ -232,7 +232,7 @@ impl Inner {
             last_due: 0,
             finished: false,
             reset: false,
-            deaf: false,
+            is_reader_gone: false,
             dead: false,
             reader: None,
             writer: None,

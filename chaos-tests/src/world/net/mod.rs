@@ -11,7 +11,7 @@ mod carry;
 mod tests;
 
 use crate::rng::Rng;
-use carry::{Door, Inner, Slot, What};
+use carry::{Inner, ListenQueue, Packet, Slot};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -59,8 +59,8 @@ fn host_of(address: &str) -> Option<Host> {
 impl Net {
     /// A network without any host.
     #[must_use]
-    pub fn new(chance: Rng) -> Self {
-        Self(Arc::new(Mutex::new(Inner::new(chance))))
+    pub fn new(randomness: Rng) -> Self {
+        Self(Arc::new(Mutex::new(Inner::new(randomness))))
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -103,24 +103,24 @@ impl Net {
 
     /// Closes the listeners and connections of a killed process. With `sends_resets`, the peers get
     /// a reset immediately; otherwise they notice nothing.
-    pub fn kill(&self, host: Host, loud: bool) {
+    pub fn kill(&self, host: Host, sends_resets: bool) {
         let mut inner = self.inner();
-        inner.doors.retain(|_, door| door.host != host);
+        inner.listeners.retain(|_, door| door.host != host);
         let mut resets = Vec::new();
         for (number, pipe) in &mut inner.pipes {
             if pipe.from == host && !pipe.dead {
                 pipe.dead = true;
-                if loud && !pipe.finished && !pipe.reset {
+                if sends_resets && !pipe.finished && !pipe.reset {
                     resets.push((pipe.to, *number, pipe.back));
                 }
             }
             if pipe.to == host {
-                pipe.deaf = true;
+                pipe.is_reader_gone = true;
             }
         }
-        if loud {
+        if sends_resets {
             for (to, read, write) in resets {
-                inner.send(host, to, What::Reset { read, write }, 0);
+                inner.send(host, to, Packet::Reset { read, write }, 0);
             }
         }
     }
@@ -152,11 +152,11 @@ impl Net {
         let slot = Slot::default();
         match host_of(address) {
             Some(to) => {
-                let what = What::Dial {
+                let packet = Packet::Dial {
                     address: address.to_owned(),
                     slot: slot.clone(),
                 };
-                self.inner().send(from, to, what, 0);
+                self.inner().send(from, to, packet, 0);
             }
             None => {
                 slot.lock().unwrap_or_else(PoisonError::into_inner).outcome =
@@ -169,24 +169,24 @@ impl Net {
     pub(super) fn listen(&self, host: Host, address: &str) -> u64 {
         let mut inner = self.inner();
         let number = inner.number();
-        let door = Door {
+        let listener = ListenQueue {
             number,
             host,
             waiting: VecDeque::new(),
             acceptor: None,
         };
-        inner.doors.insert(address.to_owned(), door);
+        inner.listeners.insert(address.to_owned(), listener);
         number
     }
 
-    pub(super) fn close_door(&self, address: &str, number: u64) {
+    pub(super) fn close_listener(&self, address: &str, number: u64) {
         let mut inner = self.inner();
         if inner
-            .doors
+            .listeners
             .get(address)
             .is_some_and(|door| door.number == number)
         {
-            inner.doors.remove(address);
+            inner.listeners.remove(address);
         }
     }
 
@@ -197,14 +197,14 @@ impl Net {
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<(Host, u64, u64)>> {
         let mut inner = self.inner();
-        let door = inner.doors.get_mut(address);
-        let Some(door) = door.filter(|door| door.number == number) else {
+        let listener = inner.listeners.get_mut(address);
+        let Some(listener) = listener.filter(|door| door.number == number) else {
             return Poll::Pending;
         };
-        match door.waiting.pop_front() {
+        match listener.waiting.pop_front() {
             Some(caller) => Poll::Ready(Ok(caller)),
             None => {
-                door.acceptor = Some(cx.waker().clone());
+                listener.acceptor = Some(cx.waker().clone());
                 Poll::Pending
             }
         }
@@ -261,11 +261,11 @@ impl Net {
         }
         pipe.unread += bytes.len();
         let (from, to, last) = (pipe.from, pipe.to, pipe.last_due);
-        let what = What::Bytes {
+        let packet = Packet::Bytes {
             pipe: number,
             bytes: bytes.to_vec(),
         };
-        let due = inner.send(from, to, what, last);
+        let due = inner.send(from, to, packet, last);
         if let Some(pipe) = inner.pipes.get_mut(&number) {
             pipe.last_due = due;
         }
@@ -281,7 +281,7 @@ impl Net {
             return;
         }
         let (from, to, last) = (pipe.from, pipe.to, pipe.last_due);
-        let due = inner.send(from, to, What::Finished { pipe: number }, last);
+        let due = inner.send(from, to, Packet::Finished { pipe: number }, last);
         if let Some(pipe) = inner.pipes.get_mut(&number) {
             pipe.last_due = due;
         }
@@ -291,7 +291,7 @@ impl Net {
         self.finish(write);
         let mut inner = self.inner();
         if let Some(pipe) = inner.pipes.get_mut(&read) {
-            pipe.deaf = true;
+            pipe.is_reader_gone = true;
         }
     }
 }

@@ -9,12 +9,12 @@ fn connected(net: &Net) -> ((u64, u64), (u64, u64)) {
     let address = address_of(2);
     net.set_power(1, true);
     net.set_power(2, true);
-    let door = net.listen(2, &address);
+    let listener = net.listen(2, &address);
     let connecting = net.connect(1, &address);
     for now in 1..20 {
         net.deliver(now);
         if let Poll::Ready(here) = connecting.poll(&mut cx) {
-            let Poll::Ready(Ok((from, read, write))) = net.poll_accept(&address, door, &mut cx)
+            let Poll::Ready(Ok((from, read, write))) = net.poll_accept(&address, listener, &mut cx)
             else {
                 panic!("a caller was told yes before it was let in");
             };

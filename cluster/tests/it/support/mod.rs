@@ -43,9 +43,9 @@ impl Clock for Ticking {
 }
 
 /// A splitmix64 random number generator.
-struct Draws(AtomicU64);
+struct SplitMix(AtomicU64);
 
-impl Entropy for Draws {
+impl Entropy for SplitMix {
     fn next_u64(&self) -> u64 {
         let mut z = self.0.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed);
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -57,7 +57,7 @@ impl Entropy for Draws {
 pub(crate) fn env(seed: u64) -> Env {
     Env {
         clock: Arc::new(Ticking(tokio::time::Instant::now())),
-        entropy: Arc::new(Draws(AtomicU64::new(seed))),
+        entropy: Arc::new(SplitMix(AtomicU64::new(seed))),
     }
 }
 
@@ -103,12 +103,12 @@ pub(crate) fn options(host: &str, storage: Storage, address: &str) -> Options {
         entry: Entry {
             first: None,
             via: Vec::new(),
-            patience: Duration::from_secs(20),
+            join_timeout: Duration::from_secs(20),
         },
         timing: Timing::default(),
         compaction: Compaction::default(),
         sessions: SessionPeriods { ttl: ENDLESS },
-        patience: Duration::from_secs(20),
+        request_timeout: Duration::from_secs(20),
         keys: Keys::default(),
         // No voter is ever replaced, but the rest of the membership maintenance runs.
         voter_lost_after: Some(ENDLESS),

@@ -24,7 +24,7 @@ use baton_model::node::record::{Fault, Interfaces, NodeRecord, PowerSource, Refu
 use baton_model::node::steps::Flow;
 use baton_model::object::allocation::Allocate;
 use baton_model::object::{Kind, Object, ObjectCommand};
-use baton_model::outbox::{DeadReason, EventStatus, Told};
+use baton_model::outbox::{DeadReason, Delivery, EventStatus};
 use baton_model::state::{ConductorRecord, ConductorStatus, OutboxEvent, Replied, Stored};
 use openraft::EntryPayload;
 use std::collections::{BTreeMap, BTreeSet};
@@ -310,7 +310,7 @@ fn commands() -> Vec<Command> {
         Command::EventsDone(vec![EventDone {
             instance: OTHER,
             seq: 77,
-            outcome: EventOutcome::Told(Told::Confirmed),
+            outcome: EventOutcome::Told(Delivery::Confirmed),
             in_doubt: false,
         }]),
         Command::LockBreak(BreakLock {

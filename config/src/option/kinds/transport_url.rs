@@ -42,7 +42,7 @@ impl Kind for TransportUrl {
         "secret URL".into()
     }
     fn read(raw: &Raw) -> Result<Self, Misfit> {
-        parse(Secret::<String>::read(raw)?.expose()).map_err(|why| Misfit(why.into()))
+        parse(Secret::<String>::read(raw)?.expose()).map_err(|reason| Misfit(reason.into()))
     }
     fn write(value: &Self) -> Raw {
         Raw::Hidden(value.text.clone())

@@ -12,7 +12,7 @@ use serde_json::Value;
 use std::path::Path;
 
 /// Maximum size of a token service's response. A token with a certificate chain has 5 KB.
-const ANSWER_BYTES_MAX: usize = 64 << 10;
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// `user:password` in base64.
 pub(super) struct Login(Secret<String>);
@@ -92,7 +92,7 @@ fn registry_name(host: &str) -> String {
 
 /// Returns a client that satisfies the `challenge` ([`crate::web::WebError::challenge`]) with which
 /// `registry` refused a request of `web`.
-pub(super) async fn answer(
+pub(super) async fn authenticate(
     web: &Web,
     registry: &WebAddress,
     challenge: &str,
@@ -132,13 +132,16 @@ pub(super) async fn answer(
     if registry.has_tls() && !service.has_tls() {
         return Err(format!("its token service {service} has no TLS"));
     }
-    let asking = basic
+    let token_client = basic
         .sent_by(registry)
         .with_header("accept", "application/json");
-    let answer = asking.read(&service, ANSWER_BYTES_MAX).await;
-    let answer = answer.map_err(|error| format!("no token; check image_pull_secret: {error}"))?;
-    let answer: Value = serde_json::from_slice(&answer).unwrap_or_default();
-    let token = answer["token"].as_str().or(answer["access_token"].as_str());
+    let response = token_client.read(&service, RESPONSE_BYTES_MAX).await;
+    let response =
+        response.map_err(|error| format!("no token; check image_pull_secret: {error}"))?;
+    let response: Value = serde_json::from_slice(&response).unwrap_or_default();
+    let token = response["token"]
+        .as_str()
+        .or(response["access_token"].as_str());
     let token = token.ok_or_else(|| format!("the answer of {service} has no token"))?;
     Ok(web.with_header("authorization", &format!("Bearer {token}")))
 }

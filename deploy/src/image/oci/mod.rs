@@ -132,7 +132,7 @@ impl Registries {
             (None, Some(path)) => Login::of_file(path, image).await?,
             (login, _) => login,
         };
-        login::answer(&self.web, address, challenge, image, login).await
+        login::authenticate(&self.web, address, challenge, image, login).await
     }
 
     /// Reads a manifest, and logs in if the registry asks for it.

@@ -76,7 +76,7 @@ fn every_kind_of_cluster_is_read() {
 
 #[test]
 fn images_that_refer_to_other_files_or_claim_too_much_are_refused() {
-    for (at, bytes, words) in [
+    for (at, bytes, expected) in [
         (8, &[1][..], "backing file"),
         (79, &[4], "data in another file"),
         (79, &[2], "corrupt"),
@@ -92,7 +92,7 @@ fn images_that_refer_to_other_files_or_claim_too_much_are_refused() {
         let (mut file, _) = image();
         file[at..at + bytes.len()].copy_from_slice(bytes);
         let error = content(&file).unwrap_err();
-        assert!(error.contains(words), "byte {at}: {error}");
+        assert!(error.contains(expected), "byte {at}: {error}");
     }
     let (mut zstd, _) = image();
     zstd[79] = 8;

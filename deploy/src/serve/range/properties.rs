@@ -1,6 +1,6 @@
 //! Generated `Range` headers, compared byte by byte with RFC 9110 §14.1.2.
 
-use super::{Wanted, read};
+use super::{RequestedRange, read};
 use proptest::option::of;
 use proptest::prelude::*;
 
@@ -27,9 +27,9 @@ proptest! {
             }
         };
         let served = match wanted {
-            Wanted::Whole => None,
-            Wanted::Nothing => Some(Vec::new()),
-            Wanted::Part(part) => Some(part.take(100).collect()),
+            RequestedRange::Whole => None,
+            RequestedRange::Unsatisfiable => Some(Vec::new()),
+            RequestedRange::Part(part) => Some(part.take(100).collect()),
         };
         prop_assert_eq!(served, named);
     }
@@ -39,7 +39,7 @@ proptest! {
         header in " ?bytes=[ +]?[0-9]{0,21}[-, ]{1,2}[0-9]{0,21}\\PC?",
         bytes in position(),
     ) {
-        if let Wanted::Part(part) = read(Some(&header), bytes) {
+        if let RequestedRange::Part(part) = read(Some(&header), bytes) {
             prop_assert!(part.start < part.end && part.end <= bytes, "{:?}", part);
         }
     }

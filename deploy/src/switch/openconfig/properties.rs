@@ -16,7 +16,7 @@ fn port() -> impl Strategy<Value = PortVlans> {
 
 /// The quirks in which the responses of switches differ.
 #[derive(Clone, Copy, Debug)]
-struct Habits {
+struct Quirks {
     uses_ranges: bool,
     shows_defaults: bool,
     names_modules: bool,
@@ -24,8 +24,8 @@ struct Habits {
     quotes_numbers: bool,
 }
 
-fn habits() -> impl Strategy<Value = Habits> {
-    any::<[bool; 5]>().prop_map(|flags| Habits {
+fn quirks() -> impl Strategy<Value = Quirks> {
+    any::<[bool; 5]>().prop_map(|flags| Quirks {
         uses_ranges: flags[0],
         shows_defaults: flags[1],
         names_modules: flags[2],
@@ -35,21 +35,21 @@ fn habits() -> impl Strategy<Value = Habits> {
 }
 
 /// The response of a switch whose port has these VLANs.
-fn response(port: &PortVlans, habits: Habits) -> Value {
+fn response(port: &PortVlans, quirks: Quirks) -> Value {
     let mut leaves = config(port, Trunk::NativeVlan);
-    if habits.uses_ranges && !port.tagged.0.is_empty() {
+    if quirks.uses_ranges && !port.tagged.0.is_empty() {
         let ranges = Vlans(port.all()).to_string().replace('-', "..");
         leaves["trunk-vlans"] = ranges.split(',').rev().collect();
     }
     for name in ["access-vlan", "native-vlan"] {
-        if habits.shows_defaults && leaves.get(name).is_none() {
+        if quirks.shows_defaults && leaves.get(name).is_none() {
             leaves[name] = 1.into();
         }
-        if let Some(id) = leaves.get_mut(name).filter(|_| habits.quotes_numbers) {
+        if let Some(id) = leaves.get_mut(name).filter(|_| quirks.quotes_numbers) {
             *id = id.to_string().into();
         }
     }
-    let module = if habits.names_modules {
+    let module = if quirks.names_modules {
         "openconfig-vlan:"
     } else {
         ""
@@ -58,7 +58,7 @@ fn response(port: &PortVlans, habits: Habits) -> Value {
     let leaves: Value = leaves
         .map(|(name, leaf)| (format!("{module}{name}"), leaf.clone()))
         .collect();
-    if habits.has_container {
+    if quirks.has_container {
         json!({"openconfig-vlan:config": leaves})
     } else {
         leaves
@@ -70,7 +70,7 @@ proptest! {
     fn a_port_has_its_own_vlans_and_not_those_of_another(
         actual in port(),
         wanted in port(),
-        habits in habits(),
+        habits in quirks(),
     ) {
         let carried = |port: &PortVlans| (port.tagged.0.is_empty(), port.native.unwrap_or(1), port.all());
         let response = response(&actual, habits);

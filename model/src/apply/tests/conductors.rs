@@ -67,7 +67,7 @@ fn a_drain_holds_for_the_name_through_restarts_and_a_lost_disk_until_it_is_taken
 }
 
 #[test]
-fn an_order_reaches_the_living_and_never_calls_back_one_that_stops() {
+fn an_order_applies_to_a_live_conductor_and_never_undrains_one_that_stops() {
     let mut log = Log::new();
     log.run(order("one", true));
     assert_eq!(log.status(1), Some(ConductorStatus::Draining));
@@ -85,7 +85,7 @@ fn an_order_reaches_the_living_and_never_calls_back_one_that_stops() {
 }
 
 #[test]
-fn a_life_that_is_over_is_not_revived() {
+fn an_ended_session_is_not_revived() {
     let mut log = Log::new();
     log.run(Command::ConductorDown(ONE));
     let late = log.up(ONE, "one");

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::command::{ClaimEvents, DecideDeadLetters, Decision};
-use crate::outbox::{DeadReason, Told, believed, is_expected};
+use crate::outbox::{DeadReason, Delivery, is_expected, state_shown_to_nova};
 
 const INSTANCE: Uuid = Uuid::from_u128(77);
 
@@ -72,7 +72,7 @@ fn a_newer_event_keeps_the_sender_that_may_have_the_older_one_under_way() {
         (PowerState::Off, ONE)
     );
     claim(&mut log, next);
-    done(&mut log, EventOutcome::Told(Told::Accepted));
+    done(&mut log, EventOutcome::Told(Delivery::Accepted));
     log.act(node, next, vec![power(PowerState::On)]);
     assert_eq!(event(&log).sender, next, "nothing is under way any more");
 }
@@ -87,13 +87,13 @@ fn a_newer_event_waits_for_the_sender_although_another_one_has_told_the_older() 
         ..ONE
     };
     log.up(next, "one");
-    let told = EventDone {
+    let delivered = EventDone {
         instance: INSTANCE,
         seq: event(&log).seq,
-        outcome: EventOutcome::Told(Told::Accepted),
+        outcome: EventOutcome::Told(Delivery::Accepted),
         in_doubt: false,
     };
-    log.run_by(ConductorId(2), Command::EventsDone(vec![told]));
+    log.run_by(ConductorId(2), Command::EventsDone(vec![delivered]));
     assert!(!event(&log).is_waiting());
     log.act(node, next, vec![power(PowerState::Off)]);
     assert!(event(&log).is_waiting());
@@ -143,7 +143,7 @@ fn the_record_of_an_event_goes_with_its_instance_once_nothing_waits() {
     );
 
     let (mut log, node) = with_event();
-    done(&mut log, EventOutcome::Told(Told::Confirmed));
+    done(&mut log, EventOutcome::Told(Delivery::Confirmed));
     assert!(matches!(event(&log).status, EventStatus::Told { .. }));
     log.act(node, ONE, vec![NodeChange::ForgetInstance]);
     assert_eq!(log.state.event_of(INSTANCE), None);
@@ -160,7 +160,7 @@ fn the_record_of_an_event_goes_with_its_instance_once_nothing_waits() {
 }
 
 #[test]
-fn what_finds_no_room_is_a_dead_letter_at_once() {
+fn an_event_beyond_the_limit_is_a_dead_letter_at_once() {
     let (mut log, _) = with_event();
     let full = event(&log);
     for n in 0..crate::outbox::WAITING_MAX as u128 {
@@ -235,12 +235,12 @@ fn the_compute_service_believes_in_the_former_state_until_it_hears_of_the_change
         record.instance_uuid = Some(INSTANCE);
         record.power_state = Some(PowerState::Off);
     });
-    let believes = |log: &Log| believed(&log.state, &event(log));
+    let believes = |log: &Log| state_shown_to_nova(&log.state, &event(log));
     // At feature level 1, the previous state is not stored, because an older version could not use
     // it.
     log.act(node, ONE, vec![power(PowerState::On)]);
     assert_eq!(believes(&log), None);
-    done(&mut log, EventOutcome::Told(Told::Confirmed));
+    done(&mut log, EventOutcome::Told(Delivery::Confirmed));
     log.run(Command::RaiseLevel(2));
 
     log.act(node, ONE, vec![power(PowerState::Off)]);
@@ -250,7 +250,7 @@ fn the_compute_service_believes_in_the_former_state_until_it_hears_of_the_change
     assert_eq!(believes(&log), Some(PowerState::On));
     log.act(node, ONE, vec![power(PowerState::Off)]);
     assert_eq!(believes(&log), Some(PowerState::On));
-    done(&mut log, EventOutcome::Told(Told::Confirmed));
+    done(&mut log, EventOutcome::Told(Delivery::Confirmed));
     assert_eq!(believes(&log), None);
 
     // A change that Nova requested itself is not hidden from it.

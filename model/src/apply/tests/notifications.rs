@@ -5,7 +5,7 @@ use crate::notification::{Notification, Subject, apply_with_notifications};
 
 /// Applies a proposal with this `seq`, and returns each notification with the provision state that
 /// it shows.
-fn told(log: &mut Log, seq: u64, command: Command) -> Vec<String> {
+fn notifications_of(log: &mut Log, seq: u64, command: Command) -> Vec<String> {
     log.index += 1;
     let id = ProposalId {
         conductor: ConductorId(1),
@@ -48,14 +48,20 @@ fn each_move_of_a_proposal_is_told_once_however_often_it_is_in_the_log() {
     let moves = [Verb::Manage, Verb::Fail].map(|verb| NodeChange::Provision { verb, target: None });
     let command = act(&log, node, moves.to_vec());
     assert_eq!(
-        told(&mut log, 1, command.clone()),
+        notifications_of(&mut log, 1, command.clone()),
         [
             "provision_set.start verifying",
             "provision_set.error enroll"
         ]
     );
-    assert!(told(&mut log, 1, command.clone()).is_empty(), "repeated");
-    assert!(told(&mut log, 2, command).is_empty(), "of a former epoch");
+    assert!(
+        notifications_of(&mut log, 1, command.clone()).is_empty(),
+        "repeated"
+    );
+    assert!(
+        notifications_of(&mut log, 2, command).is_empty(),
+        "of a former epoch"
+    );
 }
 
 #[test]
@@ -69,11 +75,11 @@ fn a_step_is_told_if_it_changes_the_power_state() {
     };
     let command = act(&log, node, vec![on.clone()]);
     assert_eq!(
-        told(&mut log, 1, command),
+        notifications_of(&mut log, 1, command),
         ["power_set.start enroll", "power_set.end enroll"]
     );
     let command = act(&log, node, vec![on]);
-    assert!(told(&mut log, 2, command).is_empty());
+    assert!(notifications_of(&mut log, 2, command).is_empty());
 }
 
 #[test]
@@ -81,12 +87,18 @@ fn a_broken_lock_ends_its_power_request_with_an_error() {
     let mut log = Log::new();
     let node = log.node(|_| {});
     let command = act(&log, node, vec![intent()]);
-    assert_eq!(told(&mut log, 1, command), ["power_set.start enroll"]);
+    assert_eq!(
+        notifications_of(&mut log, 1, command),
+        ["power_set.start enroll"]
+    );
     let command = Command::LockBreak(BreakLock {
         node,
         intent: IntentId(1),
         reason: "stuck".into(),
         outcome: None,
     });
-    assert_eq!(told(&mut log, 2, command), ["power_set.error enroll"]);
+    assert_eq!(
+        notifications_of(&mut log, 2, command),
+        ["power_set.error enroll"]
+    );
 }

@@ -4,7 +4,7 @@
 //! owner. The owner runs them when the request arrives, and again when the request leaves the
 //! queue, because the node may have changed meanwhile.
 
-use super::ask;
+use super::query;
 use crate::apply::illegal;
 use crate::node::edit::Refused;
 use crate::node::hold_rules;
@@ -32,7 +32,7 @@ pub fn check_request(
         | NodeRequest::Console(_)
         | NodeRequest::Heartbeat(_)
         | NodeRequest::Seen(_) => return Ok(()),
-        NodeRequest::Ask(call) => return ask::check(node, call),
+        NodeRequest::Ask(call) => return query::check(node, call),
         NodeRequest::Provision { verb, .. } => check_verb(node, *verb)?,
         // A child node must not power on a parent in maintenance: a technician may be working on
         // it.

@@ -4,7 +4,7 @@
 //! lost its lock. So after a takeover or a broken lock, the owner sets up the machine's networks
 //! and volumes again, several times. Each such *repair* undoes the effect of a late request.
 
-use super::{Context, Effect, NodeCore, Phase, Then, WorkEvent};
+use super::{AfterCommit, Context, Effect, NodeCore, Phase, WorkEvent};
 use crate::command::NodeChange;
 use crate::env::Mono;
 use crate::node::cleanup;
@@ -99,11 +99,11 @@ impl NodeCore {
         if self.repair_due().is_some_and(|due| due <= now) {
             changes = self.begin_repair(context);
         }
-        self.lock_wanted = now;
+        self.lock_requested_at = now;
         let kind = IntentKind::Connect(Rewiring::CleanUp);
         changes.extend(self.open_intent(context, kind, &CleanUp, None));
-        let then = Then::Start {
-            asker: None,
+        let then = AfterCommit::Start {
+            caller: None,
             is_awaited: true,
         };
         self.propose(None, changes, then, out);
@@ -117,7 +117,8 @@ impl NodeCore {
         schedule.repairs = (schedule.repairs + 1).min(REPAIRS_MAX);
         schedule.repair_at = context.now + REPAIR_FIRST * (1 << schedule.repairs);
         let left = Unfinished {
-            late_requests: schedule.repairs < REPAIRS_MAX && context.knobs.provided.connects(node),
+            late_requests: schedule.repairs < REPAIRS_MAX
+                && context.settings.provided.connects(node),
             ..node.unfinished
         };
         let mark = NodeChange::InternalInfo(cleanup::marked(&node.driver_internal_info, true));
@@ -127,10 +128,10 @@ impl NodeCore {
 
     /// Makes work that waits for the machine's networks poll at once. Called for each reported
     /// observation, which may mean that the switch port has been configured.
-    pub(super) fn look_at_networks(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+    pub(super) fn poll_networks(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         match std::mem::take(&mut self.phase) {
-            Phase::Working(work) if work.connects() => {
-                self.go_on(context, work, WorkEvent::Nudged, out)
+            Phase::Working(work) if work.is_connecting() => {
+                self.drive_work(context, work, WorkEvent::PollNow, out)
             }
             other => self.phase = other,
         }

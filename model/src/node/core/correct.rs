@@ -1,7 +1,7 @@
 //! The changes that power sync proposes for a machine whose power state differs from its record, or
 //! that may have lost power.
 
-use super::{Context, Effect, NodeCore, Then};
+use super::{AfterCommit, Context, Effect, NodeCore};
 use crate::command::NodeChange;
 use crate::corrections::{self, Correction, Limit};
 use crate::node::held::{Held, HoldReason};
@@ -27,13 +27,18 @@ impl NodeCore {
             };
             return self.switch(context, &change, out);
         }
-        let safeguards = context.knobs.safeguards;
+        let safeguards = context.settings.safeguards;
         let is_outage = std::mem::take(&mut self.was_unreachable) && expected == PowerState::On;
         let limit = safeguards
             .limit
             .filter(|_| !(is_outage && safeguards.starts_after_outage));
         let change = self.correction(context, expected, limit);
-        self.propose(Some(self.record.revision), vec![change], Then::Rest, out);
+        self.propose(
+            Some(self.record.revision),
+            vec![change],
+            AfterCommit::Idle,
+            out,
+        );
     }
 
     pub(super) fn correction(
@@ -45,25 +50,25 @@ impl NodeCore {
         NodeChange::Correct(Correction {
             expected,
             limit,
-            is_paced: context.has_brake(),
-            fault: self.fault_against(context, expected),
-            notify: context.knobs.notify,
+            is_paced: context.has_safeguards(),
+            fault: self.blocking_fault(context, expected),
+            notify: context.settings.notify,
         })
     }
 
-    pub(super) fn fault_against(
+    pub(super) fn blocking_fault(
         &self,
         context: Context<'_>,
         expected: PowerState,
     ) -> Option<Box<str>> {
-        let applies = expected == PowerState::On && context.has_brake();
+        let applies = expected == PowerState::On && context.has_safeguards();
         applies.then(|| self.start_fault(context)).flatten()
     }
 
     /// Returns the change that updates the fault of a held machine to match the last read.
     pub(super) fn update_fault(&self, context: Context<'_>) -> Option<NodeChange> {
         let held = self.record.held.as_deref()?;
-        let fault = self.fault_against(context, held.expected);
+        let fault = self.blocking_fault(context, held.expected);
         let is_known = fault.is_some() || !self.awaits_sensors();
         (is_known && fault != held.fault).then(|| {
             NodeChange::Hold(Box::new(Held {
@@ -76,7 +81,7 @@ impl NodeCore {
     /// Returns the hold that records that the machine was running, for use before another power
     /// state is stored.
     pub(super) fn remember_running(&self, context: Context<'_>) -> Option<NodeChange> {
-        let applies = context.has_brake()
+        let applies = context.has_safeguards()
             && self.record.power_state == Some(PowerState::On)
             // A failed request may have been meant to switch the machine off.
             && !self.may_be_late(context)
@@ -92,7 +97,7 @@ impl NodeCore {
         let Some(hold) = self.remember_running(context).filter(|_| was_unreachable) else {
             return Vec::new();
         };
-        let starts = context.knobs.safeguards.starts_after_outage;
+        let starts = context.settings.safeguards.starts_after_outage;
         let start = starts.then(|| self.correction(context, PowerState::On, None));
         [hold].into_iter().chain(start).collect()
     }
@@ -104,7 +109,7 @@ impl NodeCore {
         actual: PowerState,
     ) -> Option<NodeChange> {
         let starts = actual == PowerState::Off
-            && context.knobs.safeguards.starts_after_outage
+            && context.settings.safeguards.starts_after_outage
             && self.record.is_held_for(HoldReason::Outage);
         if starts {
             Some(self.correction(context, PowerState::On, None))

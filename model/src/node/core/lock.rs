@@ -1,7 +1,7 @@
 //! Log events for changes of a node's lock, power state and provision state. Operators use them to
 //! find out why a node is stuck. The lock purposes have Ironic's wording.
 
-use super::{Context, Effect, NodeCore, Note, Phase};
+use super::{Context, Effect, LogEvent, NodeCore, Phase};
 use crate::node::provision::{ProvisionState, Verb};
 use crate::node::record::NodeRecord;
 use crate::node::work;
@@ -20,7 +20,7 @@ impl NodeCore {
     /// full.
     pub(super) fn lock_refused(&self, request: &NodeRequest) -> Effect {
         let holder = self.record.intent.as_ref();
-        Effect::Note(Note::LockRefused {
+        Effect::Log(LogEvent::LockRefused {
             purpose: purpose_of(&self.record, request).unwrap_or("provision action"),
             held_for: holder.map(|intent| intent.kind.purpose()),
         })
@@ -28,57 +28,65 @@ impl NodeCore {
 
     /// Logs that the lock was taken or released, by comparing the intents of the old and the
     /// current record.
-    pub(super) fn note_lock(&self, context: Context<'_>, old: &NodeRecord, out: &mut Vec<Effect>) {
+    pub(super) fn log_lock_change(
+        &self,
+        context: Context<'_>,
+        old: &NodeRecord,
+        out: &mut Vec<Effect>,
+    ) {
         let id = |node: &NodeRecord| node.intent.as_ref().map(|intent| intent.id);
         if id(old) == id(&self.record) {
             return;
         }
         if let Some(intent) = &old.intent {
-            out.push(Effect::Note(Note::LockReleased {
+            out.push(Effect::Log(LogEvent::LockReleased {
                 purpose: intent.kind.purpose(),
                 held: Duration::from_millis(context.wall.0.saturating_sub(intent.since.0)),
             }));
         }
         if let Some(intent) = &self.record.intent {
-            out.push(Effect::Note(Note::LockTaken {
+            out.push(Effect::Log(LogEvent::LockTaken {
                 purpose: intent.kind.purpose(),
-                waited: context.now.since(self.lock_wanted),
+                waited: context.now.since(self.lock_requested_at),
             }));
         }
     }
 
     /// Logs a change of the recorded power state.
-    pub(super) fn note_power(&self, old: &NodeRecord, out: &mut Vec<Effect>) {
+    pub(super) fn log_power_change(&self, old: &NodeRecord, out: &mut Vec<Effect>) {
         let (from, to) = (old.power_state, self.record.power_state);
         if let Some(source) = self.record.power_source.filter(|_| from != to) {
             let cause = source.cause;
-            out.push(Effect::Note(Note::PowerChanged { from, to, cause }));
+            out.push(Effect::Log(LogEvent::PowerChanged { from, to, cause }));
             if let Some(held) = self.record.awaiting_decision() {
                 let (expected, reason) = (held.expected, held.reason);
-                out.push(Effect::Note(Note::Held { expected, reason }));
+                out.push(Effect::Log(LogEvent::Held { expected, reason }));
             }
         }
     }
 
     /// Logs each transition from `from` to the current provision state: those that this core has
     /// proposed, or else a single direct transition.
-    pub(super) fn note_moves(&self, from: ProvisionState, out: &mut Vec<Effect>) {
+    pub(super) fn log_transitions(&self, from: ProvisionState, out: &mut Vec<Effect>) {
         let to = self.record.provision_state;
-        let ours = if let Phase::Proposing { moves, .. } = &self.phase {
+        let ours = if let Phase::Proposing {
+            transitions: moves, ..
+        } = &self.phase
+        {
             path(from, moves)
         } else {
             Vec::new()
         };
         let leads_there = |verb: &Verb| from.after(*verb) == Some(to);
-        let steps = match ours.last() {
+        let transitions = match ours.last() {
             Some((_, _, end)) if *end == to => ours,
             _ if from == to => Vec::new(),
             _ => vec![(from, Verb::ALL.into_iter().find(leads_there), to)],
         };
         out.extend(
-            steps
+            transitions
                 .into_iter()
-                .map(|(from, event, to)| Effect::Note(Note::Moved { from, event, to })),
+                .map(|(from, event, to)| Effect::Log(LogEvent::Moved { from, event, to })),
         );
     }
 }

@@ -8,33 +8,33 @@
 //! and at the end of maintenance, and this module for a user's request for work. All attempts share
 //! the login budget of the BMC ([`crate::login`]).
 
-use super::{Effect, NodeCore, ReadError, Then};
+use super::{AfterCommit, CallError, Effect, NodeCore};
 use crate::command::NodeChange;
-use crate::machine::Answer;
+use crate::machine::CallResponse;
 use crate::node::record::RefusedLogin;
 
 /// The result of the last login that this core has observed.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) enum Login {
+pub(super) enum LoginStatus {
     /// No result yet, so the record stays as it is.
     #[default]
     Unknown,
     /// The BMC has accepted the credentials.
-    Works,
+    Accepted,
     /// The BMC has refused the credentials.
     Refused(RefusedLogin),
     /// The credentials were refused, but are worth another attempt: for example, a user has
     /// requested work, perhaps after repairing the BMC.
-    Doubtful,
+    RetryAllowed,
 }
 
 impl NodeCore {
-    pub(super) fn note_login(&mut self, result: &Result<Answer, ReadError>) {
+    pub(super) fn update_login_status(&mut self, result: &Result<CallResponse, CallError>) {
         match result {
-            Ok(Answer::Power(_)) => self.login = Login::Works,
-            Err(ReadError::Bmc(error)) => {
+            Ok(CallResponse::Power(_)) => self.login = LoginStatus::Accepted,
+            Err(CallError::Bmc(error)) => {
                 if let Some(refusal) = RefusedLogin::of(error) {
-                    self.login = Login::Refused(refusal);
+                    self.login = LoginStatus::Refused(refusal);
                     self.login_was_refused();
                 }
             }
@@ -46,25 +46,27 @@ impl NodeCore {
 
     /// Proposes a login result that no other proposal has carried, so that other conductors do not
     /// retry a refused login. Returns whether anything was proposed.
-    pub(super) fn record_login(&mut self, out: &mut Vec<Effect>) -> bool {
-        let is_news = self.login_news().is_some() || self.logins_change().is_some();
-        if is_news {
-            self.propose(None, Vec::new(), Then::Rest, out);
+    pub(super) fn store_login_status(&mut self, out: &mut Vec<Effect>) -> bool {
+        let has_changed = self.login_refusal_change().is_some() || self.logins_change().is_some();
+        if has_changed {
+            self.propose(None, Vec::new(), AfterCommit::Idle, out);
         }
-        is_news
+        has_changed
     }
 
     /// Returns the change that stores the last login result; `None` if the record is up to date.
     /// The change is added to the next proposal.
-    pub(super) fn login_news(&self) -> Option<NodeChange> {
+    pub(super) fn login_refusal_change(&self) -> Option<NodeChange> {
         match (&self.login, &self.record.login_refused) {
-            (Login::Refused(refusal), None) => {
+            (LoginStatus::Refused(refusal), None) => {
                 Some(NodeChange::LoginRefused(Some(Box::new(refusal.clone()))))
             }
-            (Login::Works | Login::Doubtful, Some(_)) => Some(NodeChange::LoginRefused(None)),
-            (Login::Unknown, _)
-            | (Login::Refused(_), Some(_))
-            | (Login::Works | Login::Doubtful, None) => None,
+            (LoginStatus::Accepted | LoginStatus::RetryAllowed, Some(_)) => {
+                Some(NodeChange::LoginRefused(None))
+            }
+            (LoginStatus::Unknown, _)
+            | (LoginStatus::Refused(_), Some(_))
+            | (LoginStatus::Accepted | LoginStatus::RetryAllowed, None) => None,
         }
     }
 }

@@ -7,7 +7,6 @@
 //! and used only after it has been applied, so a core can be rebuilt from its record at any time.
 
 mod agent;
-mod ask;
 mod bios_registry;
 mod check;
 mod clean_up;
@@ -16,6 +15,7 @@ mod health;
 mod lock;
 mod login;
 mod proposed;
+mod query;
 mod requests;
 mod rotation;
 mod second_opinion;
@@ -29,8 +29,8 @@ mod waiting;
 #[cfg(test)]
 mod tests;
 
-pub use super::interface::{Asker, Context, Effect, Input, Note, Probed, Prober, ReadError};
-pub use super::knobs::{BootTries, Knobs, Limits, RandomDelay, Safeguards, WaitLimits};
+pub use super::interface::{CallError, CallerId, Context, Effect, Input, LogEvent, Probed, Prober};
+pub use super::settings::{BootTries, Limits, NodeSettings, RandomDelay, Safeguards, WaitLimits};
 pub use super::work::{Rules, can_be_handed_over};
 pub use check::check_request;
 
@@ -41,24 +41,24 @@ use super::power::PowerState;
 use super::provision::{ProvisionState, Verb};
 use super::record::{NodeRecord, REQUESTS_REMEMBERED};
 use super::timeline::NodeTimeline;
-use super::work::{Contact, Hands, RETRY_AFTER, Turn, Work, WorkEvent};
+use super::work::{Contact, RETRY_AFTER, Transition, Work, WorkContext, WorkEvent};
 use crate::command::NodeChange;
 use crate::env::Mono;
 use crate::ids::{Revision, Ticket, WallMs};
-use crate::machine::{Answer, BmcCommand, BootState, Findings, Health};
+use crate::machine::{BmcCommand, BootState, CallResponse, Findings, Health};
 use crate::pool::Priority;
 use crate::port::node::{NodeError, NodeLive};
-use ask::OpenQuestion;
 use bios_registry::RegistryRead;
-use health::Sensing;
-use login::Login;
-use requests::Waiting;
+use health::SensorState;
+use login::LoginStatus;
+use query::PendingQuery;
+use requests::QueuedRequest;
 use rotation::Rotation;
-use second_opinion::{Outage, Return};
+use second_opinion::{Failback, Outage};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
-use vendor::Maker;
+use vendor::VendorLookup;
 use waiting::is_sign_of_life;
 
 /// The maximum number of requests that wait for one node's lock; further ones get Ironic's 409 at
@@ -89,20 +89,23 @@ enum Phase {
     /// Reading for power sync or recovery.
     Reading {
         ticket: Ticket,
-        why: Why,
-        asked: Mono,
+        purpose: ReadPurpose,
+        sent_at: Mono,
     },
     /// Reading the power state before the lock is taken for this request, at most until `deadline`.
-    Looking { waiting: Waiting, until: Mono },
+    InitialRead {
+        request: QueuedRequest,
+        deadline: Mono,
+    },
     /// A read has returned `seen`, which differs from the record. The confirming read is due at
     /// `at`.
     Confirming { seen: PowerState, at: Mono },
     /// Waiting for the result of a proposal.
     Proposing {
         ticket: Ticket,
-        then: Then,
+        then: AfterCommit,
         /// The provision state transitions in the proposal.
-        moves: Vec<Verb>,
+        transitions: Vec<Verb>,
     },
     /// Running the work of the open intent.
     Working(Box<Work>),
@@ -110,7 +113,7 @@ enum Phase {
 
 /// The purpose of a power state read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Why {
+enum ReadPurpose {
     Sync,
     Confirm(PowerState),
     Recovery,
@@ -121,24 +124,24 @@ enum Why {
 
 /// The continuation that runs once a proposal has been applied.
 #[derive(Clone, Debug)]
-enum Then {
+enum AfterCommit {
     /// Return to the schedule.
-    Rest,
+    Idle,
     /// Begin the work of the intent that was just opened.
     Start {
-        asker: Option<Asker>,
+        caller: Option<CallerId>,
         /// Whether the caller gets its response when the work ends, instead of when it begins.
         is_awaited: bool,
     },
     /// Respond to the caller. The proposal was all that the request needed.
-    Answer { asker: Asker },
+    Respond { caller: CallerId },
     /// Resume the work of the intent that a previous owner left open.
     Resume,
     /// Continue the work, whose progress is now saved.
-    Work(Box<Work>),
+    ContinueWork(Box<Work>),
     /// The work has ended, and the proposal closes its intent. The proposal is retried until the
     /// intent is closed.
-    Close(Box<Work>),
+    FinishWork(Box<Work>),
 }
 
 /// The core of one node at its owner.
@@ -159,13 +162,13 @@ pub struct NodeCore {
     was_unreachable: bool,
     /// Nothing new starts before this time, because a proposal has failed or the queue of the sync
     /// pool was full.
-    hold_until: Mono,
+    backoff_until: Mono,
     clean_up: clean_up::Schedule,
     /// When the current or the last lock was requested.
-    lock_wanted: Mono,
+    lock_requested_at: Mono,
     /// When this owner last started a request, or else when the core was created.
     last_request: Mono,
-    queue: VecDeque<Waiting>,
+    queue: VecDeque<QueuedRequest>,
     confirmed: Option<(Mono, WallMs)>,
     /// Consecutive failures of power sync since this conductor became the owner.
     failures: u32,
@@ -177,27 +180,27 @@ pub struct NodeCore {
     /// counts.
     waiting_since: Mono,
     /// The result of the last BMC login that this core has observed.
-    login: Login,
+    login: LoginStatus,
     /// Which password is used, and the refused logins.
     rotation: Rotation,
     /// Set while the BMC does not respond to this conductor.
     outage: Option<Box<Outage>>,
     /// Set while probes check whether an avoided conductor can reach the BMC again.
-    returning: Option<Box<Return>>,
+    failback: Option<Box<Failback>>,
     /// The state of the lookup of `properties.vendor`.
-    maker: Maker,
+    vendor_lookup: VendorLookup,
     /// Read-only calls in flight, with their callers.
-    inquiries: Vec<OpenQuestion>,
+    queries: Vec<PendingQuery>,
     /// Firmware data that was read from the BMC and is not stored yet.
-    found: Option<Box<Findings>>,
+    unsaved_firmware: Option<Box<Findings>>,
     /// The pending action for the registry of BIOS settings.
     registry: Option<RegistryRead>,
     /// The boot state that was read from the BMC and is not stored yet.
-    boots: Option<BootState>,
+    unsaved_boot_state: Option<BootState>,
     /// The health that came with the last read of the power state.
     health: Option<Health>,
     /// The sensor state, if the sensors are read periodically or were viewed recently.
-    sensing: Option<Box<Sensing>>,
+    sensor_state: Option<Box<SensorState>>,
     /// The most recent actions and observations.
     timeline: NodeTimeline,
 }
@@ -226,31 +229,36 @@ impl NodeCore {
     /// Creates the core for a node that this conductor owns from now on. `random` selects the time
     /// of the first read.
     #[must_use]
-    pub fn new(record: Arc<NodeRecord>, context: Context<'_>, first: FirstRead, draw: u64) -> Self {
-        let interval = Self::interval_of(&record, context.knobs);
-        let drawn =
-            |within: Duration| Mono(context.now.0.saturating_add(draw % millis(within).max(1)));
+    pub fn new(
+        record: Arc<NodeRecord>,
+        context: Context<'_>,
+        first: FirstRead,
+        random: u64,
+    ) -> Self {
+        let interval = Self::interval_of(&record, context.settings);
+        let random_time =
+            |within: Duration| Mono(context.now.0.saturating_add(random % millis(within).max(1)));
         // A node from a backup cannot be used before its first read.
         let is_urgent = first == FirstRead::Soon || record.is_held_for(HoldReason::Restore);
-        let maker = Maker::of(&record, context.now);
+        let vendor_lookup = VendorLookup::of(&record, context.now);
         Self {
             rotation: Rotation::of(&record, context.now),
             outage: None,
-            returning: None,
+            failback: None,
             record,
             phase: Phase::Idle,
             contact: Contact::default(),
-            due: drawn(if is_urgent {
+            due: random_time(if is_urgent {
                 interval.min(SOON)
             } else {
                 interval
             }),
-            anchor: drawn(interval),
+            anchor: random_time(interval),
             first_since: None,
             was_unreachable: false,
-            hold_until: Mono(0),
+            backoff_until: Mono(0),
             clean_up: clean_up::Schedule::new(context.now),
-            lock_wanted: context.now,
+            lock_requested_at: context.now,
             last_request: context.now,
             queue: VecDeque::new(),
             confirmed: None,
@@ -259,14 +267,14 @@ impl NodeCore {
             bmc_error: None,
             error_since: context.now,
             waiting_since: context.now,
-            login: Login::default(),
-            maker,
-            inquiries: Vec::new(),
-            found: None,
+            login: LoginStatus::default(),
+            vendor_lookup,
+            queries: Vec::new(),
+            unsaved_firmware: None,
             registry: None,
-            boots: None,
+            unsaved_boot_state: None,
             health: None,
-            sensing: None,
+            sensor_state: None,
             timeline: NodeTimeline::default(),
         }
     }
@@ -290,16 +298,16 @@ impl NodeCore {
         match input {
             Input::Wake => {}
             Input::Record(record) => self.on_record(context, record, &mut out),
-            Input::Answer {
+            Input::Response {
                 ticket,
                 result,
                 rtt,
             } => {
-                if let Ok(Answer::Task(task)) = &result {
-                    let what = format!("task of the BMC: {}", task.words);
-                    self.timeline.see(context.wall, what.into());
+                if let Ok(CallResponse::Task(task)) = &result {
+                    let message = format!("task of the BMC: {}", task.words);
+                    self.timeline.observe(context.wall, message.into());
                 }
-                self.on_answer(context, ticket, result, rtt, &mut out);
+                self.on_response(context, ticket, result, rtt, &mut out);
             }
             Input::Relatives { ticket, result } => {
                 self.wake_work(context, ticket, WorkEvent::Relatives(result), &mut out);
@@ -308,17 +316,21 @@ impl NodeCore {
             Input::Proposed { ticket, result } => {
                 self.on_proposed(context, ticket, result, &mut out)
             }
-            Input::Request { asker, id, request } => {
-                self.on_request(context, asker, id, request, &mut out);
+            Input::Request {
+                caller,
+                id,
+                request,
+            } => {
+                self.on_request(context, caller, id, request, &mut out);
             }
         }
-        self.note_turn(context);
-        self.follow_route(context, &mut out);
-        self.look(context, &mut out);
-        self.timeline.note(context.wall, &out);
-        let sensors_due = self.sense(context, &mut out);
+        self.track_queue_position(context);
+        self.advance_probes(context, &mut out);
+        self.run_schedule(context, &mut out);
+        self.timeline.add_effects(context.wall, &out);
+        let sensors_due = self.poll_sensors(context, &mut out);
         let wake = self.next_wake(context);
-        let others = sensors_due.into_iter().chain(self.route_due(context));
+        let others = sensors_due.into_iter().chain(self.probe_due(context));
         out.push(Effect::WakeAt(others.fold(wake, Mono::min)));
         out
     }
@@ -348,12 +360,13 @@ impl NodeCore {
                 Some(format!("its turn among the starts in rack {rack}").into())
             }
             Phase::Reading {
-                why: Why::Recovery, ..
+                purpose: ReadPurpose::Recovery,
+                ..
             } => Some("the BMC to respond again (power fault recovery)".into()),
             Phase::Reading { .. } => {
                 Some("the response of the BMC to a periodic power state read".into())
             }
-            Phase::Looking { .. } => {
+            Phase::InitialRead { .. } => {
                 Some("the response of the BMC to the first power state read of a request".into())
             }
             Phase::Confirming { .. } => Some(
@@ -366,79 +379,83 @@ impl NodeCore {
         }
     }
 
-    // --- Shared by the parts of the
-    // core ----------------------------------------------------------
+    // --- Shared by the parts of the core ---------------------------------------------------------
 
     /// Dispatches the response of a call to the part of the core that waits for its ticket.
-    fn on_answer(
+    fn on_response(
         &mut self,
         context: Context<'_>,
         ticket: Ticket,
-        result: Result<Answer, ReadError>,
+        result: Result<CallResponse, CallError>,
         rtt: Duration,
         out: &mut Vec<Effect>,
     ) {
-        let is_confirmation = self.note_reach(context, ticket, &result, rtt);
-        let result = self.note_password(context, ticket, result, out);
+        let is_confirmation = self.track_reachability(context, ticket, &result, rtt);
+        let result = self.track_password_result(context, ticket, result, out);
         let Some(result) = result.filter(|_| !is_confirmation) else {
             return;
         };
-        if let Some(sensing) = self.sensing_for(ticket) {
-            sensing.hear(context, result, out);
+        if let Some(sensing) = self.sensor_state_for(ticket) {
+            sensing.on_response(context, result, out);
             return;
         }
-        if self.is_inquired(ticket) {
-            self.on_told(context, ticket, result, out);
+        if self.is_pending_query(ticket) {
+            self.on_query_response(context, ticket, result, out);
             return;
         }
-        if self.maker.is_asked(ticket) {
+        if self.vendor_lookup.awaits(ticket) {
             self.on_identified(context, result.ok(), out);
             return;
         }
         // A detached read was made before an intent was opened, or was a scheduled read that
         // yielded to a request. Its response still provides the power state and the BMC session.
-        let is_left = self.contact.ends(ticket);
-        let why = match &self.phase {
+        let is_detached = self.contact.finish_detached_read(ticket);
+        let purpose = match &self.phase {
             Phase::Reading {
-                ticket: asked, why, ..
-            } if *asked == ticket => Some(*why),
+                ticket: expected,
+                purpose: why,
+                ..
+            } if *expected == ticket => Some(*why),
             _ => None,
         };
         let is_work = matches!(&self.phase, Phase::Working(work) if work.awaits(ticket));
-        if !is_left && why.is_none() && !is_work {
-            out.push(Effect::Note(Note::LateAnswer { ticket }));
+        if !is_detached && purpose.is_none() && !is_work {
+            out.push(Effect::Log(LogEvent::LateResponse { ticket }));
             return;
         }
-        self.note_answer(context, &result, rtt);
-        if let Some(why) = why {
-            self.on_read(context, why, result, out);
+        self.update_bmc_status(context, &result, rtt);
+        if let Some(purpose) = purpose {
+            self.on_read(context, purpose, result, out);
         } else if is_work {
-            if let Ok(Answer::Power(read)) = &result
+            if let Ok(CallResponse::Power(read)) = &result
                 && PowerState::from_reading(read.power).is_some()
             {
                 self.confirmed = Some((context.now, context.wall));
             }
-            self.wake_work(context, ticket, WorkEvent::Answer(result), out);
-        } else if let Phase::Looking { until, .. } = &mut self.phase {
+            self.wake_work(context, ticket, WorkEvent::Response(result), out);
+        } else if let Phase::InitialRead {
+            deadline: until, ..
+        } = &mut self.phase
+        {
             *until = context.now;
         }
     }
 
-    fn note_answer(
+    fn update_bmc_status(
         &mut self,
         context: Context<'_>,
-        result: &Result<Answer, ReadError>,
+        result: &Result<CallResponse, CallError>,
         rtt: Duration,
     ) {
-        self.note_login(result);
+        self.update_login_status(result);
         match result {
-            Ok(Answer::Power(read)) => {
+            Ok(CallResponse::Power(read)) => {
                 self.rtt = Some(rtt);
-                self.contact.note(context.now, read);
-                self.note_health(read.health);
+                self.contact.record_read(context.now, read);
+                self.set_health(read.health);
                 self.bmc_error = None;
             }
-            Ok(_) | Err(ReadError::Agent(_)) => {}
+            Ok(_) | Err(CallError::Agent(_)) => {}
             Err(error) => self.bmc_error = Some(error.to_string().into()),
         }
     }
@@ -451,15 +468,15 @@ impl NodeCore {
         &mut self,
         context: Context<'_>,
         taken_over: bool,
-        asker: Option<Asker>,
+        caller: Option<CallerId>,
         out: &mut Vec<Effect>,
     ) {
         let Some(intent) = &self.record.intent else {
-            self.hold(context);
+            self.back_off(context);
             return;
         };
-        let work = Work::new(intent.id, taken_over, asker);
-        self.go_on(context, Box::new(work), WorkEvent::Begin, out);
+        let work = Work::new(intent.id, taken_over, caller);
+        self.drive_work(context, Box::new(work), WorkEvent::Begin, out);
     }
 
     /// Passes `event` to the running work if that waits for `ticket`; otherwise logs a late
@@ -472,15 +489,17 @@ impl NodeCore {
         out: &mut Vec<Effect>,
     ) {
         match std::mem::take(&mut self.phase) {
-            Phase::Working(work) if work.awaits(ticket) => self.go_on(context, work, event, out),
+            Phase::Working(work) if work.awaits(ticket) => {
+                self.drive_work(context, work, event, out)
+            }
             other => {
                 self.phase = other;
-                out.push(Effect::Note(Note::LateAnswer { ticket }));
+                out.push(Effect::Log(LogEvent::LateResponse { ticket }));
             }
         }
     }
 
-    fn go_on(
+    fn drive_work(
         &mut self,
         context: Context<'_>,
         mut work: Box<Work>,
@@ -492,17 +511,21 @@ impl NodeCore {
             self.drop_work(&work, out);
             return;
         }
-        let mut hands = Hands {
+        let mut ctx = WorkContext {
             node: &self.record,
             context,
             contact: &mut self.contact,
             out,
             timeline: &self.timeline,
         };
-        match work.go(event, &mut hands) {
-            Turn::Wait => self.phase = Phase::Working(work),
-            Turn::Note(changes) => self.propose(None, changes, Then::Work(work), out),
-            Turn::Close(changes) => self.propose(None, changes, Then::Close(work), out),
+        match work.handle(event, &mut ctx) {
+            Transition::Wait => self.phase = Phase::Working(work),
+            Transition::Save(changes) => {
+                self.propose(None, changes, AfterCommit::ContinueWork(work), out)
+            }
+            Transition::Close(changes) => {
+                self.propose(None, changes, AfterCommit::FinishWork(work), out)
+            }
         }
     }
 
@@ -513,12 +536,12 @@ impl NodeCore {
         &mut self,
         expect: Option<Revision>,
         mut changes: Vec<NodeChange>,
-        then: Then,
+        then: AfterCommit,
         out: &mut Vec<Effect>,
     ) {
-        changes.extend(self.login_news());
+        changes.extend(self.login_refusal_change());
         changes.extend(self.logins_change());
-        self.note_bios_settings(&changes);
+        self.schedule_registry_read(&changes);
         let mut moves = Vec::new();
         for change in &changes {
             if let NodeChange::Provision { verb, .. } = change {
@@ -535,23 +558,23 @@ impl NodeCore {
         self.phase = Phase::Proposing {
             ticket,
             then,
-            moves,
+            transitions: moves,
         };
     }
 
-    fn rest(&mut self, until: Mono) {
+    fn idle_until(&mut self, until: Mono) {
         self.phase = Phase::Idle;
         self.due = until;
     }
 
-    fn interval_of(record: &NodeRecord, knobs: &Knobs) -> Duration {
+    fn interval_of(record: &NodeRecord, settings: &NodeSettings) -> Duration {
         /// Check the node once an hour even if nothing is scheduled, to recover from a missed
         /// change of the options or the record.
         const IDLE: Duration = Duration::from_secs(3600);
         let wanted = if sync::needs_recovery(record) {
-            knobs.recovery_interval
+            settings.recovery_interval
         } else {
-            knobs.sync_interval
+            settings.sync_interval
         };
         wanted.unwrap_or(IDLE)
     }
@@ -560,7 +583,7 @@ impl NodeCore {
     /// stay spread over the interval even after an event that affects many nodes at once, such as a
     /// takeover or a bulk action.
     fn next_due(&self, context: Context<'_>) -> Mono {
-        let interval = millis(Self::interval_of(&self.record, context.knobs)).max(1);
+        let interval = millis(Self::interval_of(&self.record, context.settings)).max(1);
         let past = (context.now.0 % interval + interval - self.anchor.0 % interval) % interval;
         Mono(context.now.0.saturating_add(interval - past))
     }
@@ -586,11 +609,11 @@ impl NodeCore {
             self.restart_clean_up(context.now, &old);
         }
         if old.properties != self.record.properties {
-            self.maker = Maker::of(&self.record, context.now);
+            self.vendor_lookup = VendorLookup::of(&self.record, context.now);
         }
-        self.note_moves(old.provision_state, out);
-        self.note_power(&old, out);
-        self.note_for_sensors(&old);
+        self.log_transitions(old.provision_state, out);
+        self.log_power_change(&old, out);
+        self.update_sensor_state(&old);
         let is_verified = old.provision_state == ProvisionState::Verifying
             && self.record.provision_state == ProvisionState::Manageable;
         // A read that was sent before the command, and is still in flight, must not overwrite the
@@ -603,32 +626,32 @@ impl NodeCore {
                 )
             });
         if has_set_boot {
-            self.outdate_boots();
+            self.invalidate_boot_state();
         }
         // A deployment has changed the firmware's settings.
         let is_set_up = old.provision_state != ProvisionState::Active
             && self.record.provision_state == ProvisionState::Active
             && (boot::wants_secure_boot(&self.record) || boot::mode_to_set(&self.record).is_some());
         if is_verified || is_set_up {
-            self.learn(out);
+            self.query_boot_and_firmware(out);
         }
-        self.note_lock(context, &old, out);
+        self.log_lock_change(context, &old, out);
         if old.login_reason != self.record.login_reason {
-            self.login = Login::default();
+            self.login = LoginStatus::default();
         }
         let reconfigured = old.driver_info != self.record.driver_info
             || old.interfaces.power != self.record.interfaces.power;
-        self.note_credentials(context.now, reconfigured);
+        self.update_rotation(context.now, reconfigured);
         if reconfigured || old.detour != self.record.detour {
-            self.restart_route();
+            self.reset_probes();
         }
         if reconfigured {
             // A rotated password or a corrected address is tried at once, not after an interval.
             out.push(Effect::ForgetBmc);
             self.contact.forget();
             self.bmc_error = None;
-            self.outdate_inquiries();
-            self.sensing = None;
+            self.invalidate_queries();
+            self.sensor_state = None;
         }
         // A refused login was cleared after a repair, so check at once whether the login works now.
         let may_log_in = old.login_refused.is_some() && self.record.login_refused.is_none();
@@ -638,10 +661,10 @@ impl NodeCore {
         );
         if let (Phase::Reading { ticket, .. }, Some(_)) = (&self.phase, &self.record.queued) {
             // A read must not hold up the queue of the rack.
-            self.contact.leave(*ticket);
+            self.contact.detach_read(*ticket);
         }
         if is_free && (reconfigured || may_log_in || self.record.queued.is_some()) {
-            self.rest(context.now);
+            self.idle_until(context.now);
         }
         let schedule_changed = sync::needs_recovery(&old) != sync::needs_recovery(&self.record)
             || old.maintenance != self.record.maintenance;
@@ -665,25 +688,24 @@ impl NodeCore {
     /// Abandons work whose lock was broken or taken over. Responses that are still in flight for it
     /// will be dropped as late.
     fn drop_work(&mut self, work: &Work, out: &mut Vec<Effect>) {
-        if let Some(asker) = work.asker {
+        if let Some(caller) = work.caller {
             let error = NodeError::Unavailable {
                 reason: "the lock was taken away before the work had ended".into(),
                 retry_after_s: 1,
             };
-            let answer = Err(error);
-            out.push(Effect::Answer { asker, answer });
+            let response = Err(error);
+            out.push(Effect::Respond { caller, response });
         }
         self.phase = Phase::Idle;
         // The power state may be unknown now.
         self.due = Mono(0);
     }
 
-    // --- The
-    // schedule -----------------------------------------------------------------------------
+    // --- The schedule ----------------------------------------------------------------------------
 
     /// Handles the timers of the current phase. If the core is idle, starts the next activity:
     /// first unfinished work, then queued requests, then the schedule.
-    fn look(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+    fn run_schedule(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         self.expire_waiting(context, out);
         if !context.is_owner {
             self.dismiss_waiting(out);
@@ -691,23 +713,27 @@ impl NodeCore {
         match &self.phase {
             Phase::Idle => {}
             Phase::Confirming { seen, at } if *at <= context.now => {
-                let why = Why::Confirm(*seen);
+                let purpose = ReadPurpose::Confirm(*seen);
                 let is_free = self.record.intent.is_none() && self.queue.is_empty();
-                if is_free && self.is_read_for(context, why) {
-                    self.read(context, why, Priority::Sync, out);
+                if is_free && self.purpose_applies(context, purpose) {
+                    self.read(context, purpose, Priority::Sync, out);
                     return;
                 }
                 self.phase = Phase::Idle;
             }
             Phase::Confirming { .. } if !self.queue.is_empty() => self.phase = Phase::Idle,
-            Phase::Looking { until, .. } if *until <= context.now => {
-                self.end_of_look(context, out);
+            Phase::InitialRead {
+                deadline: until, ..
+            } if *until <= context.now => {
+                self.end_initial_read(context, out);
                 return;
             }
-            Phase::Reading { asked, .. } if context.now.since(*asked) >= READ_LOST_AFTER => {
+            Phase::Reading { sent_at: asked, .. }
+                if context.now.since(*asked) >= READ_LOST_AFTER =>
+            {
                 self.phase = Phase::Idle;
             }
-            Phase::Looking { .. }
+            Phase::InitialRead { .. }
             | Phase::Confirming { .. }
             | Phase::Reading { .. }
             | Phase::Proposing { .. } => return,
@@ -718,16 +744,16 @@ impl NodeCore {
                     return;
                 }
                 if let Phase::Working(work) = std::mem::take(&mut self.phase) {
-                    self.go_on(context, work, WorkEvent::Wake, out);
+                    self.drive_work(context, work, WorkEvent::Wake, out);
                 }
                 return;
             }
         }
-        if self.is_held(context.now) {
+        if self.is_backing_off(context.now) {
             return;
         }
         if self.record.intent.is_some() {
-            if !context.other_holds {
+            if !context.is_locked_by_other {
                 self.take_over(context, out);
             }
             return;
@@ -735,15 +761,15 @@ impl NodeCore {
         if !context.is_owner {
             return;
         }
-        if self.left_over(context, out)
+        if self.end_orphaned_work(context, out)
             || self.serve_waiting(context, out)
             || self.take_turn(context, out)
             || self.clean_up(context, out)
-            || self.end_of_patience(context, out)
+            || self.fail_if_timed_out(context, out)
             || self.resume(context, out)
-            || self.record_login(out)
-            || self.record_learnt(out)
-            || self.follow_registry(context, out)
+            || self.store_login_status(out)
+            || self.store_query_results(out)
+            || self.advance_registry_read(context, out)
         {
             return;
         }
@@ -756,7 +782,7 @@ impl NodeCore {
     /// Returns when the actor's only timer should fire next.
     fn next_wake(&self, context: Context<'_>) -> Mono {
         let phase = match &self.phase {
-            Phase::Idle if self.is_held(context.now) => self.hold_until,
+            Phase::Idle if self.is_backing_off(context.now) => self.backoff_until,
             // Either the actor stops soon, or this conductor owns the node again. Poll for that: a
             // conductor learns of its new session shortly after the cluster does, and no change of
             // the record wakes the core then.
@@ -766,14 +792,14 @@ impl NodeCore {
                 self.turn_due(context).unwrap_or(context.now + RETRY_AFTER)
             }
             Phase::Idle => {
-                let patience = self.patience_ends(context.knobs).map(|(at, _)| at);
-                patience
+                let timeout_at = self.wait_deadline(context.settings).map(|(at, _)| at);
+                timeout_at
                     .into_iter()
                     .chain(self.clean_up_due(context))
                     .chain(self.password_check_due())
                     .fold(self.due, Mono::min)
             }
-            Phase::Confirming { at, .. } | Phase::Looking { until: at, .. } => *at,
+            Phase::Confirming { at, .. } | Phase::InitialRead { deadline: at, .. } => *at,
             // The response wakes the core; the timer only guards against a lost response.
             Phase::Reading { .. } | Phase::Proposing { .. } => context.now + IDLE,
             Phase::Working(work) => {
@@ -785,7 +811,7 @@ impl NodeCore {
         };
         self.queue
             .iter()
-            .map(|waiting| waiting.until)
+            .map(|waiting| waiting.deadline)
             .fold(phase, Mono::min)
     }
 }

@@ -1,10 +1,10 @@
 //! Handles the result of a proposal: applied, refused by `apply`, or failed.
 
-use super::{Context, Effect, NodeCore, Note, Phase, RETRY_AFTER, Then, WorkEvent};
+use super::{AfterCommit, Context, Effect, LogEvent, NodeCore, Phase, RETRY_AFTER, WorkEvent};
 use crate::command::{Refusal, Reply};
 use crate::ids::Ticket;
 use crate::port::cluster::ProposeError;
-use crate::port::node::{NodeAnswer, NodeError};
+use crate::port::node::{NodeError, NodeResponse};
 
 impl NodeCore {
     pub(super) fn on_proposed(
@@ -22,7 +22,7 @@ impl NodeCore {
             } if expected == ticket => then,
             other => {
                 self.phase = other;
-                out.push(Effect::Note(Note::LateAnswer { ticket }));
+                out.push(Effect::Log(LogEvent::LateResponse { ticket }));
                 return;
             }
         };
@@ -30,22 +30,22 @@ impl NodeCore {
         match result {
             Ok(Reply::Done { .. }) => self.on_applied(context, then, out),
             Ok(Reply::Refused(refusal)) => self.on_refused(context, then, refusal, out),
-            Err(error) => self.on_no_log(context, then, &error, out),
+            Err(error) => self.on_propose_error(context, then, &error, out),
         }
     }
 
-    fn on_applied(&mut self, context: Context<'_>, then: Then, out: &mut Vec<Effect>) {
+    fn on_applied(&mut self, context: Context<'_>, then: AfterCommit, out: &mut Vec<Effect>) {
         match then {
-            Then::Rest => self.due = self.next_due(context),
-            Then::Start {
-                asker,
+            AfterCommit::Idle => self.due = self.next_due(context),
+            AfterCommit::Start {
+                caller,
                 is_awaited: true,
-            } => self.begin_work(context, false, asker, out),
-            Then::Start { asker, .. } => {
-                match asker {
-                    Some(asker) => out.push(Effect::Answer {
-                        asker,
-                        answer: Ok(NodeAnswer::Accepted),
+            } => self.begin_work(context, false, caller, out),
+            AfterCommit::Start { caller, .. } => {
+                match caller {
+                    Some(caller) => out.push(Effect::Respond {
+                        caller,
+                        response: Ok(NodeResponse::Accepted),
                     }),
                     // Count each correction by power sync as a failure, until a read matches the
                     // record.
@@ -53,19 +53,21 @@ impl NodeCore {
                 }
                 self.begin_work(context, false, None, out);
             }
-            Then::Answer { asker } => {
-                out.push(Effect::Answer {
-                    asker,
-                    answer: Ok(NodeAnswer::Accepted),
+            AfterCommit::Respond { caller } => {
+                out.push(Effect::Respond {
+                    caller,
+                    response: Ok(NodeResponse::Accepted),
                 });
             }
-            Then::Resume => {
-                self.contact.has_claimed();
+            AfterCommit::Resume => {
+                self.contact.reset_fencing();
                 self.begin_work(context, true, None, out);
             }
-            Then::Work(work) => self.go_on(context, work, WorkEvent::Noted, out),
-            Then::Close(work) => {
-                out.extend(work.answer());
+            AfterCommit::ContinueWork(work) => {
+                self.drive_work(context, work, WorkEvent::Saved, out)
+            }
+            AfterCommit::FinishWork(work) => {
+                out.extend(work.response_effect());
                 self.due = self.next_due(context);
             }
         }
@@ -74,27 +76,28 @@ impl NodeCore {
     fn on_refused(
         &mut self,
         context: Context<'_>,
-        then: Then,
+        then: AfterCommit,
         refusal: Refusal,
         out: &mut Vec<Effect>,
     ) {
-        let answer = |asker, error| Effect::Answer {
-            asker,
-            answer: Err(error),
+        let respond = |caller, error| Effect::Respond {
+            caller,
+            response: Err(error),
         };
-        if let (Then::Start { asker: None, .. }, Refusal::Rule(refused)) = (&then, &refusal)
+        if let (AfterCommit::Start { caller: None, .. }, Refusal::Rule(refused)) = (&then, &refusal)
             && self.record.queued.is_some()
         {
             // A retry would block the queue of the rack for as long as the rule applies.
             return self.cancel_turn(&refused.text, out);
         }
-        if let Then::Close(work) = &then {
-            out.extend(work.answer());
+        if let AfterCommit::FinishWork(work) = &then {
+            out.extend(work.response_effect());
         }
-        if let Then::Start {
-            asker: Some(asker), ..
+        if let AfterCommit::Start {
+            caller: Some(asker),
+            ..
         }
-        | Then::Answer { asker } = then
+        | AfterCommit::Respond { caller: asker } = then
         {
             let error = match refusal {
                 Refusal::Rule(refused) => NodeError::Refused(refused),
@@ -112,43 +115,47 @@ impl NodeCore {
                     NodeError::NotOwner(None)
                 }
             };
-            out.push(answer(asker, error));
+            out.push(respond(asker, error));
         }
         // The record that caused the refusal is delivered separately, if it has not been already.
         // Retry soon.
-        self.hold(context);
+        self.back_off(context);
     }
 
-    fn on_no_log(
+    fn on_propose_error(
         &mut self,
         context: Context<'_>,
-        then: Then,
+        then: AfterCommit,
         error: &ProposeError,
         out: &mut Vec<Effect>,
     ) {
-        if let Then::Start {
-            asker: Some(asker), ..
+        if let AfterCommit::Start {
+            caller: Some(asker),
+            ..
         }
-        | Then::Answer { asker } = then
+        | AfterCommit::Respond { caller: asker } = then
         {
             let reason = error.to_string().into();
             let error = NodeError::Unavailable {
                 reason,
                 retry_after_s: 1,
             };
-            out.push(Effect::Answer {
-                asker,
-                answer: Err(error),
+            out.push(Effect::Respond {
+                caller: asker,
+                response: Err(error),
             });
         }
         match then {
             // Nothing else may happen to the node until this proposal is committed.
-            Then::Work(mut work) | Then::Close(mut work) => {
+            AfterCommit::ContinueWork(mut work) | AfterCommit::FinishWork(mut work) => {
                 work.try_again_at(context.now + RETRY_AFTER);
                 self.phase = Phase::Working(work);
             }
-            Then::Start { .. } | Then::Answer { .. } | Then::Rest | Then::Resume => {
-                self.hold(context);
+            AfterCommit::Start { .. }
+            | AfterCommit::Respond { .. }
+            | AfterCommit::Idle
+            | AfterCommit::Resume => {
+                self.back_off(context);
             }
         }
     }

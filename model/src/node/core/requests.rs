@@ -2,9 +2,12 @@
 //! each.
 
 use super::lock::purpose_of;
-use super::login::Login;
+use super::login::LoginStatus;
 use super::suspend::suspends;
-use super::{Asker, Context, Effect, NodeCore, Note, Phase, QUEUE_MAX, Rules, Then, check_request};
+use super::{
+    AfterCommit, CallerId, Context, Effect, LogEvent, NodeCore, Phase, QUEUE_MAX, Rules,
+    check_request,
+};
 use crate::command::NodeChange;
 use crate::env::Mono;
 use crate::hardware::PowerDriver;
@@ -19,28 +22,28 @@ use crate::node::steps;
 use crate::node::unfinished;
 use crate::node::work::{self, NodeView, WorkKind};
 use crate::pool::Priority;
-use crate::port::node::{NodeAnswer, NodeError, NodeRequest};
+use crate::port::node::{NodeError, NodeRequest, NodeResponse};
 use std::collections::VecDeque;
 use std::time::Duration;
 
 /// How long a power request waits for its initial read before the intent is opened without the
 /// result. On a management network a BMC responds within a few milliseconds; a slower one must not
 /// keep the caller waiting.
-const LOOK_FIRST: Duration = Duration::from_millis(100);
+const INITIAL_READ_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A conductor that gets no response retries a request for as long as the request may wait for the
 /// lock, plus a few seconds. This is the margin for those seconds.
-const REPEATED_WITHIN: Duration = Duration::from_secs(30);
+const RETRY_MARGIN: Duration = Duration::from_secs(30);
 
 /// A request that waits for the lock.
 #[derive(Clone, Debug)]
-pub(super) struct Waiting {
-    asker: Asker,
+pub(super) struct QueuedRequest {
+    caller: CallerId,
     id: RequestId,
     request: NodeRequest,
     since: Mono,
     /// When the request times out with 409.
-    pub(super) until: Mono,
+    pub(super) deadline: Mono,
     /// Whether the request justifies retrying a refused login: the BMC has refused no login since
     /// the request arrived.
     retries_login: bool,
@@ -50,45 +53,47 @@ impl NodeCore {
     pub(super) fn on_request(
         &mut self,
         context: Context<'_>,
-        asker: Asker,
+        caller: CallerId,
         id: RequestId,
         request: NodeRequest,
         out: &mut Vec<Effect>,
     ) {
         match request {
             NodeRequest::Inspect => {
-                let live = NodeAnswer::Live(self.live(context.now));
-                out.push(Effect::Answer {
-                    asker,
-                    answer: Ok(live),
+                let live = NodeResponse::Live(self.live(context.now));
+                out.push(Effect::Respond {
+                    caller,
+                    response: Ok(live),
                 });
             }
             NodeRequest::SyncNow => {
                 if matches!(self.phase, Phase::Idle) {
                     self.due = context.now;
                 }
-                out.push(Effect::Answer {
-                    asker,
-                    answer: Ok(NodeAnswer::Accepted),
+                out.push(Effect::Respond {
+                    caller,
+                    response: Ok(NodeResponse::Accepted),
                 });
             }
             // The actor manages the console and handles these requests before they reach the core.
             NodeRequest::Console(_) => {
-                let answer = Err(Refused::no_console(self.record.id).into());
-                out.push(Effect::Answer { asker, answer });
+                let response = Err(Refused::no_console(self.record.id).into());
+                out.push(Effect::Respond { caller, response });
             }
             // Probes are meant for conductors that have no actor for the node.
             NodeRequest::Probe(_) => {
-                let answer = Err(NodeError::NotOwner(None));
-                out.push(Effect::Answer { asker, answer });
+                let response = Err(NodeError::NotOwner(None));
+                out.push(Effect::Respond { caller, response });
             }
-            NodeRequest::Ask(inquiry) => self.ask_for(context, asker, inquiry, out),
-            NodeRequest::Heartbeat(heartbeat) => self.on_heartbeat(context, asker, &heartbeat, out),
-            NodeRequest::Seen(what) => {
-                self.timeline.see(context.wall, what);
-                self.look_at_networks(context, out);
-                let answer = Ok(NodeAnswer::Accepted);
-                out.push(Effect::Answer { asker, answer });
+            NodeRequest::Ask(call) => self.query_for_caller(context, caller, call, out),
+            NodeRequest::Heartbeat(heartbeat) => {
+                self.on_heartbeat(context, caller, &heartbeat, out)
+            }
+            NodeRequest::Seen(observation) => {
+                self.timeline.observe(context.wall, observation);
+                self.poll_networks(context, out);
+                let response = Ok(NodeResponse::Accepted);
+                out.push(Effect::Respond { caller, response });
             }
             NodeRequest::Power { .. }
             | NodeRequest::PacedPower(_)
@@ -97,8 +102,8 @@ impl NodeCore {
             | NodeRequest::Connect(_) => {
                 if self.record.requests.contains(&id) {
                     // This is a retry after a lost response. The work has already been started.
-                    let answer = Ok(NodeAnswer::Accepted);
-                    out.push(Effect::Answer { asker, answer });
+                    let response = Ok(NodeResponse::Accepted);
+                    out.push(Effect::Respond { caller, response });
                 } else if !context.is_owner {
                     // The new owner handles the request once the lock is free, so release the lock
                     // if possible. Exception: an owner that runs the previous release would not
@@ -111,46 +116,46 @@ impl NodeCore {
                                 ..
                             }
                         )
-                        || steps::end_later(&self.record).is_none();
+                        || steps::defer_abort(&self.record).is_none();
                     if suspends(&request, context.level)
                         && is_resumed
                         && self.check(context, &request).is_ok()
                     {
                         self.suspend(context, out);
                     }
-                    let answer = Err(NodeError::NotOwner(None));
-                    out.push(Effect::Answer { asker, answer });
+                    let response = Err(NodeError::NotOwner(None));
+                    out.push(Effect::Respond { caller, response });
                 } else if let Err(refused) = self.check(context, &request) {
-                    out.push(Effect::Answer {
-                        asker,
-                        answer: Err(refused.into()),
+                    out.push(Effect::Respond {
+                        caller,
+                        response: Err(refused.into()),
                     });
                 } else if self.queue.len() >= QUEUE_MAX {
                     out.push(self.lock_refused(&request));
-                    let answer = Err(Refused::locked(self.record.id, context.host).into());
-                    out.push(Effect::Answer { asker, answer });
+                    let response = Err(Refused::locked(self.record.id, context.host).into());
+                    out.push(Effect::Respond { caller, response });
                 } else {
                     if let Some(purpose) = purpose_of(&self.record, &request) {
-                        out.push(Effect::Note(Note::LockWanted { purpose }));
+                        out.push(Effect::Log(LogEvent::LockRequested { purpose }));
                     }
-                    self.queue.push_back(Waiting {
-                        asker,
+                    self.queue.push_back(QueuedRequest {
+                        caller,
                         id,
                         request,
                         since: context.now,
-                        until: context.now + context.knobs.lock_wait,
+                        deadline: context.now + context.settings.lock_wait,
                         retries_login: true,
                     });
                     // A scheduled read yields to a user request. Its response then only refreshes
                     // the cached reading.
                     match self.phase {
                         Phase::Reading { ticket, .. } => {
-                            self.contact.leave(ticket);
+                            self.contact.detach_read(ticket);
                             self.phase = Phase::Idle;
                         }
                         Phase::Confirming { .. } => self.phase = Phase::Idle,
                         Phase::Idle
-                        | Phase::Looking { .. }
+                        | Phase::InitialRead { .. }
                         | Phase::Proposing { .. }
                         | Phase::Working(_) => {}
                     }
@@ -176,27 +181,27 @@ impl NodeCore {
 
     /// Responds with 409 to the queued requests whose deadline has passed.
     pub(super) fn expire_waiting(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
-        let waits = |waiting: &Waiting| waiting.until > context.now;
+        let waits = |waiting: &QueuedRequest| waiting.deadline > context.now;
         if self.queue.iter().all(waits) {
             return;
         }
-        let (waiting, over) = self.queue.drain(..).partition::<VecDeque<_>, _>(waits);
+        let (waiting, expired) = self.queue.drain(..).partition::<VecDeque<_>, _>(waits);
         self.queue = waiting;
-        for waiting in over {
+        for waiting in expired {
             out.push(self.lock_refused(&waiting.request));
-            let answer = Err(Refused::locked(self.record.id, context.host).into());
-            out.push(Effect::Answer {
-                asker: waiting.asker,
-                answer,
+            let response = Err(Refused::locked(self.record.id, context.host).into());
+            out.push(Effect::Respond {
+                caller: waiting.caller,
+                response,
             });
         }
     }
 
     /// Responds with `NotOwner` to all queued requests, so that they are retried at the new owner.
     pub(super) fn dismiss_waiting(&mut self, out: &mut Vec<Effect>) {
-        out.extend(self.queue.drain(..).map(|waiting| Effect::Answer {
-            asker: waiting.asker,
-            answer: Err(NodeError::NotOwner(None)),
+        out.extend(self.queue.drain(..).map(|waiting| Effect::Respond {
+            caller: waiting.caller,
+            response: Err(NodeError::NotOwner(None)),
         }));
     }
 
@@ -204,28 +209,31 @@ impl NodeCore {
     pub(super) fn serve_waiting(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         while let Some(waiting) = self.queue.pop_front() {
             if self.record.requests.contains(&waiting.id) {
-                out.push(Effect::Answer {
-                    asker: waiting.asker,
-                    answer: Ok(NodeAnswer::Accepted),
+                out.push(Effect::Respond {
+                    caller: waiting.caller,
+                    response: Ok(NodeResponse::Accepted),
                 });
                 continue;
             }
             // The node may have changed while the request waited.
             if let Err(refused) = self.check(context, &waiting.request) {
-                out.push(Effect::Answer {
-                    asker: waiting.asker,
-                    answer: Err(refused.into()),
+                out.push(Effect::Respond {
+                    caller: waiting.caller,
+                    response: Err(refused.into()),
                 });
                 continue;
             }
-            if self.looks_first(context, &waiting) {
+            if self.needs_initial_read(context, &waiting) {
                 let ticket = self.contact.call(Call::ReadPower, Priority::User, out);
-                self.contact.leave(ticket);
-                let until = context.now + LOOK_FIRST;
-                self.phase = Phase::Looking { waiting, until };
+                self.contact.detach_read(ticket);
+                let deadline = context.now + INITIAL_READ_TIMEOUT;
+                self.phase = Phase::InitialRead {
+                    request: waiting,
+                    deadline,
+                };
                 return true;
             }
-            self.open(context, waiting, out);
+            self.start_request(context, waiting, out);
             if !matches!(self.phase, Phase::Idle) {
                 return true;
             }
@@ -234,8 +242,11 @@ impl NodeCore {
     }
 
     /// Opens the intent once the initial read has returned or timed out.
-    pub(super) fn end_of_look(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
-        let Phase::Looking { waiting, .. } = std::mem::take(&mut self.phase) else {
+    pub(super) fn end_initial_read(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        let Phase::InitialRead {
+            request: waiting, ..
+        } = std::mem::take(&mut self.phase)
+        else {
             return;
         };
         if self.record.intent.is_some() {
@@ -244,10 +255,10 @@ impl NodeCore {
             return;
         }
         match self.check(context, &waiting.request) {
-            Ok(()) => self.open(context, waiting, out),
-            Err(refused) => out.push(Effect::Answer {
-                asker: waiting.asker,
-                answer: Err(refused.into()),
+            Ok(()) => self.start_request(context, waiting, out),
+            Err(refused) => out.push(Effect::Respond {
+                caller: waiting.caller,
+                response: Err(refused.into()),
             }),
         }
     }
@@ -255,7 +266,7 @@ impl NodeCore {
     /// Whether to read the power state before the lock is proposed. A power request needs a reading
     /// before its first command, and a BMC session that the Raft entry of the intent can name. One
     /// read before the proposal provides both.
-    fn looks_first(&self, context: Context<'_>, waiting: &Waiting) -> bool {
+    fn needs_initial_read(&self, context: Context<'_>, waiting: &QueuedRequest) -> bool {
         let needs_session = matches!(
             waiting.request,
             NodeRequest::Power { .. } | NodeRequest::PacedPower(_) | NodeRequest::Command(_)
@@ -269,49 +280,54 @@ impl NodeCore {
 
     pub(super) fn check(&self, context: Context<'_>, request: &NodeRequest) -> Result<(), Refused> {
         let rules = Rules {
-            allows_unmanaged: context.knobs.inspection.allows_unmanaged,
+            allows_unmanaged: context.settings.inspection.allows_unmanaged,
             parent: context.parent,
-            wait_step_max: Some(context.knobs.limits.wait_step_seconds),
-            provided: context.knobs.provided,
+            wait_step_max: Some(context.settings.limits.wait_step_seconds),
+            provided: context.settings.provided,
         };
         check_request(&self.record, request, rules)
     }
 
     /// Starts a request. A single Raft entry records its id, takes the lock, and announces the
     /// first command if that is known.
-    fn open(&mut self, context: Context<'_>, waiting: Waiting, out: &mut Vec<Effect>) {
-        let Waiting {
-            asker,
+    fn start_request(
+        &mut self,
+        context: Context<'_>,
+        waiting: QueuedRequest,
+        out: &mut Vec<Effect>,
+    ) {
+        let QueuedRequest {
+            caller,
             id,
             request,
             retries_login,
             since,
             ..
         } = waiting;
-        self.lock_wanted = since;
+        self.lock_requested_at = since;
         if retries_login && self.record.login_refused.is_some() && self.has_login_to_spare(context)
         {
-            self.login = Login::Doubtful;
+            self.login = LoginStatus::RetryAllowed;
         }
-        let mut changes = vec![self.carry_out(context, &id)];
-        let mut then = Then::Answer { asker };
+        let mut changes = vec![self.record_request_id(context, &id)];
+        let mut then = AfterCommit::Respond { caller };
         if let Some(queued) = self.paced(context, &request) {
             changes.extend([NodeChange::Queue(Some(queued)), NodeChange::LastError(None)]);
         } else if let Some((kind, work)) = work::of_request(&self.record, &request) {
             changes.extend(self.open_intent(context, kind, &*work, Some(id)));
-            then = Then::Start {
-                asker: Some(asker),
+            then = AfterCommit::Start {
+                caller: Some(caller),
                 is_awaited: work.is_awaited(),
             };
         }
         let mut expect = None;
         if let NodeRequest::Provision { verb, .. } = request {
             expect = Some(self.record.revision);
-            match moves(&self.record, verb, context) {
+            match transitions_of(&self.record, verb, context) {
                 Ok(moves) => changes.extend(moves),
                 Err(refused) => {
-                    let answer = Err(refused.into());
-                    out.push(Effect::Answer { asker, answer });
+                    let response = Err(refused.into());
+                    out.push(Effect::Respond { caller, response });
                     return;
                 }
             }
@@ -321,12 +337,12 @@ impl NodeCore {
 
     /// Returns the change that records the request id for deduplication. Earlier ids are dropped if
     /// their requests can no longer be retried.
-    fn carry_out(&mut self, context: Context<'_>, id: &RequestId) -> NodeChange {
+    fn record_request_id(&mut self, context: Context<'_>, id: &RequestId) -> NodeChange {
         let before = std::mem::replace(&mut self.last_request, context.now);
-        let repeated_within = context.knobs.lock_wait + REPEATED_WITHIN;
+        let retry_window = context.settings.lock_wait + RETRY_MARGIN;
         NodeChange::Asked {
             id: id.clone(),
-            alone: context.now.since(before) > repeated_within,
+            alone: context.now.since(before) > retry_window,
         }
     }
 
@@ -338,11 +354,11 @@ impl NodeCore {
         work: &dyn WorkKind,
         request: Option<RequestId>,
     ) -> Vec<NodeChange> {
-        let opening = work.opening(NodeView {
+        let opening = work.lock_entry(NodeView {
             node: &self.record,
             context,
-            seen: self.contact.reading(context.now),
-            called: self.contact.called,
+            reading: self.contact.reading(context.now),
+            last_heartbeat: self.contact.last_heartbeat,
             taken_over: false,
         });
         let session = self.contact.session(context.now);
@@ -384,7 +400,11 @@ impl NodeCore {
 }
 
 /// Returns the provision state transitions that a verb causes.
-fn moves(node: &NodeRecord, verb: Verb, context: Context<'_>) -> Result<Vec<NodeChange>, Refused> {
+fn transitions_of(
+    node: &NodeRecord,
+    verb: Verb,
+    context: Context<'_>,
+) -> Result<Vec<NodeChange>, Refused> {
     let by = |verb, target| NodeChange::Provision { verb, target };
     Ok(match verb {
         Verb::Abort => early_end::abort(node, context.environment())?,

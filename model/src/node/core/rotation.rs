@@ -5,12 +5,12 @@
 //! periodic fresh logins with it detect when the BMC has been changed. Successful logins do not
 //! count against the login budget.
 
-use super::login::Login;
-use super::{Context, Effect, NodeCore, Note, Phase, ReadError, sync};
+use super::login::LoginStatus;
+use super::{CallError, Context, Effect, LogEvent, NodeCore, Phase, sync};
 use crate::command::NodeChange;
 use crate::env::Mono;
 use crate::ids::Ticket;
-use crate::machine::{Answer, BmcError, Call};
+use crate::machine::{BmcError, Call, CallResponse};
 use crate::node::logins::{self, LoginReport, Stage, age, budget_wait};
 use crate::node::record::NodeRecord;
 use crate::pool::Priority;
@@ -97,12 +97,12 @@ impl NodeCore {
     /// Whether the login budget allows a user's request to retry a refused login. One attempt is
     /// reserved for new credentials.
     pub(super) fn has_login_to_spare(&self, context: Context<'_>) -> bool {
-        let window = context.knobs.login_window;
+        let window = context.settings.login_window;
         budget_wait(self.logins().refused, 1, context.wall, window).is_none()
     }
 
     /// Updates the rotation state after the record has changed.
-    pub(super) fn note_credentials(&mut self, now: Mono, is_reconfigured: bool) {
+    pub(super) fn update_rotation(&mut self, now: Mono, is_reconfigured: bool) {
         let mut report = self.logins();
         let recorded = self.recorded_logins();
         if report.index != recorded.index {
@@ -118,26 +118,26 @@ impl NodeCore {
 
     /// Updates the rotation state from the result of a call, before the result is dispatched.
     /// Returns the result to dispatch; `None` if it was consumed here.
-    pub(super) fn note_password(
+    pub(super) fn track_password_result(
         &mut self,
         context: Context<'_>,
         ticket: Ticket,
-        mut result: Result<Answer, ReadError>,
+        mut result: Result<CallResponse, CallError>,
         out: &mut Vec<Effect>,
-    ) -> Option<Result<Answer, ReadError>> {
+    ) -> Option<Result<CallResponse, CallError>> {
         if context.level < logins::LEVEL {
             return Some(result);
         }
         let is_current = ticket > self.rotation.outdated;
         let is_repeated = match &result {
-            Ok(Answer::Power(_)) if is_current => {
-                self.accepted(out);
+            Ok(CallResponse::Power(_)) if is_current => {
+                self.on_login_accepted(out);
                 false
             }
-            Err(ReadError::Bmc(BmcError::Refused { reason, .. })) => {
-                self.refused(context, reason, is_current, out)
+            Err(CallError::Bmc(BmcError::Refused { reason, .. })) => {
+                self.on_login_refused(context, reason, is_current, out)
             }
-            Err(ReadError::Barred {
+            Err(CallError::BreakerOpen {
                 last: BmcError::Refused { .. },
                 ..
             }) => {
@@ -148,24 +148,24 @@ impl NodeCore {
         };
         if is_repeated {
             if matches!(self.phase, Phase::Reading { ticket: asked, .. } if asked == ticket) {
-                self.rest(context.now);
+                self.idle_until(context.now);
                 return None;
             }
-            let words = "the BMC has refused one password; baton tries the other one";
-            result = Err(ReadError::NoRoom(words.into()));
+            let message = "the BMC has refused one password; baton tries the other one";
+            result = Err(CallError::QueueFull(message.into()));
         } else if result.is_err() {
             // Record a refusal even if nothing waits for this call.
-            self.note_login(&result);
+            self.update_login_status(&result);
         }
         if self.rotation.check.take_if(|one| *one == ticket).is_none() {
             return Some(result);
         }
-        self.note_login(&result);
+        self.update_login_status(&result);
         let since = self.record.previous_password().map(|one| one.since);
         let is_early = since.is_some_and(|since| age(since, context.wall) < CHECK_OFTEN_FOR);
-        let interval = Self::interval_of(&self.record, context.knobs);
-        let is_silent = result.as_ref().is_err_and(ReadError::may_pass);
-        self.rotation.check_at = if is_early && !is_silent {
+        let interval = Self::interval_of(&self.record, context.settings);
+        let is_transient = result.as_ref().is_err_and(CallError::is_transient);
+        self.rotation.check_at = if is_early && !is_transient {
             context.now + CHECK_EVERY.min(interval)
         } else {
             context.now + interval
@@ -174,7 +174,7 @@ impl NodeCore {
     }
 
     /// Records that the BMC has accepted the password in use.
-    fn accepted(&mut self, out: &mut Vec<Effect>) {
+    fn on_login_accepted(&mut self, out: &mut Vec<Effect>) {
         if self.record.logins.is_none() && self.rotation.report.is_none() {
             return;
         }
@@ -183,7 +183,7 @@ impl NodeCore {
         if self.rotation.uses_previous {
             report.stage = Some(Stage::InUse);
         } else if report.stage.take().is_some() {
-            out.push(Effect::Note(Note::NewPasswordWorks));
+            out.push(Effect::Log(LogEvent::NewPasswordWorks));
         }
         self.rotation.switched_at = None;
         self.rotation.wants_read |= self.failures > 0 || sync::needs_recovery(&self.record);
@@ -191,7 +191,7 @@ impl NodeCore {
     }
 
     /// Records that the BMC has refused a login. Returns whether to retry the call.
-    fn refused(
+    fn on_login_refused(
         &mut self,
         context: Context<'_>,
         reason: &str,
@@ -209,7 +209,7 @@ impl NodeCore {
                     && (was_previous || stage == Stage::Untried);
                 self.rotation.switched_at = switches.then_some(context.now);
                 report.stage = Some(if switches && !was_previous {
-                    out.push(Effect::Note(Note::UsesPreviousPassword));
+                    out.push(Effect::Log(LogEvent::UsesPreviousPassword));
                     Stage::InUse
                 } else {
                     Stage::Refused
@@ -222,7 +222,7 @@ impl NodeCore {
             // This also closes the breaker that the refusal has opened in the pool.
             out.push(Effect::ForgetBmc);
             self.contact.forget();
-            self.login = Login::Doubtful;
+            self.login = LoginStatus::RetryAllowed;
             self.rotation.wants_read = true;
             self.rotation.check_at = context.now + CHECK_EVERY;
         }

@@ -4,21 +4,23 @@
 //! Nothing is proposed unless a call fails here, a probe succeeds there, and another call fails
 //! here, in this order. So a BMC that restarts or is dead does not move its node.
 
-use super::{Context, Effect, NodeCore, Note, Phase, READ_LOST_AFTER, ReadError, Then, sync};
+use super::{
+    AfterCommit, CallError, Context, Effect, LogEvent, NodeCore, Phase, READ_LOST_AFTER, sync,
+};
 use crate::command::NodeChange;
 use crate::env::Mono;
 use crate::ids::Ticket;
-use crate::machine::{Answer, BmcError, Call};
+use crate::machine::{BmcError, Call, CallResponse};
 use crate::node::detour::{self, Detour};
 use crate::node::interface::{Probed, Prober};
 use crate::node::work::{RETRY_AFTER, can_be_handed_over};
 use crate::pool::Priority;
-use crate::port::node::Reach;
+use crate::port::node::ProbeResult;
 use std::time::Duration;
 
 /// The number of conductors that probe after the first failure. One is not enough, because two
 /// conductors may share a broken route.
-const ROUND: usize = 2;
+const FIRST_ROUND_PROBES: usize = 2;
 
 /// If a conductor could not make its probe, the next failure causes another one, at most this many
 /// times.
@@ -34,12 +36,12 @@ const PASSES_NEEDED: u8 = 2;
 
 /// The time between the probes of avoided conductors if `power_failure_recovery_interval` is 0. It
 /// equals the default of that option.
-const RETURN_INTERVAL: Duration = Duration::from_secs(300);
+const FAILBACK_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The probing state while the BMC does not respond to this conductor.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Outage {
-    step: Step,
+    state: OutageState,
     /// Failed calls since the last probe.
     failures: u32,
     /// The number of probes so far, which selects the next conductor.
@@ -47,19 +49,19 @@ pub(super) struct Outage {
     /// Whether the first round has been made.
     has_round: bool,
     /// Whether a probe is to be repeated.
-    is_owed: bool,
+    needs_repeat: bool,
     repeats: u8,
 }
 
 #[derive(Clone, Debug, Default)]
-enum Step {
+enum OutageState {
     /// Waiting for further failures.
     #[default]
     Waiting,
     /// This many conductors are to probe, one after another.
     Due(usize),
     /// A probe is in flight, and `left` more may follow.
-    Asking {
+    Probing {
         ticket: Ticket,
         left: usize,
         since: Mono,
@@ -69,19 +71,19 @@ enum Step {
     Confirming {
         host: Box<str>,
         since: Mono,
-        read: Read,
+        read: CallState,
     },
     /// The node is to move, because the named conductor has reached the BMC and this one has not.
     Moving(Box<str>),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Read {
+enum CallState {
     At(Mono),
     Sent(Ticket),
 }
 
-impl Read {
+impl CallState {
     fn is_due(self, now: Mono) -> bool {
         matches!(self, Self::At(at) if at <= now)
     }
@@ -89,8 +91,8 @@ impl Read {
 
 /// The state of the probes that check whether an avoided conductor can take the node back.
 #[derive(Clone, Debug)]
-pub(super) struct Return {
-    probe: Read,
+pub(super) struct Failback {
+    probe: CallState,
     /// Selects the avoided conductor.
     index: usize,
     passes: u8,
@@ -99,34 +101,35 @@ pub(super) struct Return {
 impl NodeCore {
     /// Updates the outage state from the result of a call. Returns whether the call was this
     /// module's confirmation, which nothing else waits for.
-    pub(super) fn note_reach(
+    pub(super) fn track_reachability(
         &mut self,
         context: Context<'_>,
         ticket: Ticket,
-        result: &Result<Answer, ReadError>,
+        result: &Result<CallResponse, CallError>,
         rtt: Duration,
     ) -> bool {
         let mut is_own = false;
-        if let Some(Step::Confirming { read, .. }) = self.outage.as_mut().map(|one| &mut one.step)
-            && *read == Read::Sent(ticket)
+        if let Some(OutageState::Confirming { read, .. }) =
+            self.outage.as_mut().map(|one| &mut one.state)
+            && *read == CallState::Sent(ticket)
         {
             // Schedule a retry, in case the call was never sent. If it was, the `match` below
             // replaces this state.
-            *read = Read::At(context.now + RETRY_AFTER);
+            *read = CallState::At(context.now + RETRY_AFTER);
             is_own = true;
         }
         // Ignore failed sensor calls: a BMC may be slow only at those.
-        let counts = context.level >= detour::LEVEL && self.sensing_for(ticket).is_none();
+        let counts = context.level >= detour::LEVEL && self.sensor_state_for(ticket).is_none();
         match result {
-            Err(ReadError::Bmc(BmcError::Silent { .. } | BmcError::Unreachable { .. }))
+            Err(CallError::Bmc(BmcError::Silent { .. } | BmcError::Unreachable { .. }))
                 if counts =>
             {
                 let outage = self.outage.get_or_insert_default();
                 outage.failed(is_own, context.now - rtt);
             }
             // A refusal also proves that the route works.
-            Ok(Answer::Power(_))
-            | Err(ReadError::Bmc(BmcError::Refused { .. } | BmcError::Busy { .. })) => {
+            Ok(CallResponse::Power(_))
+            | Err(CallError::Bmc(BmcError::Refused { .. } | BmcError::Busy { .. })) => {
                 self.outage = None;
             }
             _ => {}
@@ -135,20 +138,24 @@ impl NodeCore {
     }
 
     /// Schedules a probe now, because power sync will set a fault after its next failure.
-    pub(super) fn ask_before_fault(&mut self) {
+    pub(super) fn probe_before_fault(&mut self) {
         if let Some(outage) = &mut self.outage
-            && matches!(outage.step, Step::Waiting)
+            && matches!(outage.state, OutageState::Waiting)
         {
-            outage.step = Step::Due(1);
+            outage.state = OutageState::Due(1);
         }
     }
 
     /// Whether another conductor is probing the BMC, or has reached it.
     pub(super) fn awaits_second_opinion(&self) -> bool {
-        let step = self.outage.as_ref().map(|outage| &outage.step);
+        let state = self.outage.as_ref().map(|outage| &outage.state);
         matches!(
-            step,
-            Some(Step::Asking { .. } | Step::Confirming { .. } | Step::Moving(_))
+            state,
+            Some(
+                OutageState::Probing { .. }
+                    | OutageState::Confirming { .. }
+                    | OutageState::Moving(_)
+            )
         )
     }
 
@@ -160,71 +167,73 @@ impl NodeCore {
         probed: Option<Probed>,
         out: &mut Vec<Effect>,
     ) {
-        if let Some(Reach::Refused(refusal)) = probed.as_ref().map(|probed| &probed.reach) {
-            let result = Err(ReadError::Bmc(refusal.into()));
-            self.note_password(context, ticket, result, out);
+        if let Some(ProbeResult::Refused(refusal)) = probed.as_ref().map(|probed| &probed.reach) {
+            let result = Err(CallError::Bmc(refusal.into()));
+            self.track_password_result(context, ticket, result, out);
         }
         let has_reached = |probed: &Probed| probed.reach.has_reached();
-        let at = self.next_return_probe(context);
-        if let Some(way) = &mut self.returning
-            && way.probe == Read::Sent(ticket)
+        let at = self.next_failback_probe(context);
+        if let Some(failback) = &mut self.failback
+            && failback.probe == CallState::Sent(ticket)
         {
-            way.note(probed.as_ref().is_some_and(has_reached), at);
+            failback.record_probe(probed.as_ref().is_some_and(has_reached), at);
             return;
         }
         let Some(outage) = &mut self.outage else {
             return;
         };
-        let left = match outage.step {
-            Step::Asking {
-                ticket: asked,
+        let left = match outage.state {
+            OutageState::Probing {
+                ticket: expected,
                 left,
                 ..
-            } if asked == ticket => left,
+            } if expected == ticket => left,
             _ => return,
         };
-        outage.step = match probed {
-            Some(probed) if has_reached(&probed) => Step::Confirming {
+        outage.state = match probed {
+            Some(probed) if has_reached(&probed) => OutageState::Confirming {
                 host: probed.host,
                 since: context.now,
-                read: Read::At(context.now),
+                read: CallState::At(context.now),
             },
             Some(probed) => {
-                if probed.reach == Reach::Unknown && outage.repeats < REPEATS_MAX {
+                if probed.reach == ProbeResult::Unknown && outage.repeats < REPEATS_MAX {
                     outage.repeats += 1;
-                    outage.is_owed = true;
+                    outage.needs_repeat = true;
                 }
-                if left > 0 && probed.others > ROUND - left {
-                    Step::Due(left)
+                if left > 0 && probed.others > FIRST_ROUND_PROBES - left {
+                    OutageState::Due(left)
                 } else {
-                    Step::Waiting
+                    OutageState::Waiting
                 }
             }
             // This conductor is alone in its group, so another round at the next failure costs
             // nothing.
             None => {
                 outage.has_round = false;
-                Step::Waiting
+                OutageState::Waiting
             }
         };
     }
 
     /// Sends the probe or the confirmation that is due, or moves the node.
-    pub(super) fn follow_route(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+    pub(super) fn advance_probes(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         if !context.is_owner {
             return;
         }
         let Some(mut outage) = self.outage.take() else {
-            self.follow_return(context, out);
+            self.advance_failback(context, out);
             return;
         };
         let now = context.now;
-        match &mut outage.step {
+        match &mut outage.state {
             // An operator has pinned the node here, and the record already shows the broken route.
-            Step::Due(_) if self.is_pinned_here(context) && self.record.avoids(context.host) => {
-                outage.step = Step::Waiting;
+            OutageState::Due(_)
+                if self.is_pinned_here(context) && self.record.avoids(context.host) =>
+            {
+                outage.state = OutageState::Waiting;
             }
-            Step::Due(count) => {
+            OutageState::Due(count) => {
                 let (ticket, left) = (self.contact.ticket(), *count - 1);
                 out.push(Effect::Probe {
                     ticket,
@@ -234,43 +243,44 @@ impl NodeCore {
                 outage.has_round |= left > 0;
                 (outage.failures, outage.probes) = (0, outage.probes.wrapping_add(1));
                 let since = now;
-                outage.step = Step::Asking {
+                outage.state = OutageState::Probing {
                     ticket,
                     left,
                     since,
                 };
             }
-            Step::Asking { since, .. } | Step::Confirming { since, .. }
+            OutageState::Probing { since, .. } | OutageState::Confirming { since, .. }
                 if now.since(*since) >= READ_LOST_AFTER =>
             {
-                outage.step = Step::Waiting;
+                outage.state = OutageState::Waiting;
             }
-            Step::Confirming { read, .. } if read.is_due(now) => {
-                *read = Read::Sent(self.contact.call(Call::LogIn, Priority::User, out));
+            OutageState::Confirming { read, .. } if read.is_due(now) => {
+                *read = CallState::Sent(self.contact.call(Call::LogIn, Priority::User, out));
             }
-            Step::Moving(host) => self.move_away(context, host, out),
-            Step::Waiting | Step::Asking { .. } | Step::Confirming { .. } => {}
+            OutageState::Moving(host) => self.move_away(context, host, out),
+            OutageState::Waiting | OutageState::Probing { .. } | OutageState::Confirming { .. } => {
+            }
         }
         self.outage = Some(outage);
     }
 
-    /// Returns when [`Self::follow_route`] has to run next, unless a response comes first.
-    pub(super) fn route_due(&self, context: Context<'_>) -> Option<Mono> {
-        let read = match self.outage.as_ref().map(|outage| &outage.step) {
-            Some(Step::Confirming { read, .. }) => *read,
+    /// Returns when [`Self::advance_probes`] has to run next, unless a response comes first.
+    pub(super) fn probe_due(&self, context: Context<'_>) -> Option<Mono> {
+        let read = match self.outage.as_ref().map(|outage| &outage.state) {
+            Some(OutageState::Confirming { read, .. }) => *read,
             Some(_) => return None,
-            None => self.returning.as_ref()?.probe,
+            None => self.failback.as_ref()?.probe,
         };
         match read {
-            Read::At(at) if at > context.now => Some(at),
-            Read::At(_) | Read::Sent(_) => None,
+            CallState::At(at) if at > context.now => Some(at),
+            CallState::At(_) | CallState::Sent(_) => None,
         }
     }
 
     /// Resets the probing state, after the list of avoided conductors or the BMC settings have
     /// changed.
-    pub(super) fn restart_route(&mut self) {
-        (self.outage, self.returning) = (None, None);
+    pub(super) fn reset_probes(&mut self) {
+        (self.outage, self.failback) = (None, None);
     }
 
     fn is_pinned_here(&self, context: Context<'_>) -> bool {
@@ -282,7 +292,9 @@ impl NodeCore {
     }
 
     fn is_free(&self, context: Context<'_>) -> bool {
-        matches!(self.phase, Phase::Idle) && !self.record.is_locked() && !self.is_held(context.now)
+        matches!(self.phase, Phase::Idle)
+            && !self.record.is_locked()
+            && !self.is_backing_off(context.now)
     }
 
     /// Proposes to move the node away. Running work moves with it if the next conductor can resume
@@ -298,7 +310,7 @@ impl NodeCore {
                 changes.push(NodeChange::ReleaseIntent(work.intent));
                 self.drop_work(&work, out);
                 // Without a backoff, this core would claim the lock that it has just released.
-                self.hold(context);
+                self.back_off(context);
             }
             other => {
                 self.phase = other;
@@ -309,52 +321,55 @@ impl NodeCore {
         }
         let detour = self.detour().after_move(context.host, to, context.wall);
         changes.push(NodeChange::Detour(Box::new(detour)));
-        out.push(Effect::Note(Note::RouteBroken {
+        out.push(Effect::Log(LogEvent::RouteBroken {
             reached_by: to.into(),
         }));
-        self.propose(None, changes, Then::Rest, out);
+        self.propose(None, changes, AfterCommit::Idle, out);
     }
 
-    fn next_return_probe(&self, context: Context<'_>) -> Mono {
-        let shortest = context.knobs.recovery_interval.unwrap_or(RETURN_INTERVAL);
+    fn next_failback_probe(&self, context: Context<'_>) -> Mono {
+        let shortest = context
+            .settings
+            .recovery_interval
+            .unwrap_or(FAILBACK_INTERVAL);
         context.now + self.detour().probe_interval(shortest)
     }
 
     /// Lets the avoided conductors probe in turn while the BMC responds to this conductor, and
     /// takes those that pass off the list.
-    fn follow_return(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+    fn advance_failback(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let node = self.record.clone();
         let Some(detour) = node.detour.as_ref().filter(|one| !one.avoided.is_empty()) else {
             return;
         };
-        let next = self.next_return_probe(context);
+        let next = self.next_failback_probe(context);
         let is_free = self.is_free(context);
-        let way = self.returning.get_or_insert_with(|| {
-            Box::new(Return {
-                probe: Read::At(next),
+        let failback = self.failback.get_or_insert_with(|| {
+            Box::new(Failback {
+                probe: CallState::At(next),
                 index: 0,
                 passes: 0,
             })
         });
-        let Some((host, _)) = detour.avoided.get(way.index % detour.avoided.len()) else {
+        let Some((host, _)) = detour.avoided.get(failback.index % detour.avoided.len()) else {
             return;
         };
-        if way.passes >= PASSES_NEEDED {
+        if failback.passes >= PASSES_NEEDED {
             if is_free {
-                out.push(Effect::Note(Note::RouteRepaired { host: host.clone() }));
+                out.push(Effect::Log(LogEvent::RouteRepaired { host: host.clone() }));
                 let change = NodeChange::Detour(Box::new(detour.without(host)));
-                self.propose(None, vec![change], Then::Rest, out);
+                self.propose(None, vec![change], AfterCommit::Idle, out);
             }
-        } else if way.probe.is_due(context.now) {
+        } else if failback.probe.is_due(context.now) {
             if node.maintenance && !sync::needs_recovery(&node) || node.is_locked() {
-                way.probe = Read::At(next);
+                failback.probe = CallState::At(next);
             } else if &**host == context.host {
                 // This conductor owns the node although it is avoided, so its own reads serve as
                 // the probe.
-                way.note(self.confirmed.is_some(), next);
+                failback.record_probe(self.confirmed.is_some(), next);
             } else {
                 let ticket = self.contact.ticket();
-                way.probe = Read::Sent(ticket);
+                failback.probe = CallState::Sent(ticket);
                 out.push(Effect::Probe {
                     ticket,
                     prober: Prober::Host(host.clone()),
@@ -369,26 +384,28 @@ impl Outage {
     /// Records that a call which began at `started` got no response.
     fn failed(&mut self, is_confirmation: bool, started: Mono) {
         self.failures = self.failures.saturating_add(1);
-        match &self.step {
+        match &self.state {
             // While the circuit breaker is open, other calls may always take the one attempt that
             // it allows, so their failure counts as confirmation too.
-            Step::Confirming { host, since, read }
-                if is_confirmation || matches!(read, Read::At(_)) && started >= *since =>
+            OutageState::Confirming { host, since, read }
+                if is_confirmation || matches!(read, CallState::At(_)) && started >= *since =>
             {
-                self.step = Step::Moving(host.clone());
+                self.state = OutageState::Moving(host.clone());
             }
-            Step::Waiting if !self.has_round => self.step = Step::Due(ROUND),
-            Step::Waiting if self.is_owed || self.failures >= FAILURES_PER_PROBE => {
-                (self.step, self.is_owed) = (Step::Due(1), false);
+            OutageState::Waiting if !self.has_round => {
+                self.state = OutageState::Due(FIRST_ROUND_PROBES)
+            }
+            OutageState::Waiting if self.needs_repeat || self.failures >= FAILURES_PER_PROBE => {
+                (self.state, self.needs_repeat) = (OutageState::Due(1), false);
             }
             _ => {}
         }
     }
 }
 
-impl Return {
-    fn note(&mut self, has_passed: bool, next: Mono) {
-        self.probe = Read::At(next);
+impl Failback {
+    fn record_probe(&mut self, has_passed: bool, next: Mono) {
+        self.probe = CallState::At(next);
         if has_passed {
             self.passes += 1;
         } else {

@@ -3,7 +3,7 @@
 //! Ironic holds no lock in a waiting state, so its operators can reboot a machine whose boot hangs
 //! (ADR 25).
 
-use super::{Context, Effect, NodeCore, Phase, Then};
+use super::{AfterCommit, Context, Effect, NodeCore, Phase};
 use crate::command::{NodeChange, by};
 use crate::node::early_end::{Cause, end_early};
 use crate::node::intent::IntentKind;
@@ -48,9 +48,9 @@ impl NodeCore {
             ..node.unfinished
         };
         let mut changes = Vec::from_iter(left.change(node, context.level));
-        changes.extend(self.contact.fenced(node));
+        changes.extend(self.contact.fenced_change(node));
         changes.push(NodeChange::CloseIntent(intent));
-        self.propose(None, changes, Then::Rest, out);
+        self.propose(None, changes, AfterCommit::Idle, out);
         true
     }
 
@@ -63,8 +63,9 @@ impl NodeCore {
         };
         let expect = Some(node.revision);
         // Below feature level 3, the abort mark on the step is the only sign of suspended work.
-        let is_to_end =
-            || Flow::of(node.provision_state).is_some_and(|flow| steps::is_to_end(node, flow));
+        let is_to_end = || {
+            Flow::of(node.provision_state).is_some_and(|flow| steps::is_abort_pending(node, flow))
+        };
         let is_off = node.power_state == Some(PowerState::Off);
         // A power-off whose lock was broken may still have been executed.
         let is_unmet = node
@@ -75,7 +76,7 @@ impl NodeCore {
                 let error = "A power request has stopped the deploy agent during a step, so it is not known \
                              what was done.";
                 let changes = end_early(node, Cause::Failure, error, context.environment());
-                self.propose(expect, changes, Then::Rest, out);
+                self.propose(expect, changes, AfterCommit::Idle, out);
                 return true;
             }
             _ if is_off || is_unmet => return false,
@@ -93,9 +94,9 @@ impl NodeCore {
             // A power request has revoked the agent's token, so the ramdisk has to be booted again.
             changes.push(by(Verb::Resume));
         }
-        self.lock_wanted = context.now;
-        let then = Then::Start {
-            asker: None,
+        self.lock_requested_at = context.now;
+        let then = AfterCommit::Start {
+            caller: None,
             is_awaited: true,
         };
         self.propose(expect, changes, then, out);

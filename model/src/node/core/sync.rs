@@ -1,12 +1,14 @@
 //! Power sync, fault and recovery (Ironic `conductor/manager.py:do_sync_power_state`,
 //! `_power_failure_recovery`).
 
-use super::{CONFIRM_AFTER, Context, Effect, NodeCore, Note, Phase, ReadError, Then, Why};
+use super::{
+    AfterCommit, CONFIRM_AFTER, CallError, Context, Effect, LogEvent, NodeCore, Phase, ReadPurpose,
+};
 use crate::command::NodeChange;
 use crate::env::Mono;
 use crate::freshness::Watch;
 use crate::hardware::PowerDriver;
-use crate::machine::{Answer, BmcError, Call, PowerReading};
+use crate::machine::{BmcError, Call, CallResponse, PowerReading};
 use crate::node::early_end::{Cause, end_early};
 use crate::node::held::HoldReason;
 use crate::node::power::{PowerCause, PowerState, show};
@@ -37,7 +39,7 @@ impl NodeCore {
         let watch = if needs_recovery(&self.record) {
             Watch::Recovery
         } else if self.record.wants_power_sync()
-            && context.knobs.sync_interval.is_some()
+            && context.settings.sync_interval.is_some()
             && PowerDriver::of(&self.record) != PowerDriver::None
             && !context.is_only_observed(&self.record)
         {
@@ -50,26 +52,26 @@ impl NodeCore {
 
     /// Starts the scheduled read for power sync or recovery, if the node needs one.
     pub(super) fn scheduled_read(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
-        let why = if needs_recovery(&self.record) {
+        let purpose = if needs_recovery(&self.record) {
             context
-                .knobs
+                .settings
                 .recovery_interval
-                .map(|_| (Why::Recovery, Priority::Recovery))
+                .map(|_| (ReadPurpose::Recovery, Priority::Recovery))
         } else if self.record.wants_power_sync() {
-            let why = if context.is_only_observed(&self.record) {
-                Why::Observe
+            let purpose = if context.is_only_observed(&self.record) {
+                ReadPurpose::Observe
             } else {
-                Why::Sync
+                ReadPurpose::Sync
             };
-            let is_wanted = context.knobs.sync_interval.is_some()
+            let is_wanted = context.settings.sync_interval.is_some()
                 || self.record.is_held_for(HoldReason::Restore);
-            is_wanted.then_some((why, Priority::Sync))
+            is_wanted.then_some((purpose, Priority::Sync))
         } else {
             None
         };
-        match (why, PowerDriver::of(&self.record)) {
-            (Some((why, priority)), PowerDriver::Ipmi | PowerDriver::Redfish) => {
-                self.read(context, why, priority, out);
+        match (purpose, PowerDriver::of(&self.record)) {
+            (Some((purpose, priority)), PowerDriver::Ipmi | PowerDriver::Redfish) => {
+                self.read(context, purpose, priority, out);
             }
             // A fake node has no machine, so its record is always correct.
             (Some(_), PowerDriver::Fake) => {
@@ -83,50 +85,51 @@ impl NodeCore {
     pub(super) fn read(
         &mut self,
         context: Context<'_>,
-        why: Why,
+        purpose: ReadPurpose,
         priority: Priority,
         out: &mut Vec<Effect>,
     ) {
         let ticket = self.contact.call(Call::ReadPower, priority, out);
         self.phase = Phase::Reading {
             ticket,
-            why,
-            asked: context.now,
+            purpose,
+            sent_at: context.now,
         };
     }
 
     pub(super) fn on_read(
         &mut self,
         context: Context<'_>,
-        why: Why,
-        result: Result<Answer, ReadError>,
+        purpose: ReadPurpose,
+        result: Result<CallResponse, CallError>,
         out: &mut Vec<Effect>,
     ) {
-        let result = result.map(|answer| match answer {
-            Answer::Power(read) => read.power,
+        let result = result.map(|response| match response {
+            CallResponse::Power(read) => read.power,
             _ => PowerReading::Unknown,
         });
         self.phase = Phase::Idle;
         match result {
-            Err(ReadError::NoRoom(_)) => self.hold(context),
+            Err(CallError::QueueFull(_)) => self.back_off(context),
             // The node has changed while the read was in flight, so discard the result and run the
             // schedule again.
-            _ if !self.is_read_for(context, why) => self.due = context.now,
-            _ if why == Why::Observe => self.observed(context, &result),
+            _ if !self.purpose_applies(context, purpose) => self.due = context.now,
+            _ if purpose == ReadPurpose::Observe => self.observed(context, &result),
             Err(error) if self.is_not_yet_reachable(&error) => self.due = self.next_due(context),
             Err(error) => {
-                self.was_unreachable = why != Why::Recovery && error.may_pass();
-                self.read_failed(context, why, &error.to_string(), out);
+                self.was_unreachable = purpose != ReadPurpose::Recovery && error.is_transient();
+                self.read_failed(context, purpose, &error.to_string(), out);
             }
-            Ok(reading) => match (why, PowerState::from_reading(reading)) {
-                (Why::Recovery, Some(actual)) => self.recovered(context, actual, out),
-                (Why::Sync | Why::Confirm(_) | Why::Observe, Some(actual)) => {
-                    self.compare(context, why, actual, out)
-                }
+            Ok(reading) => match (purpose, PowerState::from_reading(reading)) {
+                (ReadPurpose::Recovery, Some(actual)) => self.recovered(context, actual, out),
+                (
+                    ReadPurpose::Sync | ReadPurpose::Confirm(_) | ReadPurpose::Observe,
+                    Some(actual),
+                ) => self.compare(context, purpose, actual, out),
                 (_, None) if reading == PowerReading::Unknown => {
                     self.read_failed(
                         context,
-                        why,
+                        purpose,
                         "the BMC responds but reports no power state",
                         out,
                     );
@@ -140,17 +143,17 @@ impl NodeCore {
 
     /// Whether the purpose of a read still applies. For example, power sync must not switch a node
     /// that was put into maintenance meanwhile.
-    pub(super) fn is_read_for(&self, context: Context<'_>, why: Why) -> bool {
-        match why {
-            Why::Sync | Why::Confirm(_) => context.is_synced(&self.record),
-            Why::Observe => self.record.wants_power_sync(),
-            Why::Recovery => needs_recovery(&self.record),
+    pub(super) fn purpose_applies(&self, context: Context<'_>, purpose: ReadPurpose) -> bool {
+        match purpose {
+            ReadPurpose::Sync | ReadPurpose::Confirm(_) => context.is_synced(&self.record),
+            ReadPurpose::Observe => self.record.wants_power_sync(),
+            ReadPurpose::Recovery => needs_recovery(&self.record),
         }
     }
 
     /// Handles a read with `ReadPurpose::Observe`. A matching state confirms the record; any other
     /// result is ignored.
-    fn observed(&mut self, context: Context<'_>, result: &Result<PowerReading, ReadError>) {
+    fn observed(&mut self, context: Context<'_>, result: &Result<PowerReading, CallError>) {
         let seen = result.as_ref().ok().copied();
         let seen = seen.and_then(PowerState::from_reading);
         if seen.is_some() && seen == self.record.power_state {
@@ -161,7 +164,7 @@ impl NodeCore {
 
     /// Whether the node is still being set up: its power state is unknown and its `driver_info` is
     /// not usable yet. Ironic skips such nodes too.
-    fn is_not_yet_reachable(&self, error: &ReadError) -> bool {
+    fn is_not_yet_reachable(&self, error: &CallError) -> bool {
         self.record.power_state.is_none()
             && matches!(error.bmc(), Some(BmcError::Misconfigured { .. }))
     }
@@ -169,15 +172,15 @@ impl NodeCore {
     fn compare(
         &mut self,
         context: Context<'_>,
-        why: Why,
+        purpose: ReadPurpose,
         actual: PowerState,
         out: &mut Vec<Effect>,
     ) {
         match self.record.power_state {
-            Some(recorded) if recorded == actual => self.agreed(context, out),
+            Some(recorded) if recorded == actual => self.on_state_matches(context, out),
             Some(recorded) => {
-                if why == Why::Confirm(actual) {
-                    self.disagreed(context, actual, recorded, out);
+                if purpose == ReadPurpose::Confirm(actual) {
+                    self.on_state_differs(context, actual, recorded, out);
                 } else {
                     let at = context.now + CONFIRM_AFTER;
                     self.phase = Phase::Confirming { seen: actual, at };
@@ -186,41 +189,41 @@ impl NodeCore {
             None => {
                 self.confirmed = Some((context.now, context.wall));
                 self.failures = 0;
-                out.push(Effect::Note(Note::FirstState { actual }));
-                let mut changes = vec![self.power(context, Some(actual), PowerCause::Sync)];
+                out.push(Effect::Log(LogEvent::FirstState { actual }));
+                let mut changes = vec![self.power_change(context, Some(actual), PowerCause::Sync)];
                 changes.extend(self.after_outage(context, actual));
-                self.propose(Some(self.record.revision), changes, Then::Rest, out);
+                self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
             }
         }
     }
 
-    fn agreed(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+    fn on_state_matches(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         self.confirmed = Some((context.now, context.wall));
         self.failures = 0;
         self.was_unreachable = false;
-        let mut changes = Vec::from_iter(self.health_news(context));
+        let mut changes = Vec::from_iter(self.health_change(context));
         changes.extend(self.update_fault(context));
-        changes.extend(self.log_news(context));
+        changes.extend(self.log_alarm_change(context));
         // Ironic clears any `last_error` here. baton keeps the error of a failed provision state,
         // and keeps other errors for at least one interval so that users can read them: a power
         // action often fails, or loses its lock, just before a scheduled read.
         let stale_error = self.record.last_error.is_some()
             && !self.record.provision_state.is_failed()
             && context.now.since(self.error_since)
-                >= Self::interval_of(&self.record, context.knobs);
-        if context.knobs.node_history && stale_error {
+                >= Self::interval_of(&self.record, context.settings);
+        if context.settings.node_history && stale_error {
             changes.push(NodeChange::LastError(None));
         }
-        if changes.is_empty() && self.login_news().is_none() {
+        if changes.is_empty() && self.login_refusal_change().is_none() {
             self.due = self.next_due(context);
-            self.ask_for_maker(context, out);
+            self.look_up_vendor(context, out);
         } else {
-            self.propose(Some(self.record.revision), changes, Then::Rest, out);
+            self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
         }
     }
 
     /// Handles two reads that match each other but differ from the record.
-    fn disagreed(
+    fn on_state_differs(
         &mut self,
         context: Context<'_>,
         actual: PowerState,
@@ -230,15 +233,15 @@ impl NodeCore {
         self.confirmed = Some((context.now, context.wall));
         // Reads that failed during an outage do not count as failed corrections. A fault now would
         // lose the information that the machine was running.
-        if self.was_unreachable && context.has_brake() {
+        if self.was_unreachable && context.has_safeguards() {
             self.failures = 0;
         }
-        if self.failures >= context.knobs.sync_retries_max {
-            self.fault(context, Some(actual), None, out);
+        if self.failures >= context.settings.sync_retries_max {
+            self.enter_power_fault(context, Some(actual), None, out);
             return;
         }
         let revision = Some(self.record.revision);
-        let can_force = context.knobs.force
+        let can_force = context.settings.force
             && !self.record.disable_power_off
             && recorded != PowerState::Error
             && !self.may_be_late(context)
@@ -247,11 +250,11 @@ impl NodeCore {
         if can_force {
             self.correct(context, recorded, out);
         } else {
-            out.push(Effect::Note(Note::Recorded { actual, recorded }));
+            out.push(Effect::Log(LogEvent::Recorded { actual, recorded }));
             self.failures = 0;
-            let mut changes = vec![self.power(context, Some(actual), PowerCause::Sync)];
+            let mut changes = vec![self.power_change(context, Some(actual), PowerCause::Sync)];
             changes.extend(self.after_short_outage(context));
-            self.propose(revision, changes, Then::Rest, out);
+            self.propose(revision, changes, AfterCommit::Idle, out);
         }
     }
 
@@ -262,10 +265,21 @@ impl NodeCore {
         })
     }
 
-    fn read_failed(&mut self, context: Context<'_>, why: Why, error: &str, out: &mut Vec<Effect>) {
-        if why == Why::Recovery {
-            if self.login_news().is_some() {
-                self.propose(Some(self.record.revision), Vec::new(), Then::Rest, out);
+    fn read_failed(
+        &mut self,
+        context: Context<'_>,
+        purpose: ReadPurpose,
+        error: &str,
+        out: &mut Vec<Effect>,
+    ) {
+        if purpose == ReadPurpose::Recovery {
+            if self.login_refusal_change().is_some() {
+                self.propose(
+                    Some(self.record.revision),
+                    Vec::new(),
+                    AfterCommit::Idle,
+                    out,
+                );
             } else {
                 self.due = self.next_due(context);
             }
@@ -278,14 +292,14 @@ impl NodeCore {
             return;
         }
         self.failures = self.failures.saturating_add(1);
-        let attempts_max = context.knobs.sync_retries_max;
+        let attempts_max = context.settings.sync_retries_max;
         if self.failures == attempts_max {
-            self.ask_before_fault();
+            self.probe_before_fault();
         }
         if self.failures > attempts_max && !self.awaits_second_opinion() {
-            self.fault(context, None, Some(error), out);
+            self.enter_power_fault(context, None, Some(error), out);
         } else {
-            out.push(Effect::Note(Note::ReadFailed {
+            out.push(Effect::Log(LogEvent::ReadFailed {
                 attempt: self.failures,
                 attempts_max,
                 error: error.into(),
@@ -295,7 +309,7 @@ impl NodeCore {
     }
 
     /// Sets the power fault and maintenance after all retries have failed. The message is Ironic's.
-    fn fault(
+    fn enter_power_fault(
         &mut self,
         context: Context<'_>,
         actual: Option<PowerState>,
@@ -315,11 +329,11 @@ impl NodeCore {
             reason.push_str(error);
         }
         let reason: Box<str> = reason.into();
-        out.push(Effect::Note(Note::Faulted {
+        out.push(Effect::Log(LogEvent::Faulted {
             reason: reason.clone(),
         }));
         let mut changes = vec![
-            self.power(context, actual, PowerCause::Sync),
+            self.power_change(context, actual, PowerCause::Sync),
             NodeChange::LastError(Some(reason.clone())),
             NodeChange::EnterMaintenance {
                 fault: Fault::Power,
@@ -327,23 +341,27 @@ impl NodeCore {
             },
         ];
         changes.extend(self.remember_running(context));
-        self.propose(Some(self.record.revision), changes, Then::Rest, out);
+        self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
     }
 
     fn recovered(&mut self, context: Context<'_>, actual: PowerState, out: &mut Vec<Effect>) {
         self.confirmed = Some((context.now, context.wall));
-        out.push(Effect::Note(Note::Recovered { actual }));
+        out.push(Effect::Log(LogEvent::Recovered { actual }));
         let mut changes = vec![
-            self.power(context, Some(actual), PowerCause::Recovery),
+            self.power_change(context, Some(actual), PowerCause::Recovery),
             NodeChange::LeaveMaintenance(Fault::Power),
         ];
         changes.extend(self.after_outage(context, actual));
-        self.propose(Some(self.record.revision), changes, Then::Rest, out);
+        self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
     }
 
     /// Ends an operation that the record shows without an intent, as a crash between two Raft
     /// entries can leave it. Returns whether anything was proposed.
-    pub(super) fn left_over(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+    pub(super) fn end_orphaned_work(
+        &mut self,
+        context: Context<'_>,
+        out: &mut Vec<Effect>,
+    ) -> bool {
         let state = self.record.provision_state;
         let mut changes = Vec::new();
         if self.record.target_power_state.is_some() && self.record.queued.is_none() {
@@ -352,7 +370,7 @@ impl NodeCore {
             changes.push(NodeChange::LastError(Some(text.into())));
         }
         if matches!(state.at_takeover(), Takeover::Resume | Takeover::Fail) {
-            let text = work::lost(&self.record, context.host, "");
+            let text = work::cannot_resume_message(&self.record, context.host, "");
             changes.extend(end_early(
                 &self.record,
                 Cause::Takeover,
@@ -363,11 +381,11 @@ impl NodeCore {
         if changes.is_empty() {
             return false;
         }
-        self.propose(Some(self.record.revision), changes, Then::Rest, out);
+        self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
         true
     }
 
-    pub(super) fn power(
+    pub(super) fn power_change(
         &self,
         context: Context<'_>,
         state: Option<PowerState>,
@@ -376,18 +394,18 @@ impl NodeCore {
         NodeChange::Power {
             state,
             cause,
-            notify: context.knobs.notify,
+            notify: context.settings.notify,
         }
     }
 
     /// Makes the core idle and starts nothing for `RETRY_AFTER`, for example after a failed
     /// proposal or a full queue.
-    pub(super) fn hold(&mut self, context: Context<'_>) {
+    pub(super) fn back_off(&mut self, context: Context<'_>) {
         self.phase = Phase::Idle;
-        self.hold_until = context.now + RETRY_AFTER;
+        self.backoff_until = context.now + RETRY_AFTER;
     }
 
-    pub(super) fn is_held(&self, now: Mono) -> bool {
-        now < self.hold_until
+    pub(super) fn is_backing_off(&self, now: Mono) -> bool {
+        now < self.backoff_until
     }
 }

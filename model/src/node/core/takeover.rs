@@ -4,7 +4,7 @@
 //! announced command. Only then is the work resumed, completed by reading the machine, or failed
 //! with a message that states what is known.
 
-use super::{Context, Effect, NodeCore, Note, Then};
+use super::{AfterCommit, Context, Effect, LogEvent, NodeCore};
 use crate::command::NodeChange;
 use crate::node::cleanup;
 use crate::node::intent::IntentKind;
@@ -17,10 +17,10 @@ impl NodeCore {
         let Some(intent) = &self.record.intent else {
             return;
         };
-        out.push(Effect::Note(Note::TookOver {
+        out.push(Effect::Log(LogEvent::TookOver {
             purpose: intent.kind.purpose(),
         }));
-        let (node, provided) = (&self.record, context.knobs.provided);
+        let (node, provided) = (&self.record, context.settings.provided);
         let mut left = node.unfinished;
         left.late_requests |= match intent.kind {
             IntentKind::Provision { .. } => cleanup::is_needed(node, provided),
@@ -29,7 +29,7 @@ impl NodeCore {
         };
         let mut changes = vec![NodeChange::ClaimIntent(intent.id)];
         changes.extend(left.change(node, context.level));
-        self.propose(Some(node.revision), changes, Then::Resume, out);
+        self.propose(Some(node.revision), changes, AfterCommit::Resume, out);
     }
 }
 
@@ -42,7 +42,7 @@ mod tests {
     fn the_page_says_what_the_table_does() {
         let page = include_str!("../../../../docs/explanation/takeover.md");
         for state in ProvisionState::ALL {
-            let answer = match state.at_takeover() {
+            let expected = match state.at_takeover() {
                 Takeover::Keep => "nothing was going on".to_owned(),
                 Takeover::KeepWaiting => "keeps waiting".to_owned(),
                 Takeover::Resume => "resumed".to_owned(),
@@ -57,8 +57,11 @@ mod tests {
             let row = row
                 .unwrap_or_else(|| panic!("docs/explanation/takeover.md has no row for {state}"));
             let last = row.trim_end_matches(" |").rsplit("| ").next();
-            let told = last.unwrap_or_default();
-            assert!(told.starts_with(&answer), "{state}: {told}, not {answer}");
+            let documented = last.unwrap_or_default();
+            assert!(
+                documented.starts_with(&expected),
+                "{state}: {documented}, not {expected}"
+            );
             if state.is_working() {
                 assert_ne!(state.at_takeover(), Takeover::Keep, "{state} has to end");
                 assert!(state.after(Verb::Fail).is_some(), "{state} can fail");

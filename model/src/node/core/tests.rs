@@ -40,9 +40,9 @@ use crate::node::edit::NodeEdit;
 use crate::node::power::{PowerCause, PowerRequest};
 use crate::node::record::Fault;
 use crate::object::{Kind, Object};
-use crate::outbox::Told;
+use crate::outbox::Delivery;
 use crate::port::cluster::ProposeError;
-use crate::port::node::{Caller, NodeAnswer, NodeError, NodeRequest, Reach};
+use crate::port::node::{Caller, NodeError, NodeRequest, NodeResponse, ProbeResult};
 use crate::state::ClusterState;
 use proptest::prelude::*;
 use uuid::Uuid;
@@ -68,12 +68,12 @@ struct World {
     state: ClusterState,
     index: u64,
     core: NodeCore,
-    knobs: Knobs,
+    settings: NodeSettings,
     now: Mono,
     lease_until: Mono,
     wake: Mono,
     /// The result of a power state read.
-    bmc: Result<PowerReading, ReadError>,
+    bmc: Result<PowerReading, CallError>,
     /// The vendor that the BMC reports. `identified` counts the lookups.
     vendor: Option<Box<str>>,
     identified: u32,
@@ -85,37 +85,37 @@ struct World {
     /// is reached.
     obeys: bool,
     pending: Option<(Mono, PowerReading)>,
-    acted: Vec<BmcCommand>,
+    commands: Vec<BmcCommand>,
     reads: u32,
-    answers: Vec<(Asker, Result<NodeAnswer, NodeError>)>,
+    responses: Vec<(CallerId, Result<NodeResponse, NodeError>)>,
     log_down: bool,
     /// The current BMC session. It is replaced when it is ended.
     session: BmcSession,
     /// The BMC sessions that were ended. `end_session_result` is the result of further attempts.
     ended: Vec<BmcSession>,
-    ends: Result<(), ReadError>,
+    end_session_result: Result<(), CallError>,
     /// The results of the next commands; `Ok` when the queue is empty.
-    takes: VecDeque<Result<(), ReadError>>,
+    command_results: VecDeque<Result<(), CallError>>,
     /// If set, the error of reads such as those of boot state, firmware and tasks, and of agent
     /// calls.
-    silence: Option<ReadError>,
+    read_error: Option<CallError>,
     /// Until this time, every call to the BMC fails with this error.
-    away: (Mono, ReadError),
+    outage: (Mono, CallError),
     /// The firmware data that the BMC reports. `findings_later` replaces it at a given time.
     findings: Findings,
-    registry: Answer,
+    registry: CallResponse,
     findings_later: Option<(Mono, Findings)>,
     /// The inventory that the BMC reports.
     inventory: Inventory,
     /// The boot state that the BMC reports.
-    boots: Result<BootState, ReadError>,
-    notes: Vec<Note>,
+    boot_state: Result<BootState, CallError>,
+    log_events: Vec<LogEvent>,
     is_owner: bool,
-    other_holds: bool,
+    is_locked_by_other: bool,
     requests: u32,
     /// If set, reads of the power and boot state get no response, and their tickets are collected
     /// in `unanswered`.
-    takes_its_time: bool,
+    delays_reads: bool,
     unanswered: Vec<Ticket>,
     /// Whether the node has children. `switched` collects the requests to related nodes, and
     /// `relatives` is their result.
@@ -126,27 +126,27 @@ struct World {
     agent: deployment::Agent,
     usual_boot: Option<Duration>,
     /// The result of a probe by either of two other conductors. `probes` counts the probes.
-    peer: Option<Reach>,
+    peer: Option<ProbeResult>,
     probes: u32,
 }
 
-fn declined() -> ReadError {
-    ReadError::Bmc(BmcError::Declined {
+fn declined() -> CallError {
+    CallError::Bmc(BmcError::Declined {
         bmc: "192.0.2.1:623".into(),
         operation: "close session",
         reason: "insufficient privilege level".into(),
     })
 }
 
-fn over() -> ReadError {
-    ReadError::Bmc(BmcError::SessionOver {
+fn session_over() -> CallError {
+    CallError::Bmc(BmcError::SessionOver {
         bmc: "192.0.2.1:623".into(),
         operation: "power off",
     })
 }
 
-fn dead() -> Result<PowerReading, ReadError> {
-    Err(ReadError::Bmc(BmcError::Silent {
+fn dead() -> Result<PowerReading, CallError> {
+    Err(CallError::Bmc(BmcError::Silent {
         bmc: "192.0.2.1:623".into(),
         operation: "power status",
         within: Duration::from_secs(2),
@@ -162,9 +162,9 @@ impl World {
         record.provision_state = ProvisionState::Active;
         record.power_state = Some(PowerState::On);
         edit(&mut record);
-        let knobs = Knobs {
+        let settings = NodeSettings {
             notify: true,
-            ..Knobs::default()
+            ..NodeSettings::default()
         };
         let context = Context {
             level: crate::level::FIRST,
@@ -172,16 +172,16 @@ impl World {
             wall: WallMs(0),
             lease_until: Mono(u64::MAX),
             is_owner: true,
-            other_holds: false,
+            is_locked_by_other: false,
             has_children: false,
             relative_flashes: false,
             turn: None,
             parent: None,
             usual_boot: None,
-            written: &[],
-            knobs: &knobs,
+            objects: &[],
+            settings: &settings,
             host: "one",
-            chance: [7; 6],
+            randomness: [7; 6],
         };
         let core = NodeCore::new(
             Arc::new(record.clone()),
@@ -193,7 +193,7 @@ impl World {
             state: ClusterState::default(),
             index: 0,
             core,
-            knobs,
+            settings,
             now: Mono(0),
             lease_until: Mono(u64::MAX),
             wake: Mono(0),
@@ -205,26 +205,26 @@ impl World {
             hardware: health::Hardware::default(),
             obeys: true,
             pending: None,
-            acted: Vec::new(),
+            commands: Vec::new(),
             reads: 0,
-            answers: Vec::new(),
+            responses: Vec::new(),
             log_down: false,
             session: BmcSession::Ipmi(1),
             ended: Vec::new(),
-            ends: Ok(()),
-            takes: VecDeque::new(),
-            silence: None,
-            away: (Mono(0), ReadError::NoRoom("".into())),
+            end_session_result: Ok(()),
+            command_results: VecDeque::new(),
+            read_error: None,
+            outage: (Mono(0), CallError::QueueFull("".into())),
             findings: Findings::default(),
-            registry: Answer::BiosRegistry(None),
+            registry: CallResponse::BiosRegistry(None),
             findings_later: None,
             inventory: Inventory::default(),
-            boots: Ok(BootState::default()),
-            notes: Vec::new(),
+            boot_state: Ok(BootState::default()),
+            log_events: Vec::new(),
             is_owner: true,
-            other_holds: false,
+            is_locked_by_other: false,
             requests: 0,
-            takes_its_time: false,
+            delays_reads: false,
             unanswered: Vec::new(),
             has_children: false,
             switched: Vec::new(),
@@ -268,7 +268,7 @@ impl World {
             wall: WallMs(self.now.0),
             lease_until: self.lease_until,
             is_owner: self.is_owner,
-            other_holds: self.other_holds,
+            is_locked_by_other: self.is_locked_by_other,
             has_children: self.has_children,
             relative_flashes: crate::node::flash_guard::relative_flashes(
                 &self.state,
@@ -276,19 +276,19 @@ impl World {
             ),
             parent: crate::node::relatives::Parent::of(&self.state, self.record()),
             usual_boot: self.usual_boot,
-            turn: self.state.turn_of(self.record()),
-            written: Vec::leak(self.written()),
-            knobs: Box::leak(Box::new(self.knobs.clone())),
+            turn: self.state.queue_status(self.record()),
+            objects: Vec::leak(self.objects()),
+            settings: Box::leak(Box::new(self.settings.clone())),
             host: "one",
-            chance: [self.index; 6],
+            randomness: [self.index; 6],
         }
     }
 
-    fn written(&self) -> Vec<Arc<Object>> {
+    fn objects(&self) -> Vec<Arc<Object>> {
         let objects = self.state.objects();
         let node = self.core.record();
         if let (ProvisionState::Cleaning, Some(runbooks)) =
-            (node.provision_state, &self.knobs.cleaning_runbooks)
+            (node.provision_state, &self.settings.cleaning_runbooks)
         {
             return runbooks.find(objects, node).into_iter().collect();
         }
@@ -325,23 +325,23 @@ impl World {
             expect: None,
             edits,
         }));
-        self.tell_record();
+        self.deliver_record();
     }
 
     /// Breaks the lock as an administrator would, if there is one.
     fn break_lock(&mut self) {
         if let Some(command) = early_end::break_lock(&self.state, self.record(), "it hung") {
             self.commit(Command::LockBreak(command));
-            self.tell_record();
+            self.deliver_record();
         }
     }
 
     /// Delivers the response to an earlier power state read.
-    fn read_is(&mut self, ticket: Ticket, result: Result<PowerReading, ReadError>) {
+    fn respond_to_read(&mut self, ticket: Ticket, result: Result<PowerReading, CallError>) {
         let session = Some(self.session.clone());
-        self.step(Input::Answer {
+        self.step(Input::Response {
             ticket,
-            result: result.map(|power| Answer::Power(PowerRead::new(power, session))),
+            result: result.map(|power| CallResponse::Power(PowerRead::new(power, session))),
             rtt: Duration::ZERO,
         });
     }
@@ -355,7 +355,7 @@ impl World {
             expect: None,
             changes,
         }));
-        self.tell_record();
+        self.deliver_record();
     }
 
     fn error(&self) -> Option<&str> {
@@ -365,28 +365,32 @@ impl World {
     /// Returns the severity and the text of each row of the node's history, oldest first.
     fn history(&self) -> Vec<(String, String)> {
         let rows = self.state.objects().of_node(NODE, Kind::History, None);
-        let word = |body: &serde_json::Map<String, serde_json::Value>, key: &str| {
+        let field = |body: &serde_json::Map<String, serde_json::Value>, key: &str| {
             body[key].as_str().expect("a text").to_owned()
         };
         rows.map(|row| row.body.to_map())
-            .map(|body| (word(&body, "severity"), word(&body, "event")))
+            .map(|body| (field(&body, "severity"), field(&body, "event")))
             .collect()
     }
 
-    fn tell_record(&mut self) {
+    fn deliver_record(&mut self) {
         let record = self.state.node(NODE).expect("the node exists").clone();
         self.step(Input::Record(record));
     }
 
-    fn request(&mut self, asker: Asker, request: NodeRequest) {
+    fn request(&mut self, caller: CallerId, request: NodeRequest) {
         self.requests += 1;
         let id = RequestId(format!("req-{}", self.requests).into());
-        self.step(Input::Request { asker, id, request });
+        self.step(Input::Request {
+            caller,
+            id,
+            request,
+        });
     }
 
-    fn power(&mut self, asker: Asker, request: PowerRequest) {
+    fn power(&mut self, caller: CallerId, request: PowerRequest) {
         self.request(
-            asker,
+            caller,
             NodeRequest::Power {
                 request,
                 timeout_s: None,
@@ -396,25 +400,29 @@ impl World {
     }
 
     /// Returns the response to a read other than of the power state, or to an agent call.
-    fn tells(&mut self, call: &Call) -> Result<Answer, ReadError> {
-        if let Some(error) = &self.silence {
+    fn query_response(&mut self, call: &Call) -> Result<CallResponse, CallError> {
+        if let Some(error) = &self.read_error {
             return Err(error.clone());
         }
         if let Some((_, findings)) = self.findings_later.take_if(|(at, _)| *at <= self.now) {
             self.findings = findings;
         }
         match call {
-            Call::ReadBoot => self.boots.clone().map(Answer::Boot),
-            Call::ReadFirmware => Ok(Answer::Firmware(self.findings.clone())),
+            Call::ReadBoot => self.boot_state.clone().map(CallResponse::Boot),
+            Call::ReadFirmware => Ok(CallResponse::Firmware(self.findings.clone())),
             Call::ReadBiosRegistry => Ok(self.registry.clone()),
-            Call::ReadInventory => Ok(Answer::Inventory(Box::new(self.inventory.clone()))),
-            Call::Agent(call) => self.agent.answer(self.now, call),
+            Call::ReadInventory => Ok(CallResponse::Inventory(Box::new(self.inventory.clone()))),
+            Call::Agent(call) => self.agent.respond(self.now, call),
             other => panic!("nobody asks {other:?} here"),
         }
     }
 
     /// Simulates a command at the BMC, and asserts that the core was allowed to send it.
-    fn sent(&mut self, command: BmcCommand, session: &BmcSession) -> Result<Answer, ReadError> {
+    fn sent(
+        &mut self,
+        command: BmcCommand,
+        session: &BmcSession,
+    ) -> Result<CallResponse, CallError> {
         let intent = self.record().intent.as_ref();
         let intent = intent.expect("a write needs an open intent");
         let epoch = self.core.record().epoch;
@@ -424,7 +432,7 @@ impl World {
         assert_eq!((&write.command, &write.session), (&command, session));
         let unfenced = &self.record().unfenced;
         assert_eq!(*unfenced, None, "a former holder is not fenced");
-        let result = self.takes.pop_front().unwrap_or(Ok(()));
+        let result = self.command_results.pop_front().unwrap_or(Ok(()));
         if self.obeys
             && result.is_ok()
             && let BmcCommand::Power(action) = &command
@@ -435,26 +443,26 @@ impl World {
             };
             self.pending = Some((self.now + Duration::from_millis(300), to));
         }
-        self.acted.push(command);
-        result.map(|()| Answer::Done)
+        self.commands.push(command);
+        result.map(|()| CallResponse::Done)
     }
 
-    fn end_session(&mut self, session: BmcSession) -> Result<Answer, ReadError> {
+    fn end_session(&mut self, session: BmcSession) -> Result<CallResponse, CallError> {
         assert_eq!(self.record().epoch, self.core.record().epoch);
         assert!(self.now < self.lease_until, "an end without a lease");
-        self.ends.clone()?;
+        self.end_session_result.clone()?;
         if session == self.session {
             let next = u32::try_from(self.ended.len()).expect("few") + 100;
             self.session = BmcSession::Ipmi(next);
         }
         self.ended.push(session);
-        Ok(Answer::Done)
+        Ok(CallResponse::Done)
     }
 
     /// Returns the simulated response to any call.
-    fn answer_to(&mut self, call: Call) -> Result<Answer, ReadError> {
-        if self.now < self.away.0 && !matches!(call, Call::Agent(_)) {
-            return Err(self.away.1.clone());
+    fn respond_to(&mut self, call: Call) -> Result<CallResponse, CallError> {
+        if self.now < self.outage.0 && !matches!(call, Call::Agent(_)) {
+            return Err(self.outage.1.clone());
         }
         match call {
             Call::ReadPower | Call::LogIn => {
@@ -462,7 +470,7 @@ impl World {
                 let session = Some(self.session.clone());
                 let health = self.hardware.health;
                 self.machine().map(|power| {
-                    Answer::Power(PowerRead {
+                    CallResponse::Power(PowerRead {
                         power,
                         session,
                         health,
@@ -470,36 +478,36 @@ impl World {
                 })
             }
             Call::ReadLog(_) => Ok(self.hardware.log()),
-            Call::ReadSensors(source) => self.hardware.answer(&source),
+            Call::ReadSensors(source) => self.hardware.respond(&source),
             Call::Identify => {
                 self.identified += 1;
-                Ok(Answer::Identity(BmcIdentity {
+                Ok(CallResponse::Identity(BmcIdentity {
                     vendor: self.vendor.clone(),
                     ..BmcIdentity::default()
                 }))
             }
-            Call::ReadTask(_) if self.silence.is_none() => {
-                Ok(Answer::Task(self.task.clone().expect("a task")))
+            Call::ReadTask(_) if self.read_error.is_none() => {
+                Ok(CallResponse::Task(self.task.clone().expect("a task")))
             }
-            Call::ReadStorage => Ok(Answer::Storage(self.storage.clone())),
+            Call::ReadStorage => Ok(CallResponse::Storage(self.storage.clone())),
             Call::Send {
                 command: command @ BmcCommand::Job(_),
                 session,
             } => {
                 self.sent(command, &session)?;
                 let task = self.task.as_ref().map(|_| "/task".into());
-                Ok(Answer::Receipt(Receipt {
+                Ok(CallResponse::Receipt(Receipt {
                     task,
                     at_restart: false,
                 }))
             }
             Call::Send { command, session } => self.sent(command, &session),
             Call::EndSession(session) => self.end_session(session),
-            other => self.tells(&other),
+            other => self.query_response(&other),
         }
     }
 
-    fn machine(&mut self) -> Result<PowerReading, ReadError> {
+    fn machine(&mut self) -> Result<PowerReading, CallError> {
         if let Some((at, state)) = self.pending
             && at <= self.now
         {
@@ -518,13 +526,13 @@ impl World {
                         ticket,
                         call: call @ (Call::ReadPower | Call::ReadBoot),
                         ..
-                    } if self.takes_its_time => {
+                    } if self.delays_reads => {
                         self.reads += u32::from(call == Call::ReadPower);
                         self.unanswered.push(ticket);
                     }
                     Effect::Call { ticket, call, .. } => {
-                        let result = self.answer_to(call);
-                        inputs.push_back(Input::Answer {
+                        let result = self.respond_to(call);
+                        inputs.push_back(Input::Response {
                             ticket,
                             result,
                             rtt: Duration::ZERO,
@@ -536,7 +544,7 @@ impl World {
                         request,
                         ..
                     } => {
-                        assert_eq!(self.acted, Vec::new(), "relatives come first");
+                        assert_eq!(self.commands, Vec::new(), "relatives come first");
                         self.switched.push((id, request));
                         if let Some(result) = self.relatives.clone() {
                             inputs.push_back(Input::Relatives { ticket, result });
@@ -567,9 +575,9 @@ impl World {
                         };
                         inputs.push_back(Input::Proposed { ticket, result });
                     }
-                    Effect::Answer { asker, answer } => self.answers.push((asker, answer)),
+                    Effect::Respond { caller, response } => self.responses.push((caller, response)),
                     Effect::WakeAt(at) => self.wake = at,
-                    Effect::Note(note) => self.notes.push(note),
+                    Effect::Log(event) => self.log_events.push(event),
                     Effect::ForgetBmc => {}
                     Effect::Probe { ticket, .. } => {
                         self.probes += 1;
@@ -580,7 +588,7 @@ impl World {
                         });
                         inputs.push_back(Input::Probed { ticket, probed });
                     }
-                    Effect::Sensed { counts, .. } => self.hardware.counts += counts,
+                    Effect::SensorsRead { counts, .. } => self.hardware.counts += counts,
                 }
             }
         }
@@ -629,16 +637,16 @@ fn a_quiet_node_is_read_once_an_interval_and_writes_nothing() {
 fn the_next_read_is_never_further_off_than_an_interval_however_much_work_ends() {
     let mut world = World::new(|_| {});
     for n in 0..30 {
-        let wish = if n % 2 == 0 {
+        let request = if n % 2 == 0 {
             PowerRequest::Off
         } else {
             PowerRequest::On
         };
-        world.power(n, wish);
+        world.power(n, request);
         world.advance(Duration::from_secs(20));
         assert_eq!(world.record().intent, None);
         let due = world.core.due.since(world.now);
-        assert!(due <= world.knobs.sync_interval.unwrap(), "{due:?}");
+        assert!(due <= world.settings.sync_interval.unwrap(), "{due:?}");
     }
 }
 
@@ -648,7 +656,7 @@ fn a_machine_switched_off_behind_our_back_is_forced_on_after_two_agreeing_reads(
     world.state.raise_level(2);
     world.bmc = Ok(PowerReading::Off);
     world.interval();
-    assert_eq!(world.acted, vec![ON]);
+    assert_eq!(world.commands, vec![ON]);
     assert_eq!(world.record().power_state, Some(PowerState::On));
     assert_eq!(world.record().intent, None);
     let history = world.history();
@@ -657,7 +665,7 @@ fn a_machine_switched_off_behind_our_back_is_forced_on_after_two_agreeing_reads(
     assert!(event.contains("power sync sent \"power on\""), "{event}");
     world.interval();
     assert_eq!(world.failures(), 0);
-    assert_eq!(world.acted.len(), 1);
+    assert_eq!(world.commands.len(), 1);
 }
 
 #[test]
@@ -667,7 +675,7 @@ fn one_odd_read_forces_nothing() {
     world.pending = Some((Mono(1200), PowerReading::On));
     world.advance(Duration::from_secs(60));
     assert!(world.reads >= 2);
-    assert_eq!(world.acted, Vec::new());
+    assert_eq!(world.commands, Vec::new());
     assert_eq!(world.record().power_state, Some(PowerState::On));
 }
 
@@ -679,10 +687,10 @@ fn without_force_or_with_disable_power_off_the_state_is_recorded_and_compute_is_
             node.disable_power_off = disable;
             node.instance_uuid = Some(instance);
         });
-        world.knobs.force = disable;
+        world.settings.force = disable;
         world.bmc = Ok(PowerReading::Off);
         world.interval();
-        assert_eq!(world.acted, Vec::new());
+        assert_eq!(world.commands, Vec::new());
         assert_eq!(world.record().power_state, Some(PowerState::Off));
         let event = world
             .state
@@ -754,12 +762,12 @@ fn a_power_request_is_in_the_log_before_the_command_and_closed_with_its_result()
         node.instance_uuid = Some(Uuid::from_u128(5));
     });
     world.power(1, PowerRequest::Off);
-    assert_eq!(world.answers, vec![(1, Ok(NodeAnswer::Accepted))]);
+    assert_eq!(world.responses, vec![(1, Ok(NodeResponse::Accepted))]);
     assert_eq!(world.record().target_power_state, Some(PowerState::Off));
     assert_eq!(world.record().last_error, None);
     assert!(world.record().is_locked());
     world.advance(Duration::from_secs(1));
-    assert_eq!(world.acted, vec![OFF]);
+    assert_eq!(world.commands, vec![OFF]);
     let record = world.record();
     assert_eq!(record.power_state, Some(PowerState::Off));
     assert_eq!(
@@ -769,7 +777,7 @@ fn a_power_request_is_in_the_log_before_the_command_and_closed_with_its_result()
     assert_eq!(world.state.outbox_len(), 1);
     world.interval();
     assert_eq!(
-        world.acted.len(),
+        world.commands.len(),
         1,
         "power sync leaves the new state alone"
     );
@@ -780,7 +788,7 @@ fn a_machine_already_there_is_left_alone() {
     let mut world = World::new(|_| {});
     world.power(1, PowerRequest::On);
     world.advance(Duration::from_secs(5));
-    assert_eq!(world.acted, Vec::new());
+    assert_eq!(world.commands, Vec::new());
     assert!(!world.record().is_locked());
 }
 
@@ -824,16 +832,16 @@ fn a_machine_that_follows_a_request_after_its_end_is_not_switched_back() {
         world.advance(Duration::from_secs(1200));
         assert!(!world.record().is_locked());
         assert_eq!(world.record().power_state, Some(PowerState::On));
-        world.acted.clear();
+        world.commands.clear();
         world.bmc = Ok(PowerReading::Off);
         world.advance(Duration::from_secs(200));
         assert_eq!(world.record().power_state, Some(PowerState::Off));
-        assert_eq!(world.acted, Vec::new(), "nobody asked for that");
+        assert_eq!(world.commands, Vec::new(), "nobody asked for that");
         // From here on, power sync enforces the recorded state again.
         world.obeys = true;
         world.bmc = Ok(PowerReading::On);
         world.advance(Duration::from_secs(200));
-        assert_eq!(world.acted, [OFF]);
+        assert_eq!(world.commands, [OFF]);
     }
 }
 
@@ -847,10 +855,10 @@ fn after_a_request_that_worked_the_recorded_state_is_kept_again() {
     world.obeys = true;
     world.power(2, PowerRequest::On);
     world.advance(Duration::from_secs(120));
-    world.acted.clear();
+    world.commands.clear();
     world.bmc = Ok(PowerReading::Off);
     world.advance(Duration::from_secs(200));
-    assert_eq!(world.acted, [ON]);
+    assert_eq!(world.commands, [ON]);
 }
 
 #[test]
@@ -858,15 +866,15 @@ fn a_reboot_is_off_and_on_and_with_disable_power_off_a_reset() {
     let mut world = World::new(|_| {});
     world.power(1, PowerRequest::Reboot);
     world.advance(Duration::from_secs(5));
-    assert_eq!(world.acted, vec![OFF, ON]);
+    assert_eq!(world.commands, vec![OFF, ON]);
     assert!(!world.record().is_locked());
 
     let mut world = World::new(|node| node.disable_power_off = true);
     world.power(1, PowerRequest::Reboot);
     world.advance(Duration::from_secs(20));
-    assert_eq!(world.acted, vec![RESET]);
+    assert_eq!(world.commands, vec![RESET]);
     world.power(2, PowerRequest::Off);
-    let refused = world.answers.last().expect("answered").clone();
+    let refused = world.responses.last().expect("answered").clone();
     assert!(matches!(refused, (2, Err(NodeError::Refused(refused))) if refused.status == 409));
 }
 
@@ -876,8 +884,8 @@ fn a_second_request_waits_for_the_lock_and_one_that_waits_too_long_gets_409() {
     world.power(1, PowerRequest::Off);
     world.power(2, PowerRequest::On);
     world.advance(Duration::from_secs(3));
-    assert_eq!(world.answers.len(), 2);
-    assert_eq!(world.acted, vec![OFF, ON]);
+    assert_eq!(world.responses.len(), 2);
+    assert_eq!(world.commands, vec![OFF, ON]);
 
     world.obeys = false;
     world.power(3, PowerRequest::Off);
@@ -886,10 +894,10 @@ fn a_second_request_waits_for_the_lock_and_one_that_waits_too_long_gets_409() {
     let text = format!(
         "Node {NODE} is locked by host one, please retry after the current operation is completed."
     );
-    let (asker, answer) = world.answers.last().expect("answered").clone();
-    assert_eq!(asker, 4);
+    let (caller, response) = world.responses.last().expect("answered").clone();
+    assert_eq!(caller, 4);
     assert_eq!(
-        answer,
+        response,
         Err(NodeError::Refused(crate::node::edit::Refused::new(
             409, text
         )))
@@ -899,15 +907,15 @@ fn a_second_request_waits_for_the_lock_and_one_that_waits_too_long_gets_409() {
 #[test]
 fn fifty_clients_at_one_machine_all_get_their_turn() {
     let mut world = World::new(|_| {});
-    world.knobs.lock_wait = Duration::from_secs(30);
-    for asker in 1..=50 {
-        let request = [PowerRequest::On, PowerRequest::Off][usize::from(asker % 2 == 1)];
-        world.power(asker, request);
+    world.settings.lock_wait = Duration::from_secs(30);
+    for caller in 1..=50 {
+        let request = [PowerRequest::On, PowerRequest::Off][usize::from(caller % 2 == 1)];
+        world.power(caller, request);
     }
     world.advance(Duration::from_secs(30));
-    let refused = world.answers.iter().filter(|(_, answer)| answer.is_err());
-    assert_eq!((world.answers.len(), refused.count()), (50, 0));
-    assert_eq!(world.acted.len(), 50);
+    let refused = world.responses.iter().filter(|(_, answer)| answer.is_err());
+    assert_eq!((world.responses.len(), refused.count()), (50, 0));
+    assert_eq!(world.commands.len(), 50);
 }
 
 #[test]
@@ -916,10 +924,10 @@ fn without_a_lease_no_command_leaves_and_reads_go_on() {
     world.lease_until = Mono(0);
     world.power(1, PowerRequest::Off);
     world.advance(Duration::from_secs(20));
-    assert_eq!(world.acted, Vec::new());
+    assert_eq!(world.commands, Vec::new());
     world.lease_until = Mono(u64::MAX);
     world.advance(Duration::from_secs(5));
-    assert_eq!(world.acted, vec![OFF]);
+    assert_eq!(world.commands, vec![OFF]);
 }
 
 #[test]
@@ -927,15 +935,15 @@ fn a_new_owner_resumes_what_is_idempotent() {
     let mut world = World::new(|_| {});
     world.obeys = false;
     world.power(1, PowerRequest::Off);
-    let tenure = world.record().epoch;
+    let epoch = world.record().epoch;
     world.rebuild();
     world.obeys = true;
     world.advance(Duration::from_secs(2));
-    assert_eq!(world.acted, vec![OFF, OFF]);
+    assert_eq!(world.commands, vec![OFF, OFF]);
     assert_eq!(world.record().power_state, Some(PowerState::Off));
     assert!(!world.record().is_locked());
     assert!(
-        world.record().epoch > tenure,
+        world.record().epoch > epoch,
         "what a former actor has queued is void, even of this very conductor"
     );
 }
@@ -962,7 +970,7 @@ fn the_outcome_of_work_waits_for_the_log_and_is_not_lost() {
     world.advance(Duration::from_secs(2));
     assert_eq!(world.record().power_state, Some(PowerState::Off));
     assert!(!world.record().is_locked());
-    assert_eq!(world.acted, vec![OFF]);
+    assert_eq!(world.commands, vec![OFF]);
 }
 
 #[test]
@@ -971,11 +979,11 @@ fn a_request_without_a_log_is_refused_as_retryable_and_does_nothing() {
     world.log_down = true;
     world.power(1, PowerRequest::Off);
     assert!(matches!(
-        world.answers.last(),
+        world.responses.last(),
         Some((1, Err(NodeError::Unavailable { .. })))
     ));
     world.advance(Duration::from_secs(5));
-    assert_eq!(world.acted, Vec::new());
+    assert_eq!(world.commands, Vec::new());
 }
 
 #[test]
@@ -1047,13 +1055,13 @@ fn undeploy_switches_off_and_forgets_the_instance() {
     // Without a BMC address, the instance would be removed while the machine keeps running.
     world.request(1, delete.clone());
     assert!(
-        matches!(&world.answers[..], [(1, Err(NodeError::Refused(refused)))] if refused.text.contains("ipmi_address"))
+        matches!(&world.responses[..], [(1, Err(NodeError::Refused(refused)))] if refused.text.contains("ipmi_address"))
     );
     let info = serde_json::json!({"ipmi_address": "192.0.2.1"});
     world.edit(NodeEdit::DriverInfo(deployment::object(info)));
     world.request(2, delete);
     world.advance(Duration::from_secs(2));
-    assert_eq!(world.acted, vec![OFF]);
+    assert_eq!(world.commands, vec![OFF]);
     assert_eq!(world.record().provision_state, ProvisionState::Available);
     assert_eq!(world.record().instance_uuid, None);
 }
@@ -1069,8 +1077,8 @@ enum Event {
     Crash,
     Break,
     Session(u32),
-    Ends(u8),
-    Takes(u8),
+    EndSessionResult(u8),
+    CommandResult(u8),
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -1084,17 +1092,17 @@ fn event() -> impl Strategy<Value = Event> {
         Just(Event::Crash),
         Just(Event::Break),
         (1u32..5).prop_map(Event::Session),
-        (0u8..4).prop_map(Event::Ends),
-        (0u8..4).prop_map(Event::Takes),
+        (0u8..4).prop_map(Event::EndSessionResult),
+        (0u8..4).prop_map(Event::CommandResult),
     ]
 }
 
 /// Checks that every command has an open intent, a lease and the current epoch (asserted in
 /// `World::sent`), and that once the faults end the node becomes stable: unlocked, without a target
 /// state, and recently confirmed.
-fn comes_to_rest(events: Vec<Event>) {
+fn assert_stabilizes(events: Vec<Event>) {
     let mut world = World::new(|_| {});
-    for (asker, event) in events.into_iter().enumerate() {
+    for (caller, event) in events.into_iter().enumerate() {
         match event {
             Event::Advance(millis) => world.advance(Duration::from_millis(millis)),
             Event::Bmc(kind) => {
@@ -1103,13 +1111,13 @@ fn comes_to_rest(events: Vec<Event>) {
                     0 => dead(),
                     1 => Ok(PowerReading::Off),
                     2 => Ok(PowerReading::PoweringOn),
-                    3 => Err(ReadError::NoRoom("full".into())),
+                    3 => Err(CallError::QueueFull("full".into())),
                     _ => Ok(PowerReading::On),
                 };
             }
             Event::Power(kind) => {
                 let request = PowerRequest::ALL[usize::from(kind)];
-                world.power(asker as Asker, request);
+                world.power(caller as CallerId, request);
             }
             Event::Maintenance(on) => world.edit(NodeEdit::Maintenance { on, reason: None }),
             Event::Log(up) => world.log_down = !up,
@@ -1117,17 +1125,17 @@ fn comes_to_rest(events: Vec<Event>) {
             Event::Crash => world.rebuild(),
             Event::Break => world.break_lock(),
             Event::Session(id) => world.session = BmcSession::Ipmi(id),
-            Event::Ends(kind) => {
-                world.ends = match kind {
+            Event::EndSessionResult(kind) => {
+                world.end_session_result = match kind {
                     0 => Err(declined()),
-                    1 => Err(ReadError::NoRoom("full".into())),
+                    1 => Err(CallError::QueueFull("full".into())),
                     2 => dead().map(drop),
                     _ => Ok(()),
                 }
             }
-            Event::Takes(kind) => world.takes.push_back(match kind {
+            Event::CommandResult(kind) => world.command_results.push_back(match kind {
                 0 => Err(declined()),
-                1 => Err(over()),
+                1 => Err(session_over()),
                 2 => dead().map(drop),
                 _ => Ok(()),
             }),
@@ -1155,15 +1163,15 @@ fn comes_to_rest(events: Vec<Event>) {
 
 proptest! {
     #[test]
-    fn after_any_history_the_node_comes_to_rest(events in prop::collection::vec(event(), 1..60)) {
-        comes_to_rest(events);
+    fn after_any_history_the_node_stabilizes(events in prop::collection::vec(event(), 1..60)) {
+        assert_stabilizes(events);
     }
 }
 
 #[test]
-fn a_request_without_lease_and_log_comes_to_rest() {
+fn the_node_stabilizes_after_a_request_without_lease_and_log() {
     use Event::{Advance, Lease, Log, Power};
-    comes_to_rest(vec![
+    assert_stabilizes(vec![
         Lease(false),
         Power(1),
         Advance(7122),
@@ -1172,19 +1180,18 @@ fn a_request_without_lease_and_log_comes_to_rest() {
     ]);
 }
 
-// --- Compute
-// events -------------------------------------------------------------------------------
+// --- Compute events ------------------------------------------------------------------------------
 
 const INSTANCE: Uuid = Uuid::from_u128(9);
 
 impl World {
     /// Takes the pending power event from the outbox, and marks it as delivered.
-    fn told(&mut self) -> Option<(PowerState, PowerCause)> {
+    fn take_power_event(&mut self) -> Option<(PowerState, PowerCause)> {
         let event = self.state.outbox_of(INSTANCE)?.clone();
         self.commit(Command::EventsDone(vec![EventDone {
             instance: INSTANCE,
             seq: event.seq,
-            outcome: EventOutcome::Told(Told::Accepted),
+            outcome: EventOutcome::Told(Delivery::Accepted),
             in_doubt: false,
         }]));
         Some((event.state, event.cause))
@@ -1194,7 +1201,7 @@ impl World {
 /// Each path that changes the recorded power state of a node with an instance causes exactly one
 /// power event.
 #[test]
-fn no_path_that_changes_the_power_state_is_silent_and_none_speaks_twice() {
+fn each_change_of_the_power_state_causes_exactly_one_event() {
     type Path = fn(&mut World);
     let (on, off) = (PowerState::On, PowerState::Off);
     let user: Path = |world| {
@@ -1216,10 +1223,10 @@ fn no_path_that_changes_the_power_state_is_silent_and_none_speaks_twice() {
         world.bmc = Ok(PowerReading::Off);
         world.power(1, PowerRequest::Off);
         world.advance(Duration::from_secs(5));
-        assert_eq!(world.acted, Vec::new());
+        assert_eq!(world.commands, Vec::new());
     };
     let sync_record: Path = |world| {
-        world.knobs.force = false;
+        world.settings.force = false;
         world.bmc = Ok(PowerReading::Off);
         world.interval();
     };
@@ -1229,7 +1236,11 @@ fn no_path_that_changes_the_power_state_is_silent_and_none_speaks_twice() {
             world.interval();
         }
         assert_eq!(world.record().fault, Some(Fault::Power));
-        assert_eq!(world.told(), None, "an unknown state is not told");
+        assert_eq!(
+            world.take_power_event(),
+            None,
+            "an unknown state is not told"
+        );
         world.bmc = Ok(PowerReading::Off);
         world.advance(Duration::from_secs(301));
     };
@@ -1253,25 +1264,25 @@ fn no_path_that_changes_the_power_state_is_silent_and_none_speaks_twice() {
         assert_eq!(world.record().power_state, Some(on));
         path(&mut world);
         assert_eq!(world.record().power_state, Some(off), "{name}");
-        assert_eq!(world.told(), Some((off, cause)), "{name}");
+        assert_eq!(world.take_power_event(), Some((off, cause)), "{name}");
         world.interval();
         world.interval();
-        assert_eq!(world.told(), None, "{name} spoke twice");
+        assert_eq!(world.take_power_event(), None, "{name} spoke twice");
     }
 }
 
 #[test]
-fn forcing_back_what_compute_believes_is_no_news() {
+fn restoring_the_recorded_state_causes_no_event() {
     let mut world = World::new(|node| node.instance_uuid = Some(INSTANCE));
     world.bmc = Ok(PowerReading::Off);
     world.interval();
     world.advance(Duration::from_secs(30));
-    assert_eq!(world.acted, vec![ON]);
-    assert_eq!(world.told(), None);
+    assert_eq!(world.commands, vec![ON]);
+    assert_eq!(world.take_power_event(), None);
 }
 
 #[test]
-fn an_adopted_nodes_state_and_a_first_read_are_told() {
+fn verification_and_adoption_cause_power_events() {
     let request = |world: &mut World, verb| {
         let arguments = crate::json::Json::EMPTY;
         world.request(1, NodeRequest::Provision { verb, arguments });
@@ -1285,8 +1296,14 @@ fn an_adopted_nodes_state_and_a_first_read_are_told() {
     });
     request(&mut world, Verb::Manage);
     assert_eq!(world.record().provision_state, ProvisionState::Manageable);
-    assert_eq!(world.told(), Some((PowerState::On, PowerCause::Verify)));
+    assert_eq!(
+        world.take_power_event(),
+        Some((PowerState::On, PowerCause::Verify))
+    );
     request(&mut world, Verb::Adopt);
     assert_eq!(world.record().provision_state, ProvisionState::Active);
-    assert_eq!(world.told(), Some((PowerState::On, PowerCause::Adoption)));
+    assert_eq!(
+        world.take_power_event(),
+        Some((PowerState::On, PowerCause::Adoption))
+    );
 }

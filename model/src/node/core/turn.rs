@@ -1,18 +1,18 @@
 //! Queues a start, waits for its turn in the rack, and begins it; see [`crate::node::queued`].
 
-use super::{Context, Effect, NodeCore, Note, Then};
+use super::{AfterCommit, Context, Effect, LogEvent, NodeCore};
 use crate::command::NodeChange;
 use crate::corrections;
 use crate::env::Mono;
 use crate::hardware::PowerDriver;
 use crate::node::power::{Caller, PowerState};
-use crate::node::queued::{Queued, Turn};
+use crate::node::queued::{QueueStatus, Queued};
 use crate::node::work;
 use crate::port::node::NodeRequest;
 
 /// How often per start interval the second node in a queue checks whether it has become first. This
 /// polling slows the queue by 5 % on average.
-const LOOKS_PER_INTERVAL: u32 = 10;
+const CHECKS_PER_INTERVAL: u32 = 10;
 
 impl NodeCore {
     /// Returns the queue entry if the request has to wait for its turn in the rack.
@@ -24,7 +24,7 @@ impl NodeCore {
                 request,
                 timeout_s,
                 caller,
-            } if context.knobs.safeguards.paces_requests => (request, timeout_s, caller),
+            } if context.settings.safeguards.paces_requests => (request, timeout_s, caller),
             _ => return None,
         };
         let is_paced = context.level >= corrections::LEVEL
@@ -44,20 +44,20 @@ impl NodeCore {
     }
 
     /// Tracks since when the node is first in its queue.
-    pub(super) fn note_turn(&mut self, context: Context<'_>) {
+    pub(super) fn track_queue_position(&mut self, context: Context<'_>) {
         let since = self.first_since.unwrap_or(context.now);
-        self.first_since = (context.turn == Some(Turn::Behind(0))).then_some(since);
+        self.first_since = (context.turn == Some(QueueStatus::Behind(0))).then_some(since);
     }
 
     /// Returns when the queued change may begin, or when to check its position again.
     pub(super) fn turn_due(&self, context: Context<'_>) -> Option<Mono> {
         let queued = self.record.queued.as_ref()?;
-        let interval = context.knobs.safeguards.start_interval;
+        let interval = context.settings.safeguards.start_interval;
         Some(match context.turn? {
-            Turn::Behind(0) if queued.rack.is_some() => self.first_since? + interval,
-            Turn::Behind(0) | Turn::Held => context.now,
-            Turn::Behind(1) => context.now + interval / LOOKS_PER_INTERVAL,
-            Turn::Behind(ahead) => context.now + interval * (ahead - 1),
+            QueueStatus::Behind(0) if queued.rack.is_some() => self.first_since? + interval,
+            QueueStatus::Behind(0) | QueueStatus::Held => context.now,
+            QueueStatus::Behind(1) => context.now + interval / CHECKS_PER_INTERVAL,
+            QueueStatus::Behind(ahead) => context.now + interval * (ahead - 1),
         })
     }
 
@@ -72,10 +72,10 @@ impl NodeCore {
         }
         let (expect, expected) = (Some(self.record.revision), queued.request.target());
         let is_correction = queued.caller.is_none();
-        let has_fault = is_correction && self.fault_against(context, expected).is_some();
-        if context.turn == Some(Turn::Held) || has_fault {
+        let has_fault = is_correction && self.blocking_fault(context, expected).is_some();
+        if context.turn == Some(QueueStatus::Held) || has_fault {
             let change = self.correction(context, expected, None);
-            self.propose(expect, vec![change], Then::Rest, out);
+            self.propose(expect, vec![change], AfterCommit::Idle, out);
             return true;
         }
         let waits_for_parent = context.parent.is_some_and(|parent| parent.is_starting);
@@ -83,7 +83,7 @@ impl NodeCore {
             // Power sync does not start a child until its parent is on.
             let requeue = vec![NodeChange::Queue(Some(queued))];
             self.first_since = None;
-            self.propose(expect, requeue, Then::Rest, out);
+            self.propose(expect, requeue, AfterCommit::Idle, out);
             return true;
         }
         if let Some(caller) = queued.caller {
@@ -105,7 +105,7 @@ impl NodeCore {
     pub(super) fn cancel_turn(&mut self, cause: &str, out: &mut Vec<Effect>) {
         let error = self.record.queued.as_ref().map(|one| one.failure(cause));
         let changes = vec![NodeChange::Queue(None), NodeChange::LastError(error)];
-        self.propose(Some(self.record.revision), changes, Then::Rest, out);
+        self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
     }
 
     /// Takes the lock for a power change whose caller does not wait.
@@ -114,15 +114,15 @@ impl NodeCore {
         if is_correction {
             let recorded = change.request.target();
             let actual = recorded.opposite();
-            out.push(Effect::Note(Note::Forcing { actual, recorded }));
+            out.push(Effect::Log(LogEvent::Forcing { actual, recorded }));
         }
         let kind = change.work();
         let purpose = kind.purpose();
-        out.push(Effect::Note(Note::LockWanted { purpose }));
-        self.lock_wanted = context.now;
+        out.push(Effect::Log(LogEvent::LockRequested { purpose }));
+        self.lock_requested_at = context.now;
         let changes = self.open_intent(context, kind, &*work::of_queued(change), None);
-        let then = Then::Start {
-            asker: None,
+        let then = AfterCommit::Start {
+            caller: None,
             is_awaited: !is_correction,
         };
         self.propose(Some(self.record.revision), changes, then, out);

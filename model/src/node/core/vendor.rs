@@ -1,13 +1,13 @@
 //! Looks up the vendor of the BMC or its machine once, after the first confirming read, and stores
 //! it in `properties.vendor` as Ironic does. A value that an operator has set is never overwritten.
 
-use super::{Context, Effect, NodeCore, Phase, Then};
+use super::{AfterCommit, Context, Effect, NodeCore, Phase};
 use crate::command::NodeChange;
 use crate::env::Mono;
 use crate::hardware::PowerDriver;
 use crate::ids::Ticket;
 use crate::json::Json;
-use crate::machine::{Answer, Call};
+use crate::machine::{Call, CallResponse};
 use crate::node::edit::NodeEdit;
 use crate::node::record::NodeRecord;
 use crate::pool::Priority;
@@ -18,34 +18,34 @@ use std::time::Duration;
 const KEY: &str = "vendor";
 /// How long a new owner delays the lookup: right after a takeover, every BMC has more urgent calls
 /// to handle.
-const ASK_FIRST: Duration = Duration::from_secs(30);
+const INITIAL_DELAY: Duration = Duration::from_secs(30);
 /// The delay before a lookup that returned no vendor is retried. A firmware update may have added
 /// the information.
-const ASK_AGAIN: Duration = Duration::from_secs(3600);
+const RETRY_DELAY: Duration = Duration::from_secs(3600);
 
 /// The state of the vendor lookup.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Maker {
+pub(super) enum VendorLookup {
     /// The record has the vendor.
     Known,
     /// The lookup may start at this time.
-    AskAt(Mono),
+    DueAt(Mono),
     /// The lookup was sent with this ticket, at this time.
-    Asked(Ticket, Mono),
+    InFlight(Ticket, Mono),
 }
 
-impl Maker {
+impl VendorLookup {
     /// Returns the initial state for `node`.
     pub(super) fn of(node: &NodeRecord, now: Mono) -> Self {
         if is_named(&node.properties) {
             Self::Known
         } else {
-            Self::AskAt(now + ASK_FIRST)
+            Self::DueAt(now + INITIAL_DELAY)
         }
     }
 
-    pub(super) fn is_asked(self, ticket: Ticket) -> bool {
-        matches!(self, Self::Asked(asked, _) if asked == ticket)
+    pub(super) fn awaits(self, ticket: Ticket) -> bool {
+        matches!(self, Self::InFlight(expected, _) if expected == ticket)
     }
 }
 
@@ -63,38 +63,38 @@ fn is_named(properties: &Json) -> bool {
 impl NodeCore {
     /// Starts the lookup if the record has no vendor. Called when a read matches the record and
     /// nothing else is to be done.
-    pub(super) fn ask_for_maker(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
-        let due = match self.maker {
-            Maker::Known => return,
-            Maker::AskAt(at) => at,
-            Maker::Asked(_, at) => at + ASK_AGAIN,
+    pub(super) fn look_up_vendor(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        let due = match self.vendor_lookup {
+            VendorLookup::Known => return,
+            VendorLookup::DueAt(at) => at,
+            VendorLookup::InFlight(_, at) => at + RETRY_DELAY,
         };
         let has_bmc = PowerDriver::of(&self.record).has_bmc();
         if !has_bmc || context.now < due || !context.is_owner {
             return;
         }
         let ticket = self.contact.call(Call::Identify, Priority::Sync, out);
-        self.maker = Maker::Asked(ticket, context.now);
+        self.vendor_lookup = VendorLookup::InFlight(ticket, context.now);
     }
 
     pub(super) fn on_identified(
         &mut self,
         context: Context<'_>,
-        answer: Option<Answer>,
+        response: Option<CallResponse>,
         out: &mut Vec<Effect>,
     ) {
-        let vendor = match answer {
-            Some(Answer::Identity(identity)) => identity.vendor,
+        let vendor = match response {
+            Some(CallResponse::Identity(identity)) => identity.vendor,
             _ => None,
         };
         let Some(vendor) = vendor.filter(|vendor| !vendor.is_empty()) else {
-            self.maker = Maker::AskAt(context.now + ASK_AGAIN);
+            self.vendor_lookup = VendorLookup::DueAt(context.now + RETRY_DELAY);
             return;
         };
         if !matches!(self.phase, Phase::Idle) || self.record.intent.is_some() || !context.is_owner {
             // Something more important has started meanwhile. Repeat the lookup after the next
             // matching read.
-            self.maker = Maker::AskAt(Mono(0));
+            self.vendor_lookup = VendorLookup::DueAt(Mono(0));
             return;
         }
         let mut properties = self.record.properties.to_map();
@@ -102,6 +102,6 @@ impl NodeCore {
         let changes = vec![NodeChange::Edit(NodeEdit::Properties(Json::from_map(
             &properties,
         )))];
-        self.propose(Some(self.record.revision), changes, Then::Rest, out);
+        self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
     }
 }

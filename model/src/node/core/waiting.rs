@@ -4,7 +4,7 @@
 //! owner. So the wall clock is not involved, and a takeover restarts the timeout. Source of limits
 //! and messages: Ironic `conductor/manager.py:_check_deploy_timeouts` and similar functions.
 
-use super::{Context, Effect, Knobs, NodeCore, Then};
+use super::{AfterCommit, Context, Effect, NodeCore, NodeSettings};
 use crate::env::Mono;
 use crate::node::early_end::{Cause, end_early};
 use crate::node::provision::ProvisionState;
@@ -25,8 +25,8 @@ pub(super) fn is_sign_of_life(old: &NodeRecord, new: &NodeRecord) -> bool {
 }
 
 /// Returns the timeout of the node's state, and the error message for its expiry.
-fn limit(node: &NodeRecord, knobs: &Knobs) -> Option<(Duration, String)> {
-    let waits = &knobs.waits;
+fn limit(node: &NodeRecord, settings: &NodeSettings) -> Option<(Duration, String)> {
+    let waits = &settings.waits;
     let ramdisk = |work: &str, of: &str| {
         format!(
             "Timeout reached while {work} the node. Please check if the ramdisk responsible for the {of} is running on \
@@ -53,7 +53,7 @@ fn limit(node: &NodeRecord, knobs: &Knobs) -> Option<(Duration, String)> {
 }
 
 /// Returns the suffix of the error message that names the running step; empty if there is none.
-fn waits_on(node: &NodeRecord) -> String {
+fn step_suffix(node: &NodeRecord) -> String {
     let step = Flow::of(node.provision_state)
         .and_then(|flow| Progress::of(node, flow).running().map(steps::name));
     step.map_or_else(String::new, |step| format!(" Failed on step {step}."))
@@ -61,25 +61,29 @@ fn waits_on(node: &NodeRecord) -> String {
 
 impl NodeCore {
     /// Returns when the node's waiting state times out, and the error message for that case.
-    pub(super) fn patience_ends(&self, knobs: &Knobs) -> Option<(Mono, String)> {
+    pub(super) fn wait_deadline(&self, settings: &NodeSettings) -> Option<(Mono, String)> {
         if self.record.maintenance {
             return None;
         }
-        let (span, text) = limit(&self.record, knobs)?;
+        let (span, text) = limit(&self.record, settings)?;
         Some((self.waiting_since + span, text))
     }
 
     /// Fails the node if its waiting state has timed out. Returns whether it did.
-    pub(super) fn end_of_patience(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+    pub(super) fn fail_if_timed_out(
+        &mut self,
+        context: Context<'_>,
+        out: &mut Vec<Effect>,
+    ) -> bool {
         let Some((_, text)) = self
-            .patience_ends(context.knobs)
+            .wait_deadline(context.settings)
             .filter(|(at, _)| *at <= context.now)
         else {
             return false;
         };
-        let text = text + &waits_on(&self.record);
+        let text = text + &step_suffix(&self.record);
         let changes = end_early(&self.record, Cause::Timeout, &text, context.environment());
-        self.propose(Some(self.record.revision), changes, Then::Rest, out);
+        self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
         true
     }
 }

@@ -30,7 +30,7 @@ pub(in crate::node) struct Update {
 
 /// Parses the files of a step. An error is the rest of a sentence that begins with the name of the
 /// step.
-pub(in crate::node) fn wanted(step: &Value) -> Result<Vec<Update>, String> {
+pub(in crate::node) fn parse_args(step: &Value) -> Result<Vec<Update>, String> {
     let (key, needed) = if step["interface"] == "firmware" {
         ("settings", "component")
     } else {
@@ -130,7 +130,7 @@ impl Update {
     }
 
     /// Returns the component and its version before the update, if the BMC has reported one.
-    pub(in crate::node) fn former<'a>(
+    pub(in crate::node) fn previous_version<'a>(
         &self,
         before: &'a Versions,
     ) -> Option<(&'a String, &'a String)> {
@@ -149,7 +149,7 @@ impl Update {
 
     /// Checks that the update is installed, by comparing the versions. `is_confirmed` is set if the
     /// BMC's task has succeeded.
-    pub(in crate::node) fn shows(
+    pub(in crate::node) fn check_installed(
         &self,
         before: &Versions,
         now: &Versions,
@@ -157,8 +157,8 @@ impl Update {
     ) -> Result<(), String> {
         let has_changed =
             |(name, old): (&String, &String)| now.get(name).is_some_and(|new| new != old);
-        match self.former(before) {
-            Some(former) if has_changed(former) => Ok(()),
+        match self.previous_version(before) {
+            Some(previous) if has_changed(previous) => Ok(()),
             Some((name, old)) => Err(format!("{name} still has version {old}")),
             None if is_confirmed || self.component.is_none() && before.iter().any(has_changed) => {
                 Ok(())

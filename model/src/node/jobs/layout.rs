@@ -27,7 +27,7 @@ pub(super) const LEVELS: [(&str, &str, usize); 8] = [
 /// A logical disk as users describe it.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-struct Logical {
+struct LogicalDisk {
     raid_level: String,
     size_gb: Value,
     volume_name: Option<Box<str>>,
@@ -43,14 +43,14 @@ struct Logical {
 /// The RAID layout that a step requests.
 pub(in crate::node) struct Layout {
     deletes: bool,
-    disks: Vec<Logical>,
+    disks: Vec<LogicalDisk>,
 }
 
 /// A set of physical disks that holds one or more new volumes.
 struct Group<'a> {
     controller: &'a Controller,
     drives: Vec<&'a Drive>,
-    first: &'a Logical,
+    first: &'a LogicalDisk,
     free_bytes: u64,
 }
 
@@ -85,7 +85,7 @@ pub(in crate::node) fn is_software(node: &NodeRecord, step: &Value) -> bool {
 
 /// Parses the layout that a step requests. An error is the rest of a sentence that begins with the
 /// name of the step.
-pub(in crate::node) fn wanted(node: &NodeRecord, step: &Value) -> Result<Layout, String> {
+pub(in crate::node) fn parse_args(node: &NodeRecord, step: &Value) -> Result<Layout, String> {
     let mut disks = Vec::new();
     if step["step"] == "delete_configuration" {
         return Ok(Layout {
@@ -104,20 +104,21 @@ pub(in crate::node) fn wanted(node: &NodeRecord, step: &Value) -> Result<Layout,
         flag("create_nonroot_volumes", uses_target)?,
     );
     for (given, number) in logical_disks(node, step).iter().zip(1..) {
-        let disk = Logical::deserialize(given).map_err(|error| error.to_string());
-        let disk = disk.and_then(Logical::checked);
-        disks
-            .push(disk.map_err(|why| format!("cannot create logical disk {number}: {why:.300}."))?);
+        let disk = LogicalDisk::deserialize(given).map_err(|error| error.to_string());
+        let disk = disk.and_then(LogicalDisk::checked);
+        disks.push(
+            disk.map_err(|reason| format!("cannot create logical disk {number}: {reason:.300}."))?,
+        );
     }
     disks.retain(|disk| if disk.is_root_volume { root } else { others });
     if !(1..=VOLUMES_MAX).contains(&disks.len()) {
-        let place = if uses_target {
+        let source = if uses_target {
             "target_raid_config"
         } else {
             "args.raid_config"
         };
         return Err(format!(
-            "needs 1 to {VOLUMES_MAX} logical disks in {place} that create_root_volume and create_nonroot_volumes allow."
+            "needs 1 to {VOLUMES_MAX} logical disks in {source} that create_root_volume and create_nonroot_volumes allow."
         ));
     }
     if disks.iter().filter(|disk| disk.is_root_volume).count() > 1 {
@@ -136,7 +137,7 @@ pub(in crate::node) fn wanted(node: &NodeRecord, step: &Value) -> Result<Layout,
     Ok(Layout { deletes, disks })
 }
 
-impl Logical {
+impl LogicalDisk {
     fn checked(self) -> Result<Self, String> {
         let (level, named) = (&self.raid_level, self.physical_disks.len());
         if self.level().is_none() {
@@ -253,7 +254,7 @@ impl Layout {
                 None => controllers
                     .iter()
                     .find_map(|controller| self.choose(disk, controller, &groups))
-                    .ok_or_else(|| self.no_room(disk, controllers, &groups))?,
+                    .ok_or_else(|| self.no_fit_message(disk, controllers, &groups))?,
             };
             let bytes = disk.bytes().filter(|_| disk.raid_type() != Volume::JBOD);
             group.free_bytes -= bytes.unwrap_or(group.free_bytes);
@@ -279,7 +280,7 @@ impl Layout {
     /// Returns the reason why `drive` cannot be used for the logical disk; `None` if it is free.
     fn obstacle<'a>(
         &self,
-        disk: &Logical,
+        disk: &LogicalDisk,
         controller: &Controller,
         drive: &'a Drive,
         groups: &[Group<'_>],
@@ -308,7 +309,7 @@ impl Layout {
     /// Chooses the fewest and smallest free disks of one kind that are sufficient.
     fn choose<'a>(
         &self,
-        disk: &'a Logical,
+        disk: &'a LogicalDisk,
         controller: &'a Controller,
         groups: &[Group<'_>],
     ) -> Option<Group<'a>> {
@@ -339,7 +340,12 @@ impl Layout {
         })
     }
 
-    fn no_room(&self, disk: &Logical, controllers: &[Controller], groups: &[Group<'_>]) -> String {
+    fn no_fit_message(
+        &self,
+        disk: &LogicalDisk,
+        controllers: &[Controller],
+        groups: &[Group<'_>],
+    ) -> String {
         let describe = |controller: &Controller| {
             let drives = controller.drives.iter().map(|drive| {
                 let state = self

@@ -36,9 +36,9 @@ impl JobStep {
     pub(super) fn check(self, node: &NodeRecord, step: &Value) -> Result<(), String> {
         match self {
             Self::Fixed(_) => return Ok(()),
-            Self::Firmware => drop(firmware::wanted(step)?),
-            Self::Foreign => drop(foreign::wanted(step)?),
-            Self::Raid => drop(layout::wanted(node, step)?),
+            Self::Firmware => drop(firmware::parse_args(step)?),
+            Self::Foreign => drop(foreign::parse_args(step)?),
+            Self::Raid => drop(layout::parse_args(node, step)?),
         }
         if node.disable_power_off {
             return Err(
@@ -51,7 +51,7 @@ impl JobStep {
 
 /// A job in the list of a step.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) enum Planned {
+pub(super) enum PlannedJob {
     /// A firmware update. Its `Job` is built only when it is sent, because it contains the URL of
     /// the sending conductor.
     Update(Update),
@@ -78,7 +78,7 @@ pub(super) enum Stage {
 
 /// The progress of the current job.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Current {
+pub(super) struct CurrentJob {
     pub(super) stage: Stage,
     /// Distinguishes the announcement of this job from that of any other job.
     pub(super) id: u64,
@@ -99,8 +99,8 @@ pub(super) struct Current {
 /// The progress of a step that consists of jobs.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Jobs {
-    pub(super) left: VecDeque<Planned>,
-    pub(super) current: Current,
+    pub(super) left: VecDeque<PlannedJob>,
+    pub(super) current: CurrentJob,
     /// How often the transfer of the current job's file to the BMC has failed.
     pub(super) failed_transfers: u8,
     /// The paths of the volumes before the current job.
@@ -137,8 +137,8 @@ pub fn may_be_running(node: &NodeRecord) -> bool {
     all_steps(&info).filter_map(Jobs::of).any(|jobs| {
         let Ok(jobs) = jobs else { return true };
         let writes = jobs.left.front().is_some_and(|first| match first {
-            Planned::Update(_) => true,
-            Planned::Job(job) => job.writes(),
+            PlannedJob::Update(_) => true,
+            PlannedJob::Job(job) => job.writes(),
         });
         writes
             && match jobs.current.stage {
@@ -156,7 +156,7 @@ pub fn offered(node: &NodeRecord, token: &str) -> Option<(FirmwareSource, Firmwa
     all_steps(&info).find_map(|step| {
         let mut jobs = Jobs::of(step)?.ok()?;
         match jobs.left.pop_front()? {
-            Planned::Update(update) if *jobs.current.token == *token => {
+            PlannedJob::Update(update) if *jobs.current.token == *token => {
                 Some((update.source, jobs.current.file?))
             }
             _ => None,

@@ -23,7 +23,7 @@ pub(in crate::node) fn paths(controllers: &[Controller]) -> Vec<Box<str>> {
 
 /// Checks that the job's result is visible. Returns the new volume if the job has created the root
 /// volume. `before` holds the [`paths`] from before the job.
-pub(in crate::node) fn shows<'a>(
+pub(in crate::node) fn check_result<'a>(
     job: &Job,
     before: &[Box<str>],
     now: &'a [Controller],
@@ -92,17 +92,17 @@ pub(in crate::node) fn record(
 ) -> Vec<NodeChange> {
     let known = Value::Object(node.raid_config.to_map());
     let mut known = known["logical_disks"].as_array().into_iter().flatten();
-    let former = known.find(|disk| disk["is_root_volume"] == true);
+    let previous = known.find(|disk| disk["is_root_volume"] == true);
     let (mut disks, mut root_stays) = (Vec::new(), false);
     for controller in controllers {
         for volume in &controller.volumes {
             let mut disk = describe(controller, volume);
-            let is_same = |former: &Value| {
+            let is_same = |previous: &Value| {
                 ["controller", "id", "root_device_hint"]
                     .iter()
-                    .all(|key| former[key] == disk[key])
+                    .all(|key| previous[key] == disk[key])
             };
-            let stays = root.is_none() && former.is_some_and(is_same);
+            let stays = root.is_none() && previous.is_some_and(is_same);
             if stays || root == Some(volume) {
                 disk["is_root_volume"] = true.into();
             }
@@ -118,11 +118,11 @@ pub(in crate::node) fn record(
         return vec![NodeChange::RaidConfig(config)];
     }
     let mut node = node.clone();
-    if let Some(former) = former {
+    if let Some(previous) = previous {
         let mut properties = node.properties.to_map();
         // A root device hint that the operator has set may name a disk that still exists, so keep
         // it.
-        if properties.get("root_device") == former.get("root_device_hint") {
+        if properties.get("root_device") == previous.get("root_device_hint") {
             properties.remove("root_device");
         }
         set_capability(&mut properties, "raid_level", None);

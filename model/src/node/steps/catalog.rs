@@ -19,10 +19,10 @@ use crate::object::Kind as ObjectKind;
 use serde_json::Value;
 
 /// The definition of one step of a hardware interface.
-pub(super) struct Known {
+pub(super) struct StepDefinition {
     pub(super) interface: &'static str,
     /// The implementation of the interface that has this step, such as `redfish`.
-    pub(super) of: &'static str,
+    pub(super) implementation: &'static str,
     pub(super) step: &'static str,
     pub(super) flows: &'static [Flow],
     /// The priority in automated cleaning and in deployment. A step with 0 only runs on request.
@@ -37,10 +37,10 @@ const fn fake(
     step: &'static str,
     flows: &'static [Flow],
     priority: u64,
-) -> Known {
-    Known {
+) -> StepDefinition {
+    StepDefinition {
         interface,
-        of: "fake",
+        implementation: "fake",
         step,
         flows,
         priority,
@@ -50,9 +50,9 @@ const fn fake(
 }
 
 /// Defines a step that changes a real BIOS. It cannot be aborted, because it restarts the machine.
-const fn bios(step: &'static str, change: BiosChange) -> Known {
-    Known {
-        of: "redfish",
+const fn bios(step: &'static str, change: BiosChange) -> StepDefinition {
+    StepDefinition {
+        implementation: "redfish",
         abortable: false,
         kind: Kind::Bios(change),
         ..fake("bios", step, MANUAL, 0)
@@ -65,9 +65,9 @@ const fn job(
     step: &'static str,
     flows: &'static [Flow],
     jobs: JobStep,
-) -> Known {
-    Known {
-        of: "redfish",
+) -> StepDefinition {
+    StepDefinition {
+        implementation: "redfish",
         abortable: false,
         kind: Kind::Jobs(jobs),
         ..fake(interface, step, flows, 0)
@@ -75,23 +75,23 @@ const fn job(
 }
 
 /// Defines a management step that consists of a fixed list of BMC jobs, and has no arguments.
-const fn fixed(step: &'static str, flows: &'static [Flow], jobs: &'static [Job]) -> Known {
+const fn fixed(step: &'static str, flows: &'static [Flow], jobs: &'static [Job]) -> StepDefinition {
     job("management", step, flows, JobStep::Fixed(jobs))
 }
 
 /// Defines the step that clears the event log, for one implementation of the management interface.
-const fn clear_log(of: &'static str) -> Known {
-    Known {
-        of,
+const fn clear_log(implementation: &'static str) -> StepDefinition {
+    StepDefinition {
+        implementation,
         kind: Kind::ClearLog,
         ..fake("management", "clear_event_log", &[Flow::Clean], 0)
     }
 }
 
 /// Defines a step of the deploy interface `direct`, which writes an image.
-const fn direct(step: &'static str, priority: u64, kind: Kind) -> Known {
-    Known {
-        of: "direct",
+const fn direct(step: &'static str, priority: u64, kind: Kind) -> StepDefinition {
+    StepDefinition {
+        implementation: "direct",
         kind,
         ..fake("deploy", step, &[Flow::Deploy], priority)
     }
@@ -103,7 +103,7 @@ const NOT_SERVICE: &[Flow] = &[Flow::Clean, Flow::Deploy];
 
 /// Steps of the fake interfaces (Ironic `drivers/modules/fake.py`), and those that need no agent
 /// (Ironic `redfish/bios.py`).
-pub(super) const ALL: &[Known] = &[
+pub(super) const ALL: &[StepDefinition] = &[
     fake("deploy", "deploy", &[Flow::Deploy], 100),
     // Ironic `agent.py`. Its `switch_to_tenant_network` (30) is a part of `tear_down_agent` here.
     direct("deploy", 100, Kind::Ramdisk),
@@ -112,8 +112,8 @@ pub(super) const ALL: &[Known] = &[
     direct("tear_down_agent", 40, Kind::EndRamdisk),
     direct("boot_instance", 20, Kind::Power(PowerRequest::On)),
     // Ironic `ramdisk.py`.
-    Known {
-        of: "ramdisk",
+    StepDefinition {
+        implementation: "ramdisk",
         ..direct("deploy", 100, Kind::LiveMedium)
     },
     fake("vendor", "log_passthrough", &[Flow::Clean], 1),
@@ -123,14 +123,14 @@ pub(super) const ALL: &[Known] = &[
     fake("firmware", "update", &[Flow::Clean, Flow::Service], 0),
     fake("raid", "create_configuration", MANUAL, 0),
     fake("raid", "delete_configuration", MANUAL, 0),
-    Known {
+    StepDefinition {
         kind: Kind::Asynchronous,
         ..fake("vendor", "trigger_servicewait", &[Flow::Service], 0)
     },
     bios(APPLY, BiosChange::Apply),
     bios("factory_reset", BiosChange::Reset),
-    Known {
-        of: "ipmitool",
+    StepDefinition {
+        implementation: "ipmitool",
         kind: Kind::SpeedSelect,
         ..fake("management", speed_select::STEP, &[Flow::Deploy], 0)
     },
@@ -177,10 +177,10 @@ pub(super) const ALL: &[Known] = &[
 
 /// Lists each step's name and implementation, once for each flow that allows the step.
 pub fn all_steps() -> impl Iterator<Item = (String, &'static str, Flow)> {
-    ALL.iter().flat_map(|known| {
-        let name = format!("{}.{}", known.interface, known.step);
-        let flows = known.flows.iter();
-        flows.map(move |flow| (name.clone(), known.of, *flow))
+    ALL.iter().flat_map(|definition| {
+        let name = format!("{}.{}", definition.interface, definition.step);
+        let flows = definition.flows.iter();
+        flows.map(move |flow| (name.clone(), definition.implementation, *flow))
     })
 }
 
@@ -188,13 +188,13 @@ pub fn all_steps() -> impl Iterator<Item = (String, &'static str, Flow)> {
 const APPLY: &str = "apply_configuration";
 
 /// Returns the definition of a step for this node's interfaces.
-fn find(node: &NodeRecord, step: &Value) -> Option<&'static Known> {
-    let (interface, name) = (word(step, "interface"), word(step, "step"));
-    ALL.iter().find(|known| {
-        known.interface == interface
-            && known.step == name
-            && interface_of(node, interface) == known.of
-            && !is_left_to_agent(node, known.kind, step)
+fn find(node: &NodeRecord, step: &Value) -> Option<&'static StepDefinition> {
+    let (interface, name) = (string_field(step, "interface"), string_field(step, "step"));
+    ALL.iter().find(|definition| {
+        definition.interface == interface
+            && definition.step == name
+            && interface_of(node, interface) == definition.implementation
+            && !is_left_to_agent(node, definition.kind, step)
     })
 }
 
@@ -231,7 +231,7 @@ pub(super) fn interface_of<'a>(node: &'a NodeRecord, kind: &str) -> &'a str {
 }
 
 /// Returns a string field of a step, such as `interface` or `step`; empty if it is missing.
-pub(super) fn word<'a>(step: &'a Value, key: &str) -> &'a str {
+pub(super) fn string_field<'a>(step: &'a Value, key: &str) -> &'a str {
     step.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
@@ -248,7 +248,7 @@ pub fn name_of(step: &Json) -> String {
 
 /// Returns the name of a step for messages: `interface.step`.
 pub(crate) fn name(step: &Value) -> String {
-    let (interface, step) = (word(step, "interface"), word(step, "step"));
+    let (interface, step) = (string_field(step, "interface"), string_field(step, "step"));
     if interface.is_empty() {
         step.to_owned()
     } else {
@@ -258,7 +258,7 @@ pub(crate) fn name(step: &Value) -> String {
 
 /// Returns the kind of a step for this node; `None` if the node has no such step.
 pub(crate) fn kind(node: &NodeRecord, flow: Flow, step: &Value) -> Option<Kind> {
-    let reserved = match word(step, "step") {
+    let reserved = match string_field(step, "step") {
         "power_on" => Some(Kind::Power(PowerRequest::On)),
         "power_off" => Some(Kind::Power(PowerRequest::Off)),
         "reboot" => Some(Kind::Power(PowerRequest::Reboot)),
@@ -283,9 +283,11 @@ pub(crate) fn kind(node: &NodeRecord, flow: Flow, step: &Value) -> Option<Kind> 
         return reserved;
     }
     match find(node, step) {
-        Some(known) => known.flows.contains(&flow).then_some(known.kind),
+        Some(definition) => definition.flows.contains(&flow).then_some(definition.kind),
         // Whether the agent has this step is only known once it has listed its steps.
-        None => (uses_agent(node) && !word(step, "interface").is_empty()).then_some(Kind::Agent),
+        None => {
+            (uses_agent(node) && !string_field(step, "interface").is_empty()).then_some(Kind::Agent)
+        }
     }
 }
 
@@ -304,21 +306,22 @@ pub fn named_children(step: &Value) -> Option<Vec<NodeId>> {
 }
 
 /// Returns an error message if the arguments of a step are invalid.
-pub(super) fn wrong_arguments(step: &Value) -> Option<&'static str> {
+pub(super) fn argument_error(step: &Value) -> Option<&'static str> {
     if step.get(jobs::KEY).is_some() {
         return Some("has the key bmc_jobs, which only baton writes.");
     }
-    if word(step, "step") == speed_select::STEP {
+    if string_field(step, "step") == speed_select::STEP {
         return speed_select::commands(step).err();
     }
-    let applies = word(step, "interface") == "bios" && word(step, "step") == APPLY;
+    let applies = string_field(step, "interface") == "bios" && string_field(step, "step") == APPLY;
     applies.then(|| bios::wanted(step).err()).flatten()
 }
 
 /// Returns the BIOS settings that a step of the fake BIOS interface stores for the node.
 pub(crate) fn fake_findings(node: &NodeRecord, step: &Value) -> Option<NodeChange> {
-    let known = find(node, step).filter(|known| (known.interface, known.of) == ("bios", "fake"))?;
-    let body = match known.step {
+    let definition = find(node, step)
+        .filter(|known| (known.interface, known.implementation) == ("bios", "fake"))?;
+    let body = match definition.step {
         APPLY => bios::fake_table(&bios::wanted(step).unwrap_or_default()),
         "factory_reset" => Json::EMPTY,
         _ => return None,
@@ -347,23 +350,23 @@ pub(crate) fn fake_failure(node: &NodeRecord, step: &Value) -> Option<String> {
             | Kind::ClearLog
             | Kind::Bios(_),
         )
-        | None => word(step, "interface"),
+        | None => string_field(step, "interface"),
     };
     hardware::fake::failure(node, interface_of(node, interface), &name(step))
 }
 
 /// Whether a user may abort while the step waits.
 pub(super) fn is_abortable(node: &NodeRecord, flow: Flow, step: &Value) -> bool {
-    if is_agents_own(node, flow, step) {
+    if is_agent_defined(node, flow, step) {
         // The step gets its `abortable` flag when the agent lists its steps. Until then it has not
         // begun, so it can be aborted.
-        let is_there = Ramdisk::of(node).is_some_and(|boot| boot.listed(flow).is_some());
-        return step["abortable"] == true || !is_there;
+        let has_listed = Ramdisk::of(node).is_some_and(|boot| boot.listed(flow).is_some());
+        return step["abortable"] == true || !has_listed;
     }
-    find(node, step).is_none_or(|known| known.abortable)
+    find(node, step).is_none_or(|definition| definition.abortable)
 }
 
 /// Whether the step is not in the catalog, and is defined only by the deploy agent.
-pub(super) fn is_agents_own(node: &NodeRecord, flow: Flow, step: &Value) -> bool {
+pub(super) fn is_agent_defined(node: &NodeRecord, flow: Flow, step: &Value) -> bool {
     find(node, step).is_none() && kind(node, flow, step) == Some(Kind::Agent)
 }

@@ -1,7 +1,7 @@
 //! Handles the running step when work is interrupted, and removes a flow's steps from the record.
 
 use super::Flow;
-use super::catalog::{is_abortable, is_agents_own};
+use super::catalog::{is_abortable, is_agent_defined};
 use super::progress::Progress;
 use crate::command::NodeChange;
 use crate::json::Json;
@@ -15,7 +15,7 @@ const ABORT_AFTER: &str = "abort_after";
 
 /// Returns the change that aborts the flow after the running step; `None` if that step can be
 /// aborted at once, or no step runs.
-pub(crate) fn end_later(node: &NodeRecord) -> Option<NodeChange> {
+pub(crate) fn defer_abort(node: &NodeRecord) -> Option<NodeChange> {
     let flow = Flow::of(node.provision_state)?;
     let progress = Progress::of(node, flow);
     let step = progress.running()?;
@@ -26,7 +26,7 @@ pub(crate) fn end_later(node: &NodeRecord) -> Option<NodeChange> {
 }
 
 /// Whether a user has requested to abort the flow after the running step.
-pub(crate) fn is_to_end(node: &NodeRecord, flow: Flow) -> bool {
+pub(crate) fn is_abort_pending(node: &NodeRecord, flow: Flow) -> bool {
     let step = match flow {
         Flow::Clean => &node.clean_step,
         Flow::Deploy => &node.deploy_step,
@@ -42,7 +42,7 @@ pub(crate) fn has_begun(node: &NodeRecord, flow: Flow) -> bool {
     let is_listed = || Ramdisk::of(node).is_some_and(|boot| boot.listed(flow).is_some());
     let progress = Progress::of(node, flow);
     let step = progress.running();
-    step.is_some_and(|step| !is_agents_own(node, flow, step) || is_listed())
+    step.is_some_and(|step| !is_agent_defined(node, flow, step) || is_listed())
 }
 
 /// Removes the steps of a flow that the node leaves for the state `to`, for whatever reason.

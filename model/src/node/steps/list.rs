@@ -1,7 +1,7 @@
 //! Builds the step lists that users do not specify in full: those of automated cleaning and
 //! deployment.
 
-use super::catalog::{ALL, interface_of, is_agents_own, kind, name, name_of, word};
+use super::catalog::{ALL, interface_of, is_agent_defined, kind, name, name_of, string_field};
 use super::progress::Progress;
 use super::{Flow, Kind};
 use crate::json::Json;
@@ -22,17 +22,17 @@ const ORDER: [&str; 7] = [
 ];
 
 /// Returns the catalog steps that run by default in this flow for the node's interfaces.
-fn own(node: &NodeRecord, flow: Flow) -> Vec<Value> {
+fn default_steps(node: &NodeRecord, flow: Flow) -> Vec<Value> {
     ALL.iter()
-        .filter(|known| known.flows.contains(&flow) && known.priority > 0)
-        .filter(|known| interface_of(node, known.interface) == known.of)
-        .map(|known| {
+        .filter(|definition| definition.flows.contains(&flow) && definition.priority > 0)
+        .filter(|definition| interface_of(node, definition.interface) == definition.implementation)
+        .map(|definition| {
             json!({
-                "interface": known.interface,
-                "step": known.step,
+                "interface": definition.interface,
+                "step": definition.step,
                 "args": {},
-                "priority": known.priority,
-                "abortable": known.abortable,
+                "priority": definition.priority,
+                "abortable": definition.abortable,
             })
         })
         .collect()
@@ -44,15 +44,15 @@ fn priority(step: &Value) -> u64 {
 
 fn is_same(step: &Value, other: &Value) -> bool {
     let mut keys = ["interface", "step"].into_iter();
-    keys.all(|key| word(step, key) == word(other, key))
+    keys.all(|key| string_field(step, key) == string_field(other, key))
 }
 
 fn sort(steps: &mut [Value]) {
-    let place = |step: &Value| {
-        let interface = word(step, "interface");
+    let interface_rank = |step: &Value| {
+        let interface = string_field(step, "interface");
         ORDER.iter().position(|known| *known == interface)
     };
-    steps.sort_by_key(|step| (std::cmp::Reverse(priority(step)), place(step)));
+    steps.sort_by_key(|step| (std::cmp::Reverse(priority(step)), interface_rank(step)));
 }
 
 /// Returns the steps of automated cleaning in order: those of the node's interfaces, and those that
@@ -63,7 +63,7 @@ pub fn automated(
     offers: &[Json],
     priorities: &BTreeMap<Box<str>, u32>,
 ) -> Vec<Value> {
-    let mut steps = own(node, Flow::Clean);
+    let mut steps = default_steps(node, Flow::Clean);
     steps.extend(offers.iter().map(|step| Value::Object(step.to_map())));
     for step in &mut steps {
         if let Some(other) = priorities.get(&*name(step)) {
@@ -78,8 +78,8 @@ pub fn automated(
 /// Whether a step that the deploy agent offers runs by default: it has a priority, and belongs to
 /// an interface that the agent implements for this node (Ironic `agent_base.get_steps` and its
 /// callers).
-fn is_due(node: &NodeRecord, offer: &Value) -> bool {
-    let interface = word(offer, "interface");
+fn runs_by_default(node: &NodeRecord, offer: &Value) -> bool {
+    let interface = string_field(offer, "interface");
     let is_agents = interface == "deploy" || interface_of(node, interface) == "agent";
     is_agents && priority(offer) > 0
 }
@@ -98,7 +98,7 @@ pub(crate) fn with_offers(
     let is_new = |step: &Value| !begun.iter().chain(rest).any(|known| is_same(known, step));
     let mut all = begun.to_vec();
     match flow {
-        Flow::Clean if !progress.is_written(node) => {
+        Flow::Clean if !progress.is_explicit(node) => {
             let cleaning = automated(node, offers, priorities).into_iter();
             all.extend(cleaning.filter(|step| !begun.iter().any(|known| is_same(known, step))));
         }
@@ -109,7 +109,7 @@ pub(crate) fn with_offers(
             let mut inside = inside.to_vec();
             let offers = offers.iter().map(|offer| Value::Object(offer.to_map()));
             inside.extend(offers.filter(|offer| {
-                is_due(node, offer) && is_new(offer) && !progress.leaves_out(&name(offer))
+                runs_by_default(node, offer) && is_new(offer) && !progress.leaves_out(&name(offer))
             }));
             sort(&mut inside);
             all.extend(inside);
@@ -130,7 +130,7 @@ pub(crate) fn with_offers(
     // (Ironic `_validate_user_step`).
     let own = all
         .iter_mut()
-        .filter(|step| is_agents_own(node, flow, step));
+        .filter(|step| is_agent_defined(node, flow, step));
     for step in own {
         let mut offers = offers.iter().map(|offer| Value::Object(offer.to_map()));
         let offer = offers.find(|offer| is_same(offer, step));
@@ -168,10 +168,10 @@ pub(crate) fn unlisted(
 /// templates and then by the user's steps. A priority of 0 disables a step.
 #[must_use]
 pub fn deploy(node: &NodeRecord, arguments: &Map<String, Value>) -> Vec<Value> {
-    let wishes = wishes(arguments);
-    let mut steps = own(node, Flow::Deploy);
-    steps.retain(|step| !wishes.iter().any(|wish| is_same(wish, step)));
-    steps.extend(wishes);
+    let overrides = requested_steps(arguments);
+    let mut steps = default_steps(node, Flow::Deploy);
+    steps.retain(|step| !overrides.iter().any(|other| is_same(other, step)));
+    steps.extend(overrides);
     steps.retain(|step| priority(step) > 0);
     sort(&mut steps);
     steps
@@ -180,20 +180,20 @@ pub fn deploy(node: &NodeRecord, arguments: &Map<String, Value>) -> Vec<Value> {
 /// Returns the names of the disabled deploy steps, which are skipped even if the deploy agent
 /// offers them.
 pub(super) fn left_out(arguments: &Map<String, Value>) -> Vec<String> {
-    let wishes = wishes(arguments);
-    let unwanted = wishes.iter().filter(|step| priority(step) == 0);
+    let overrides = requested_steps(arguments);
+    let unwanted = overrides.iter().filter(|step| priority(step) == 0);
     unwanted.map(name).collect()
 }
 
 /// Merges the deploy steps of templates and of the user. The user's steps take precedence.
-fn wishes(arguments: &Map<String, Value>) -> Vec<Value> {
-    let mut wishes: Vec<Value> = Vec::new();
+fn requested_steps(arguments: &Map<String, Value>) -> Vec<Value> {
+    let mut merged: Vec<Value> = Vec::new();
     for key in ["template_steps", "deploy_steps"] {
         let given = arguments.get(key).and_then(Value::as_array);
         for step in given.into_iter().flatten() {
-            wishes.retain(|other| !is_same(other, step));
-            wishes.push(step.clone());
+            merged.retain(|other| !is_same(other, step));
+            merged.push(step.clone());
         }
     }
-    wishes
+    merged
 }

@@ -23,13 +23,15 @@ use super::provision::ProvisionState;
 pub use crate::machine::Flow;
 pub use catalog::{all_steps, is_for_children, name_of, named_children};
 pub(crate) use catalog::{fake_failure, fake_findings, kind, name, uses_agent};
-pub(crate) use interruption::{end_later, forget_ramdisk, has_begun, is_to_end, leave_steps};
+pub(crate) use interruption::{
+    defer_abort, forget_ramdisk, has_begun, is_abort_pending, leave_steps,
+};
 pub use list::{automated, deploy, needs_agent_again};
 pub(crate) use list::{unlisted, with_offers};
 pub use progress::{Progress, Resume, after_takeover};
 pub(crate) use progress::{is_manual, step_of};
 pub(crate) use request::end_lease;
-pub use request::{LESSEE, check, wanted};
+pub use request::{LESSEE, check, request_changes};
 pub use runbook::CleaningRunbooks;
 
 impl Flow {

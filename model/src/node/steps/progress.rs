@@ -31,8 +31,8 @@ impl Progress {
         }
     }
 
-    fn key(&self, what: &str) -> String {
-        format!("{}_{what}", self.flow.as_str())
+    fn key(&self, suffix: &str) -> String {
+        format!("{}_{suffix}", self.flow.as_str())
     }
 
     fn steps(&self) -> &[Value] {
@@ -103,7 +103,7 @@ impl Progress {
 
     /// Whether the steps of this cleaning come from a user or a runbook, rather than from the
     /// drivers.
-    pub(super) fn is_written(&self, node: &NodeRecord) -> bool {
+    pub(super) fn is_explicit(&self, node: &NodeRecord) -> bool {
         is_manual(node) || self.info.contains_key(&self.key(BY_RUNBOOK))
     }
 
@@ -173,8 +173,8 @@ impl Progress {
     }
 
     fn clear(&mut self) {
-        for what in ["steps", "step_index", "step_done", LEFT_OUT, BY_RUNBOOK] {
-            let key = self.key(what);
+        for suffix in ["steps", "step_index", "step_done", LEFT_OUT, BY_RUNBOOK] {
+            let key = self.key(suffix);
             self.info.remove(&key);
         }
     }
@@ -203,7 +203,7 @@ pub(crate) const fn step_of(node: &mut NodeRecord, flow: Flow) -> &mut Json {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Resume {
     /// Continue by repeating the step that was running, or else with the next step.
-    GoOn,
+    Continue,
     /// Fail with this reason, because the effect of the running step or the list of steps is
     /// unknown.
     Fail(String),
@@ -218,13 +218,13 @@ pub fn after_takeover(node: &NodeRecord, flow: Flow) -> Resume {
         let known = progress.is_known();
         // Automated cleaning builds its own list.
         return if known || (flow == Flow::Clean && !is_manual(node)) {
-            Resume::GoOn
+            Resume::Continue
         } else {
             Resume::Fail("the list of steps is unknown".to_owned())
         };
     };
     match kind(node, flow, step) {
-        Some(kind) if kind.is_repeatable() => Resume::GoOn,
+        Some(kind) if kind.is_repeatable() => Resume::Continue,
         Some(
             Kind::Power(_)
             | Kind::Children(_)

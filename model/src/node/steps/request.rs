@@ -1,6 +1,6 @@
 //! Validates the steps of a provision request, and builds the changes that store them.
 
-use super::catalog::{is_for_children, kind, name, wrong_arguments};
+use super::catalog::{argument_error, is_for_children, kind, name};
 use super::progress::Progress;
 use super::{Flow, Kind, list};
 use crate::command::NodeChange;
@@ -63,9 +63,9 @@ pub fn check(
     let Some(flow) = flow_of(verb) else {
         return Ok(());
     };
-    let refuse = |step: &Value, why: &str| {
+    let refuse = |step: &Value, reason: &str| {
         let text = format!(
-            "Validation of node {} for {} failed: step {} {why}",
+            "Validation of node {} for {} failed: step {} {reason}",
             node.id,
             match flow {
                 Flow::Clean => "cleaning",
@@ -81,8 +81,8 @@ pub fn check(
         Flow::Clean | Flow::Service => given(flow, arguments),
     };
     for step in &steps {
-        if let Some(why) = wrong_arguments(step) {
-            return refuse(step, why);
+        if let Some(reason) = argument_error(step) {
+            return refuse(step, reason);
         }
         match kind(node, flow, step) {
             None if is_for_children(step) => {
@@ -102,8 +102,8 @@ pub fn check(
                 return refuse(step, "needs args.seconds.");
             }
             Some(Kind::Wait(seconds)) if seconds > wait_max => {
-                let why = format!("may wait at most {wait_max} seconds, not {seconds}.");
-                return refuse(step, &why);
+                let reason = format!("may wait at most {wait_max} seconds, not {seconds}.");
+                return refuse(step, &reason);
             }
             Some(Kind::Bios(_) | Kind::Jobs(_))
                 if PowerDriver::of(node) != PowerDriver::Redfish =>
@@ -125,7 +125,9 @@ pub fn check(
                     "switches the machine off, and disable_power_off is set.",
                 );
             }
-            Some(Kind::Jobs(jobs)) => jobs.check(node, step).or_else(|why| refuse(step, &why))?,
+            Some(Kind::Jobs(jobs)) => jobs
+                .check(node, step)
+                .or_else(|reason| refuse(step, &reason))?,
             Some(_) => {}
         }
     }
@@ -138,7 +140,11 @@ fn can_switch(node: &NodeRecord) -> bool {
 
 /// Returns the changes that a verb which starts a flow stores besides its state transition.
 #[must_use]
-pub fn wanted(node: &NodeRecord, verb: Verb, arguments: &Map<String, Value>) -> Vec<NodeChange> {
+pub fn request_changes(
+    node: &NodeRecord,
+    verb: Verb,
+    arguments: &Map<String, Value>,
+) -> Vec<NodeChange> {
     let Some(flow) = flow_of(verb) else {
         return Vec::new();
     };

@@ -18,7 +18,7 @@ pub struct CleaningRunbooks {
     /// drivers.
     pub required: bool,
     /// The default runbook, for nodes without a more specific one.
-    pub usual: Option<Box<str>>,
+    pub default: Option<Box<str>>,
     /// The runbooks by resource class.
     pub by_class: BTreeMap<Box<str>, Box<str>>,
     /// Whether the node's `driver_info.cleaning_runbook` takes precedence.
@@ -28,20 +28,20 @@ pub struct CleaningRunbooks {
 }
 
 impl CleaningRunbooks {
-    fn wanted(&self, node: &NodeRecord) -> Option<Box<str>> {
+    fn configured_name(&self, node: &NodeRecord) -> Option<Box<str>> {
         let own = || {
             let info = node.driver_info.to_map();
             info.get("cleaning_runbook")?.as_str().map(Box::from)
         };
         let of_class = || self.by_class.get(node.resource_class.as_ref()?).cloned();
         let own = self.from_node.then(own).flatten();
-        own.or_else(of_class).or_else(|| self.usual.clone())
+        own.or_else(of_class).or_else(|| self.default.clone())
     }
 
     /// Returns the runbook for this node, if it exists and the node may use it.
     #[must_use]
     pub fn find(&self, objects: &Objects, node: &NodeRecord) -> Option<Arc<Object>> {
-        let wanted = self.wanted(node)?;
+        let wanted = self.configured_name(node)?;
         let by_name = objects.by_name(Kind::Runbook, &wanted);
         let by_id = || objects.get(Kind::Runbook, Uuid::try_parse(&wanted).ok()?);
         let found = by_name.or_else(by_id)?;
@@ -61,7 +61,7 @@ impl CleaningRunbooks {
         found: Option<&Arc<Object>>,
         wait_max: u32,
     ) -> Result<Option<Vec<Value>>, String> {
-        let Some(wanted) = self.wanted(node) else {
+        let Some(wanted) = self.configured_name(node) else {
             return if self.required {
                 Err("automated cleaning needs a runbook, and none is set for this node; see [conductor] \
                      automated_cleaning_runbook"

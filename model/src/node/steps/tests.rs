@@ -25,7 +25,7 @@ fn node() -> NodeRecord {
     node
 }
 
-fn written(changes: Vec<NodeChange>, node: &mut NodeRecord) {
+fn apply_changes(changes: Vec<NodeChange>, node: &mut NodeRecord) {
     for change in changes {
         match change {
             NodeChange::InternalInfo(info) => node.driver_internal_info = info,
@@ -59,7 +59,7 @@ fn only_manual_cleaning_clears_the_event_log() {
 }
 
 #[test]
-fn deployments_merge_templates_and_wishes_by_priority() {
+fn deployments_merge_template_and_user_steps_by_priority() {
     let node = node();
     let step = |interface: &str, step: &str, priority: u64| json!({"interface": interface, "step": step, "args": {}, "priority": priority});
     assert_eq!(names(&deploy(&node, &Map::new())), ["deploy.deploy"]);
@@ -89,15 +89,15 @@ fn a_flow_goes_step_by_step_and_pauses_between_two() {
         json!({"step": "hold"}),
         json!({"step": "wait", "args": {"seconds": 1}}),
     ];
-    written(Progress::of(&node, Flow::Clean).begin(steps), &mut node);
+    apply_changes(Progress::of(&node, Flow::Clean).begin(steps), &mut node);
     let at = |node: &NodeRecord| Progress::of(node, Flow::Clean);
     assert_eq!(at(&node).running(), None);
     for index in 0..3 {
         let progress = at(&node);
         assert_eq!(progress.next().map(|(next, _)| next), Some(index));
-        written(progress.enter(index), &mut node);
+        apply_changes(progress.enter(index), &mut node);
         assert!(at(&node).running().is_some());
-        written(at(&node).pause(), &mut node);
+        apply_changes(at(&node).pause(), &mut node);
         assert_eq!(at(&node).running(), None);
     }
     assert_eq!(at(&node).next(), None);
@@ -125,30 +125,34 @@ fn a_takeover_repeats_what_may_be_repeated_and_fails_the_rest() {
             after_takeover(&node, Flow::Service),
             Resume::Fail(_)
         ));
-        written(
+        apply_changes(
             Progress::of(&node, Flow::Clean).begin(vec![step.clone()]),
             &mut node,
         );
-        assert_eq!(after_takeover(&node, Flow::Clean), Resume::GoOn);
-        written(Progress::of(&node, Flow::Clean).enter(0), &mut node);
-        let answer = after_takeover(&node, Flow::Clean);
-        assert_eq!(answer == Resume::GoOn, goes_on, "{step}: {answer:?}");
+        assert_eq!(after_takeover(&node, Flow::Clean), Resume::Continue);
+        apply_changes(Progress::of(&node, Flow::Clean).enter(0), &mut node);
+        let decision = after_takeover(&node, Flow::Clean);
+        assert_eq!(
+            decision == Resume::Continue,
+            goes_on,
+            "{step}: {decision:?}"
+        );
     }
 }
 
 #[test]
 fn steps_that_nobody_can_carry_out_are_refused_by_name() {
     let node = node();
-    let ask = |step: Value| {
+    let validate = |step: Value| {
         let arguments = map(json!({"clean_steps": [step]}));
         check(&node, super::super::provision::Verb::Clean, &arguments, 30)
     };
     assert_eq!(
-        ask(json!({"interface": "bios", "step": "factory_reset"})),
+        validate(json!({"interface": "bios", "step": "factory_reset"})),
         Ok(())
     );
     assert_eq!(
-        ask(json!({"step": "wait", "args": {"seconds": 30}})),
+        validate(json!({"step": "wait", "args": {"seconds": 30}})),
         Ok(())
     );
     for (step, part) in [
@@ -170,7 +174,7 @@ fn steps_that_nobody_can_carry_out_are_refused_by_name() {
         ),
         (json!({"step": "wait"}), "args.seconds"),
     ] {
-        let refused = ask(step).expect_err("refused");
+        let refused = validate(step).expect_err("refused");
         assert_eq!(refused.status, 400);
         assert!(refused.text.contains(part), "{refused}");
     }

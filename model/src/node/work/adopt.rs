@@ -2,7 +2,7 @@
 
 use super::{LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
 use crate::hardware::{Slot, Validation, fake, validate};
-use crate::machine::{Answer, Network};
+use crate::machine::{CallResponse, Network};
 use crate::node::edit::Refused;
 use crate::node::power::PowerCause;
 use crate::node::provision::Verb;
@@ -17,7 +17,7 @@ impl WorkKind for Adopt {
         Ok(())
     }
 
-    fn opening(&self, view: NodeView<'_>) -> LockEntry {
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
         LockEntry::provision(agent::revoke(view))
     }
 
@@ -30,24 +30,24 @@ impl WorkKind for Adopt {
         // instances need no ramdisk until they are rebuilt or cleaned.
         if &*node.interfaces.deploy == "ramdisk"
             && let Validation::Bad(reason) =
-                validate(node, Slot::Deploy, view.context.knobs.provided)
+                validate(node, Slot::Deploy, view.context.settings.provided)
         {
             return Next::Fail(reason.trim_end_matches('.').to_owned());
         }
         if ramdisk::is_left(node) {
             // Fast track has left the machine with the medium and the network of the ramdisk.
             let network = agent::connect(view, Network::Instance);
-            return Next::Do(agent::eject(node).into_iter().chain(network).collect());
+            return Next::Run(agent::eject(node).into_iter().chain(network).collect());
         }
         self.end(view, None)
     }
 
-    fn end(&self, view: NodeView<'_>, _: Option<Answer>) -> Next {
+    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
         let known = view.power(view.node.power_state, PowerCause::Adoption);
         Next::Done(vec![known, by(Verb::Done)])
     }
 
-    fn failure(&self, node: &NodeRecord, error: &str, _: bool) -> String {
+    fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {
         format!("Error while attempting to adopt node {}: {error}.", node.id)
     }
 }

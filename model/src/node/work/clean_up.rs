@@ -4,9 +4,9 @@
 //! that does not respond is a common cause of the failure, and its operator needs the lock for the
 //! repair. Networks and volumes are retried until they succeed.
 
-use super::{LockEntry, Next, NodeView, Rules, Step, WorkKind, agent, by};
+use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
 use crate::command::NodeChange;
-use crate::machine::{Answer, Call, Network};
+use crate::machine::{Call, CallResponse, Network};
 use crate::node::cleanup;
 use crate::node::early_end::POWER_UNKNOWN;
 use crate::node::edit::Refused;
@@ -25,7 +25,7 @@ const LIMIT: Duration = Duration::from_secs(600);
 
 /// How long a busy or unresponsive BMC is retried. It is shorter than the time that a request waits
 /// for the lock.
-const PATIENCE: Duration = Duration::from_secs(5);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(in crate::node) struct CleanUp;
@@ -38,21 +38,21 @@ fn first_error(node: &NodeRecord) -> &str {
         .map_or(error, |(first, _)| first.trim_end())
 }
 
-fn machine_steps(view: NodeView<'_>) -> Vec<Step> {
+fn machine_actions(view: NodeView<'_>) -> Vec<Action> {
     let node = view.node;
     let leaves_on = node.provision_state == ProvisionState::InspectFailed
-        && view.context.knobs.inspection.leaves_on;
-    let mut steps = match node.unfinished.power {
+        && view.context.settings.inspection.leaves_on;
+    let mut actions = match node.unfinished.power {
         Some(PowerCleanup::StartInstance) => {
-            let mut steps = agent::end(view, Some(Network::Instance));
-            steps.extend(agent::start_instance(view));
-            steps
+            let mut actions = agent::end(view, Some(Network::Instance));
+            actions.extend(agent::start_instance(view));
+            actions
         }
         Some(PowerCleanup::Stop) if !leaves_on => agent::shut_down(view, None),
         Some(PowerCleanup::Stop) | None => Vec::from_iter(agent::eject(node)),
     };
-    steps.push(Step::ask(Call::ReadPower));
-    steps
+    actions.push(Action::call(Call::ReadPower));
+    actions
 }
 
 impl WorkKind for CleanUp {
@@ -60,7 +60,7 @@ impl WorkKind for CleanUp {
         Ok(())
     }
 
-    fn opening(&self, _: NodeView<'_>) -> LockEntry {
+    fn lock_entry(&self, _: NodeView<'_>) -> LockEntry {
         LockEntry {
             limit: LIMIT,
             changes: Vec::new(),
@@ -71,17 +71,17 @@ impl WorkKind for CleanUp {
     fn begin(&self, view: NodeView<'_>) -> Next {
         let node = view.node;
         if node.unfinished.needs_bmc() {
-            Next::Do(machine_steps(view))
+            Next::Run(machine_actions(view))
         } else if cleanup::is_marked(&node.driver_internal_info) {
-            Next::Do(Vec::from_iter(agent::reconnect(view)))
+            Next::Run(Vec::from_iter(agent::reconnect(view)))
         } else {
             Next::Done(Vec::new())
         }
     }
 
-    fn end(&self, view: NodeView<'_>, answer: Option<Answer>) -> Next {
+    fn end(&self, view: NodeView<'_>, last_response: Option<CallResponse>) -> Next {
         let node = view.node;
-        let Some(Answer::Power(read)) = answer else {
+        let Some(CallResponse::Power(read)) = last_response else {
             let error = Some(first_error(node)).filter(|error| !error.is_empty());
             return Next::Done(vec![
                 NodeChange::InternalInfo(cleanup::marked(&node.driver_internal_info, false)),
@@ -98,17 +98,17 @@ impl WorkKind for CleanUp {
         if node.unfinished.power == Some(PowerCleanup::StartInstance) {
             changes.push(by(Verb::Abort));
         }
-        Next::Note(changes)
+        Next::Save(changes)
     }
 
-    fn patience(&self, view: NodeView<'_>) -> Duration {
+    fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
         match view.node.unfinished.power {
-            Some(_) => view.context.knobs.change_timeout,
-            None => PATIENCE,
+            Some(_) => view.context.settings.change_timeout,
+            None => RETRY_TIMEOUT,
         }
     }
 
-    fn failure(&self, node: &NodeRecord, error: &str, _: bool) -> String {
+    fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {
         let first = first_error(node);
         if !node.unfinished.needs_bmc() {
             let text = format!("{first} {NOT_CLEANED_UP}{error}");
@@ -125,7 +125,7 @@ impl WorkKind for CleanUp {
     }
 
     /// If the power change has failed, ejecting the medium still gets an attempt of its own.
-    fn failed(&self, node: &NodeRecord) -> Vec<NodeChange> {
+    fn failure_changes(&self, node: &NodeRecord) -> Vec<NodeChange> {
         let mut left = node.unfinished;
         if !left.needs_bmc() {
             return Vec::new();

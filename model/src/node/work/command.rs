@@ -1,13 +1,13 @@
 //! Work that sends a single BMC command other than a power change: boot settings, a diagnostic
 //! interrupt, or a method of a vendor interface.
 
-use super::{LockEntry, Next, NodeView, NotTaken, Rules, Step, WorkKind};
+use super::{Action, CommandFailure, LockEntry, Next, NodeView, Rules, WorkKind};
 use crate::command::NodeChange;
 use crate::hardware::PowerDriver;
-use crate::machine::{Answer, BmcCommand, BmcError, BootState, PowerAction};
+use crate::machine::{BmcCommand, BmcError, BootState, CallResponse, PowerAction};
 use crate::node::boot;
 use crate::node::edit::Refused;
-use crate::node::interface::ReadError;
+use crate::node::interface::CallError;
 use crate::node::record::NodeRecord;
 use std::time::Duration;
 
@@ -21,14 +21,14 @@ const NMI: BmcCommand = BmcCommand::Power(PowerAction::Nmi);
 fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
     let driver = PowerDriver::of(node);
     let vendor = &*node.interfaces.vendor;
-    let (can, what) = match command {
+    let (is_supported, operation) = match command {
         &NMI => (driver.has_bmc(), "inject_nmi"),
         BmcCommand::SetBootDevice(order) => {
             boot::check_device(node, order.device)?;
             return boot::manager(node, "set_boot_device").map(drop);
         }
-        BmcCommand::SetBootMode(_) => return check_boots(node, "set_boot_mode"),
-        BmcCommand::SetSecureBoot(_) => return check_boots(node, "set_secure_boot"),
+        BmcCommand::SetBootMode(_) => return check_boot_settings(node, "set_boot_mode"),
+        BmcCommand::SetSecureBoot(_) => return check_boot_settings(node, "set_secure_boot"),
         BmcCommand::SetIndicator(_) => {
             let offers = &*node.interfaces.management == "redfish";
             (
@@ -62,18 +62,18 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
         | BmcCommand::ClearLog
         | BmcCommand::Job(_) => (false, command.operation()),
     };
-    if can {
+    if is_supported {
         Ok(())
     } else {
-        Err(boot::unsupported(node, what))
+        Err(boot::unsupported(node, operation))
     }
 }
 
 /// Checks that the boot mode or secure boot can be changed: only with Redfish, and not in a working
 /// or waiting state.
-fn check_boots(node: &NodeRecord, what: &str) -> Result<(), Refused> {
-    if boot::manager(node, what)? != PowerDriver::Redfish {
-        return Err(boot::unsupported(node, what));
+fn check_boot_settings(node: &NodeRecord, operation: &str) -> Result<(), Refused> {
+    if boot::manager(node, operation)? != PowerDriver::Redfish {
+        return Err(boot::unsupported(node, operation));
     }
     let state = node.provision_state;
     if state.is_working() || state.is_waiting() {
@@ -92,12 +92,12 @@ impl WorkKind for OneCommand {
         check(node, &self.0)
     }
 
-    fn opening(&self, view: NodeView<'_>) -> LockEntry {
-        let tells_later = !self.is_awaited() && self.0 != NMI;
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
+        let reports_in_last_error = !self.is_awaited() && self.0 != NMI;
         LockEntry {
             // The last attempt may use the full time limit of the command.
-            limit: view.context.knobs.change_timeout + self.0.limit(),
-            changes: tells_later
+            limit: view.context.settings.change_timeout + self.0.limit(),
+            changes: reports_in_last_error
                 .then_some(NodeChange::LastError(None))
                 .into_iter()
                 .collect(),
@@ -118,19 +118,19 @@ impl WorkKind for OneCommand {
                 );
                 Next::Done(vec![NodeChange::LastError(Some(text.into()))])
             }
-            None => Next::Do(vec![Step::Send(self.0.clone())]),
+            None => Next::Run(vec![Action::Send(self.0.clone())]),
         }
     }
 
-    fn end(&self, view: NodeView<'_>, _: Option<Answer>) -> Next {
+    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
         let boots = |state| boot::change(view.node, state);
         let change = match &self.0 {
-            BmcCommand::SetBootDevice(wish) => {
-                let told = view.announced().map(|write| &write.command);
+            BmcCommand::SetBootDevice(order) => {
+                let sent = view.announced().map(|write| &write.command);
                 // If a persistent device could be set for one boot only, baton sets it again before
                 // each boot.
-                let by_us = wish.persistent && told != Some(&self.0);
-                boot::after_setting(view.node, *wish, by_us).map(NodeChange::InternalInfo)
+                let is_emulated = order.persistent && sent != Some(&self.0);
+                boot::after_setting(view.node, *order, is_emulated).map(NodeChange::InternalInfo)
             }
             BmcCommand::SetBootMode(mode) => boots(BootState {
                 mode: Some(*mode),
@@ -145,15 +145,15 @@ impl WorkKind for OneCommand {
         Next::Done(change.into_iter().collect())
     }
 
-    fn patience(&self, view: NodeView<'_>) -> Duration {
-        view.context.knobs.change_timeout
+    fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
+        view.context.settings.change_timeout
     }
 
-    fn pause(&self, view: NodeView<'_>, refusal: NotTaken<'_>) -> Option<Duration> {
-        refusal.boot_pause(view)
+    fn min_retry_delay(&self, view: NodeView<'_>, refusal: CommandFailure<'_>) -> Option<Duration> {
+        refusal.boot_retry_delay(view)
     }
 
-    fn failure(&self, _: &NodeRecord, error: &str, _: bool) -> String {
+    fn failure_message(&self, _: &NodeRecord, error: &str, _: bool) -> String {
         match &self.0 {
             &NMI => format!("Failed to inject NMI: {error}"),
             BmcCommand::SetBootDevice(_) => error.to_owned(),
@@ -178,12 +178,12 @@ impl WorkKind for OneCommand {
         )
     }
 
-    fn status(&self, error: &ReadError) -> u16 {
+    fn status(&self, error: &CallError) -> u16 {
         match (&self.0, error) {
             // Except for a boot device, a declined command means that the caller's arguments are
             // wrong.
             (BmcCommand::SetBootDevice(_), _) => error.status(),
-            (_, ReadError::Bmc(BmcError::Declined { .. })) => 400,
+            (_, CallError::Bmc(BmcError::Declined { .. })) => 400,
             _ => error.status(),
         }
     }

@@ -1,7 +1,7 @@
 //! Work that attaches or detaches one VIF, and changes nothing else.
 
-use super::{LockEntry, Next, NodeView, Rules, Step, WorkKind, agent};
-use crate::machine::Answer;
+use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent};
+use crate::machine::CallResponse;
 use crate::node::edit::Refused;
 use crate::node::record::NodeRecord;
 
@@ -23,23 +23,23 @@ impl WorkKind for Connect {
         Err(Refused::new(409, text))
     }
 
-    fn opening(&self, _: NodeView<'_>) -> LockEntry {
+    fn lock_entry(&self, _: NodeView<'_>) -> LockEntry {
         LockEntry {
-            limit: Step::ANSWER_LIMIT,
+            limit: Action::RESPONSE_TIMEOUT,
             changes: Vec::new(),
             first: None,
         }
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
-        Next::Do(Vec::from_iter(agent::reconnect(view)))
+        Next::Run(Vec::from_iter(agent::reconnect(view)))
     }
 
-    fn end(&self, _: NodeView<'_>, _: Option<Answer>) -> Next {
+    fn end(&self, _: NodeView<'_>, _: Option<CallResponse>) -> Next {
         Next::Done(Vec::new())
     }
 
-    fn failure(&self, _: &NodeRecord, error: &str, _: bool) -> String {
+    fn failure_message(&self, _: &NodeRecord, error: &str, _: bool) -> String {
         match &self.detach {
             None => format!("Unable to attach VIF: {error}"),
             Some(vif) => format!("Unable to detach VIF {vif}: {error}"),

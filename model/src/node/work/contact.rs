@@ -21,7 +21,7 @@ const READING_FRESH: Duration = Duration::from_secs(1);
 
 /// The result of the last successful power state read.
 #[derive(Clone, Debug)]
-struct Seen {
+struct LastRead {
     at: Mono,
     /// `None` if a command has been sent since the read.
     reading: Option<PowerReading>,
@@ -32,14 +32,14 @@ struct Seen {
 #[derive(Clone, Debug, Default)]
 pub(in crate::node) struct Contact {
     last_ticket: Ticket,
-    seen: Option<Seen>,
+    last_read: Option<LastRead>,
     /// A power state read in flight that nothing waits for. The next work may use its response.
-    under_way: Option<Ticket>,
+    detached_read: Option<Ticket>,
     /// The previous holder's command that can no longer take effect, because this owner has ended
     /// its BMC session or waited for its time limit.
     fenced: Option<BmcWrite>,
     /// When the deploy agent sent its last heartbeat; `None` if a command has been sent since.
-    pub(in crate::node) called: Option<Mono>,
+    pub(in crate::node) last_heartbeat: Option<Mono>,
 }
 
 impl Contact {
@@ -67,8 +67,8 @@ impl Contact {
     }
 
     /// Caches the result of a power state read.
-    pub(in crate::node) fn note(&mut self, now: Mono, read: &PowerRead) {
-        self.seen = Some(Seen {
+    pub(in crate::node) fn record_read(&mut self, now: Mono, read: &PowerRead) {
+        self.last_read = Some(LastRead {
             at: now,
             reading: Some(read.power),
             session: read.session.clone(),
@@ -78,15 +78,15 @@ impl Contact {
     /// Drops the cached reading and BMC session, after the BMC settings have changed or the session
     /// has ended.
     pub(in crate::node) fn forget(&mut self) {
-        self.seen = None;
+        self.last_read = None;
     }
 
     /// Invalidates the reading, the detached read and the last heartbeat, because a command may
     /// change the machine's state.
-    pub(super) fn outdate(&mut self) {
-        self.under_way = None;
-        self.called = None;
-        if let Some(seen) = &mut self.seen {
+    pub(super) fn invalidate(&mut self) {
+        self.detached_read = None;
+        self.last_heartbeat = None;
+        if let Some(seen) = &mut self.last_read {
             seen.reading = None;
         }
     }
@@ -97,32 +97,32 @@ impl Contact {
     }
 
     /// Records that the previous holder is fenced. Earlier readings may be out of date.
-    pub(super) fn has_fenced(&mut self, node: &NodeRecord) {
+    pub(super) fn mark_fenced(&mut self, node: &NodeRecord) {
         self.fenced.clone_from(&node.unfenced);
-        self.outdate();
+        self.invalidate();
     }
 
     /// Resets the fencing state after the intent was claimed, so that the command which the record
     /// now names is fenced again.
-    pub(in crate::node) fn has_claimed(&mut self) {
+    pub(in crate::node) fn reset_fencing(&mut self) {
         self.fenced = None;
     }
 
     /// Returns the change that stores that the previous holder is fenced, if the record does not
     /// show it yet.
-    pub(in crate::node) fn fenced(&self, node: &NodeRecord) -> Option<NodeChange> {
+    pub(in crate::node) fn fenced_change(&self, node: &NodeRecord) -> Option<NodeChange> {
         (node.unfenced.is_some() && !self.must_fence(node)).then_some(NodeChange::Fenced)
     }
 
     /// Returns the last reading, if it is fresh enough to replace a new read.
     pub(in crate::node) fn reading(&self, now: Mono) -> Option<PowerReading> {
-        let seen = self.seen.as_ref()?;
+        let seen = self.last_read.as_ref()?;
         seen.reading.filter(|_| now.since(seen.at) < READING_FRESH)
     }
 
     /// Returns the BMC session of the last read, if it is likely to be still open.
     pub(in crate::node) fn session(&self, now: Mono) -> Option<BmcSession> {
-        let seen = self.seen.as_ref()?;
+        let seen = self.last_read.as_ref()?;
         seen.session
             .clone()
             .filter(|_| now.since(seen.at) < SESSION_FRESH)
@@ -130,17 +130,19 @@ impl Contact {
 
     /// Marks a read in flight as detached: nothing waits for it any more, but the next work may use
     /// its response.
-    pub(in crate::node) fn leave(&mut self, ticket: Ticket) {
-        self.under_way = Some(ticket);
+    pub(in crate::node) fn detach_read(&mut self, ticket: Ticket) {
+        self.detached_read = Some(ticket);
     }
 
     /// Takes the ticket of the detached read, so that the caller can wait for it.
-    pub(super) fn take(&mut self) -> Option<Ticket> {
-        self.under_way.take()
+    pub(super) fn take_detached_read(&mut self) -> Option<Ticket> {
+        self.detached_read.take()
     }
 
     /// Returns whether `ticket` belongs to the detached read, and clears that read if so.
-    pub(in crate::node) fn ends(&mut self, ticket: Ticket) -> bool {
-        self.under_way.take_if(|known| *known == ticket).is_some()
+    pub(in crate::node) fn finish_detached_read(&mut self, ticket: Ticket) -> bool {
+        self.detached_read
+            .take_if(|known| *known == ticket)
+            .is_some()
     }
 }

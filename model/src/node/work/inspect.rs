@@ -1,16 +1,16 @@
 //! Inspection, `inspecting` to `manageable`: stores properties, ports and an inventory, which come
 //! from the BMC over Redfish or from the deploy agent.
 
-use super::{LockEntry, Next, NodeView, Rules, Step, WorkKind, agent, by};
+use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
 use crate::command::NodeChange;
 use crate::hardware::{PowerDriver, Slot, fake};
 use crate::inspection::hooks::agent_error;
 use crate::inspection::options::{AddPorts, InspectionOptions, KeepPorts};
 use crate::inspection::report::Report;
-use crate::machine::{AgentCall, Answer, BootState, Call, Inventory, Network, WebCall};
+use crate::machine::{AgentCall, BootState, Call, CallResponse, Inventory, Network, WebCall};
 use crate::node::boot;
 use crate::node::edit::{NodeEdit, Refused};
-use crate::node::inspected::{Evidence, Inspected};
+use crate::node::inspected::{Inspected, InspectionInput};
 use crate::node::power::PowerCause;
 use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
@@ -34,10 +34,10 @@ impl WorkKind for Inspect {
         }
     }
 
-    fn opening(&self, view: NodeView<'_>) -> LockEntry {
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
         let uses_agent = &*view.node.interfaces.inspect == "agent";
-        agent::opening(if uses_agent {
-            agent::left_over(view)
+        agent::lock_entry(if uses_agent {
+            agent::revoke_if_stale(view)
         } else {
             Vec::new()
         })
@@ -48,52 +48,57 @@ impl WorkKind for Inspect {
         if let Some(error) = fake::failure(view.node, inspect, "inspect") {
             return Next::Fail(error);
         }
-        let calls = Report::among(view.context.written).calls;
+        let calls = Report::among(view.context.objects).calls;
         if !calls.is_empty() {
             return send(view, calls);
         }
         match inspect {
-            "redfish" => Next::Do(vec![Step::ask(Call::ReadInventory)]),
+            "redfish" => Next::Run(vec![Action::call(Call::ReadInventory)]),
             // The previous holder may have read the inventory and stopped the agent without storing
             // the result.
-            "agent" if agent::may_be_gone(view) && !agent::stays(view) => {
+            "agent" if agent::may_be_gone(view) && !agent::keeps_running(view) => {
                 agent::begin_boot(view, 0)
             }
-            "agent" => agent::bring(view).unwrap_or_else(|| {
-                let inventory = agent::ask(view, AgentCall::ReadInventory);
-                Next::Do([inventory].into_iter().chain(leave(view)).collect())
+            "agent" => agent::ensure_running(view).unwrap_or_else(|| {
+                let inventory = agent::poll_call(view, AgentCall::ReadInventory);
+                Next::Run(
+                    [inventory]
+                        .into_iter()
+                        .chain(actions_after_inventory(view))
+                        .collect(),
+                )
             }),
             _ => self.end(view, None),
         }
     }
 
-    fn end(&self, view: NodeView<'_>, told: Option<Answer>) -> Next {
-        if let Some(next) = agent::brought(view) {
+    fn end(&self, view: NodeView<'_>, last_response: Option<CallResponse>) -> Next {
+        if let Some(next) = agent::after_boot_actions(view) {
             return next;
         }
-        match told {
-            Some(Answer::Inventory(found)) => inspected(view, &found),
-            _ => done(Vec::new(), Report::among(view.context.written).decided),
+        match last_response {
+            Some(CallResponse::Inventory(found)) => inspected(view, &found),
+            _ => done(Vec::new(), Report::among(view.context.objects).decided),
         }
     }
 
-    fn silent(&self, view: NodeView<'_>, seen: &str) -> Next {
+    fn on_agent_timeout(&self, view: NodeView<'_>, last_activity: &str) -> Next {
         // An agent whose collector has failed may never look up its node, so prefer the collector's
         // error.
-        let error = agent_error(&Report::among(view.context.written).collected.to_map());
-        agent::silent(view, error.as_deref().unwrap_or(seen))
+        let error = agent_error(&Report::among(view.context.objects).collected.to_map());
+        agent::on_boot_timeout(view, error.as_deref().unwrap_or(last_activity))
     }
 
-    fn failure(&self, node: &NodeRecord, error: &str, _: bool) -> String {
+    fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {
         format!("Failed to inspect node {}: {error}", node.id)
     }
 }
 
 /// Returns the actions that follow once the agent has returned the inventory.
-fn leave(view: NodeView<'_>) -> Vec<Step> {
-    if agent::stays(view) {
+fn actions_after_inventory(view: NodeView<'_>) -> Vec<Action> {
+    if agent::keeps_running(view) {
         Vec::new()
-    } else if view.context.knobs.inspection.leaves_on {
+    } else if view.context.settings.inspection.leaves_on {
         let network = agent::connect(view, Network::Nothing);
         agent::eject(view.node).into_iter().chain(network).collect()
     } else {
@@ -107,15 +112,15 @@ fn send(view: NodeView<'_>, calls: Vec<WebCall>) -> Next {
         let text = "the conductor failed during the api-call of an inspection rule, which is not repeated; inspect the node again";
         return Next::Fail(text.to_owned());
     }
-    let step = |call| Step::ask(Call::Agent(AgentCall::CallWeb(Box::new(call))));
-    Next::Do(calls.into_iter().map(step).collect())
+    let action = |call| Action::call(Call::Agent(AgentCall::CallWeb(Box::new(call))));
+    Next::Run(calls.into_iter().map(action).collect())
 }
 
 /// Builds the changes that store the inventory and what is derived from it.
 fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
     let node = view.node;
-    let objects = view.context.written;
-    let mut options = InspectionOptions::clone(&view.context.knobs.inspection);
+    let objects = view.context.objects;
+    let mut options = InspectionOptions::clone(&view.context.settings.inspection);
     if &*node.interfaces.inspect == "redfish" {
         // A BMC lists only some of the network cards, and none of their IP addresses.
         options.keep_ports = KeepPorts::All;
@@ -130,7 +135,7 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
         return Next::Fail(text.to_owned());
     }
     let collected = &report.collected;
-    let evidence = Evidence {
+    let evidence = InspectionInput {
         options: &options,
         objects,
         found,
@@ -156,7 +161,7 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
         ..BootState::default()
     };
     changes.extend(boot::change(node, boots));
-    let has_ended = &*node.interfaces.inspect == "agent" && !agent::stays(view);
+    let has_ended = &*node.interfaces.inspect == "agent" && !agent::keeps_running(view);
     if let Some(forgotten) = forget_ramdisk(node).filter(|_| has_ended) {
         changes.push(forgotten);
         if !options.leaves_on {
@@ -177,7 +182,7 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
         kind: ObjectKind::Report,
         body: report.body(),
     });
-    Next::Note(changes)
+    Next::Save(changes)
 }
 
 fn done(mut changes: Vec<NodeChange>, decided: Vec<NodeEdit>) -> Next {

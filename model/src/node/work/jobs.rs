@@ -9,14 +9,17 @@
 //! - The node stays locked in a working state, where power sync, abort and undeploy cannot affect
 //!   it.
 
-use super::{Next, NodeView, Step, plan};
+use super::{Action, Next, NodeView, plan};
 use crate::command::NodeChange;
 use crate::machine::{
-    AgentCall, Answer, BmcCommand, Call, Controller, Findings, Flow, Job, Task, TaskState, Volume,
+    AgentCall, BmcCommand, Call, CallResponse, Controller, Findings, Flow, Job, Task, TaskState,
+    Volume,
 };
 use crate::node::bios;
 use crate::node::jobs::firmware::{self, Update};
-use crate::node::jobs::{self, Current, JobStep, Jobs, Planned, Stage, foreign, layout, volumes};
+use crate::node::jobs::{
+    self, CurrentJob, JobStep, Jobs, PlannedJob, Stage, foreign, layout, volumes,
+};
 use crate::node::power::{PowerCause, PowerRequest, PowerState};
 use crate::node::ramdisk::Ramdisk;
 use crate::node::steps::{self, Kind, Progress};
@@ -33,10 +36,10 @@ const RESULT_LIMIT: Duration = Duration::from_secs(1800);
 const READY_LIMIT: Duration = Duration::from_secs(600);
 /// How long to wait after an update of firmware whose version cannot be read: Ironic's
 /// `firmware_update_reboot_delay`.
-const BLIND_WAIT: Duration = Duration::from_secs(300);
+const UNVERIFIED_WAIT: Duration = Duration::from_secs(300);
 /// How long to wait after a BMC restart command. The BMC keeps responding for up to half of this
 /// time.
-const BMC_STOPS: Duration = Duration::from_secs(60);
+const BMC_SHUTDOWN_WAIT: Duration = Duration::from_secs(60);
 /// How long the power-off for a task is retried at a busy BMC. A task that was waiting longer ago
 /// may be writing firmware by now.
 const TASK_AGE_MAX: Duration = Duration::from_secs(15);
@@ -44,15 +47,15 @@ const TASK_AGE_MAX: Duration = Duration::from_secs(15);
 /// conductors can break three of them.
 const TRANSFERS_MAX: u8 = 4;
 
-const fn poll(call: Call, limit: Duration) -> Step {
-    Step::Ask {
+const fn poll(call: Call, limit: Duration) -> Action {
+    Action::Call {
         call,
         limit,
-        patient: true,
+        retries_errors: true,
     }
 }
 
-fn fetch(update: &Update) -> Step {
+fn fetch(update: &Update) -> Action {
     poll(
         Call::Agent(AgentCall::PrepareFirmware(update.source.clone())),
         READY_LIMIT,
@@ -60,7 +63,7 @@ fn fetch(update: &Update) -> Step {
 }
 
 /// The running step and the progress of its jobs, read from the record.
-pub(super) struct Run<'a> {
+pub(super) struct JobRun<'a> {
     view: NodeView<'a>,
     flow: Flow,
     kind: JobStep,
@@ -68,7 +71,7 @@ pub(super) struct Run<'a> {
     jobs: Jobs,
 }
 
-impl<'a> Run<'a> {
+impl<'a> JobRun<'a> {
     /// Returns `None` if the running step does not consist of BMC jobs.
     pub(super) fn of(view: NodeView<'a>, flow: Flow) -> Option<Self> {
         let step = Progress::of(view.node, flow).running()?.clone();
@@ -102,31 +105,36 @@ impl<'a> Run<'a> {
                 self.files_url()?;
                 // Fetch all files first, so that a bad last file does not leave the machine half
                 // updated.
-                Next::Do(firmware::wanted(&self.step)?.iter().map(fetch).collect())
+                Next::Run(
+                    firmware::parse_args(&self.step)?
+                        .iter()
+                        .map(fetch)
+                        .collect(),
+                )
             }
             // Controllers have no power while the machine is off.
             JobStep::Raid | JobStep::Foreign => {
                 let mut all = self.power(PowerRequest::On)?;
                 all.push(poll(Call::ReadStorage, READY_LIMIT));
-                Next::Do(all)
+                Next::Run(all)
             }
             JobStep::Fixed(jobs) => {
-                self.planned(jobs.iter().cloned().map(Planned::Job), Vec::new())
+                self.planned(jobs.iter().cloned().map(PlannedJob::Job), Vec::new())
             }
         })
     }
 
-    fn stage(self, first: &Planned) -> Result<Next, String> {
+    fn stage(self, first: &PlannedJob) -> Result<Next, String> {
         let current = &self.jobs.current;
-        let steps = match (current.stage, first) {
-            (Stage::Fetch, Planned::Update(update)) => vec![fetch(update)],
+        let actions = match (current.stage, first) {
+            (Stage::Fetch, PlannedJob::Update(update)) => vec![fetch(update)],
             (Stage::Fetch | Stage::Look, _) => vec![poll(Call::ReadFirmware, READY_LIMIT)],
             (Stage::Send, _) if jobs::is_announced(self.view.node, current.id) => {
                 return Ok(self.enter(Stage::Verify));
             }
             (Stage::Send, _) => {
                 let job = Box::new((current.id, self.job(first)?));
-                vec![Step::Send(BmcCommand::Job(job))]
+                vec![Action::Send(BmcCommand::Job(job))]
             }
             (Stage::Watch, _) => match current
                 .receipt
@@ -140,11 +148,11 @@ impl<'a> Run<'a> {
             (Stage::Start, _) => self.power(PowerRequest::On)?,
             (Stage::Verify, _) => self.verify(first)?,
         };
-        Ok(Next::Do(steps))
+        Ok(Next::Run(actions))
     }
 
     /// Returns how long a busy BMC is retried, if that is shorter than usual.
-    pub(super) fn patience(&self) -> Option<Duration> {
+    pub(super) fn retry_timeout(&self) -> Option<Duration> {
         (self.jobs.current.stage == Stage::Watch).then_some(TASK_AGE_MAX)
     }
 
@@ -164,17 +172,17 @@ impl<'a> Run<'a> {
     }
 
     fn files_url(&self) -> Result<&str, &'static str> {
-        let url = self.view.context.knobs.files_url.as_deref();
+        let url = self.view.context.settings.files_url.as_deref();
         url.ok_or("BMCs cannot fetch files from this conductor; set `listen` in [deploy]")
     }
 
-    fn job(&self, planned: &Planned) -> Result<Job, String> {
+    fn job(&self, planned: &PlannedJob) -> Result<Job, String> {
         if let Some(upload) = &self.jobs.current.upload {
             return Ok(Job::FinishUpload(upload.clone()));
         }
         Ok(match planned {
-            Planned::Job(job) => job.clone(),
-            Planned::Update(update) => {
+            PlannedJob::Job(job) => job.clone(),
+            PlannedJob::Update(update) => {
                 let (url, node, token) = (
                     self.files_url()?,
                     self.view.node.id,
@@ -188,9 +196,15 @@ impl<'a> Run<'a> {
         })
     }
 
-    fn power(&self, request: PowerRequest) -> Result<Vec<Step>, String> {
-        let steps = plan::plan(self.view.node, request, None, None, self.view.context.knobs);
-        steps.map_err(|refused| refused.text.into())
+    fn power(&self, request: PowerRequest) -> Result<Vec<Action>, String> {
+        let actions = plan::plan(
+            self.view.node,
+            request,
+            None,
+            None,
+            self.view.context.settings,
+        );
+        actions.map_err(|refused| refused.text.into())
     }
 
     fn switched(&self, state: PowerState) -> Vec<NodeChange> {
@@ -198,21 +212,21 @@ impl<'a> Run<'a> {
     }
 
     /// Returns the actions that check the result of a job.
-    fn verify(&self, first: &Planned) -> Result<Vec<Step>, String> {
+    fn verify(&self, first: &PlannedJob) -> Result<Vec<Action>, String> {
         let current = &self.jobs.current;
         Ok(match first {
-            Planned::Update(update) => {
-                let blind = update
-                    .former(&current.before)
+            PlannedJob::Update(update) => {
+                let unverified_wait = update
+                    .previous_version(&current.before)
                     .is_none()
                     // A file without a component may be a BIOS, which is written while the machine
                     // starts.
                     .then_some(if update.component.is_some() {
-                        BLIND_WAIT
+                        UNVERIFIED_WAIT
                     } else {
                         RESULT_LIMIT
                     });
-                let wait = update.wait.map(Duration::from_secs).or(blind);
+                let wait = update.wait.map(Duration::from_secs).or(unverified_wait);
                 // Without a confirmation the firmware may still be being written, so keep the
                 // protecting lock for longer.
                 let limit = if current.is_confirmed {
@@ -221,18 +235,18 @@ impl<'a> Run<'a> {
                     JOB_LIMIT
                 };
                 vec![
-                    Step::Settle(wait.unwrap_or_default()),
+                    Action::Settle(wait.unwrap_or_default()),
                     poll(Call::ReadFirmware, limit),
                 ]
             }
-            Planned::Job(
+            PlannedJob::Job(
                 Job::CreateVolume(_) | Job::DeleteVolume { .. } | Job::ClearForeign(_),
             ) => {
                 vec![poll(Call::ReadStorage, RESULT_LIMIT)]
             }
-            Planned::Job(job) => match &current.receipt {
+            PlannedJob::Job(job) => match &current.receipt {
                 Some(_) if *job == Job::RestartBmc => vec![
-                    Step::Settle(BMC_STOPS),
+                    Action::Settle(BMC_SHUTDOWN_WAIT),
                     poll(Call::ReadFirmware, READY_LIMIT),
                 ],
                 Some(receipt) if current.is_confirmed || receipt.task.is_none() => Vec::new(),
@@ -247,28 +261,32 @@ impl<'a> Run<'a> {
     }
 
     /// Handles a response. An error is the reason why the call has to be repeated.
-    pub(super) fn heard(mut self, answer: &Answer) -> Result<Next, String> {
+    pub(super) fn on_response(mut self, response: &CallResponse) -> Result<Next, String> {
         let node = self.view.node;
         let current = &mut self.jobs.current;
-        let doubt = match current.receipt {
+        let hint = match current.receipt {
             None => "; the response to the command was lost, and baton does not send it twice",
             Some(_) => "",
         };
-        Ok(match (self.jobs.left.front(), answer) {
-            (None, Answer::Storage(found)) if found.iter().all(|one| one.drives.is_empty()) => {
+        Ok(match (self.jobs.left.front(), response) {
+            (None, CallResponse::Storage(found))
+                if found.iter().all(|one| one.drives.is_empty()) =>
+            {
                 return Err("the BMC shows no RAID controller with disks".to_owned());
             }
-            (None, Answer::Storage(found)) => self.plan_volumes(found).unwrap_or_else(Next::Fail),
-            (Some(_), Answer::FirmwareFile(file)) => {
+            (None, CallResponse::Storage(found)) => {
+                self.plan_volumes(found).unwrap_or_else(Next::Fail)
+            }
+            (Some(_), CallResponse::FirmwareFile(file)) => {
                 current.file = Some(file.clone());
                 self.enter(Stage::Look)
             }
-            (Some(Planned::Update(update)), Answer::Firmware(found))
+            (Some(PlannedJob::Update(update)), CallResponse::Firmware(found))
                 if current.stage == Stage::Look =>
             {
                 current.before = firmware::versions(found);
-                if let Some(why) = update.unknown_card(&current.before) {
-                    return Ok(Next::Fail(why));
+                if let Some(reason) = update.unknown_card(&current.before) {
+                    return Ok(Next::Fail(reason));
                 }
                 current.stage = Stage::Send;
                 // A component that is not recorded yet gets its initial version.
@@ -276,39 +294,39 @@ impl<'a> Run<'a> {
                     firmware: found.firmware.clone(),
                     ..Findings::default()
                 };
-                self.note(bios::findings(node, versions).collect())
+                self.save(bios::findings(node, versions).collect())
             }
-            (Some(_), Answer::Task(task)) => self.watched(task)?,
-            (Some(Planned::Update(update)), Answer::Firmware(found)) => {
-                let shows = update.shows(
+            (Some(_), CallResponse::Task(task)) => self.on_task_status(task)?,
+            (Some(PlannedJob::Update(update)), CallResponse::Firmware(found)) => {
+                let installed = update.check_installed(
                     &current.before,
                     &firmware::versions(found),
                     current.is_confirmed,
                 );
-                shows.map_err(|why| why + doubt)?;
+                installed.map_err(|why| why + hint)?;
                 self.finished(bios::findings(node, found.clone()).collect())
             }
-            (Some(Planned::Job(job)), Answer::Storage(found)) => {
-                let root =
-                    volumes::shows(job, &self.jobs.volumes, found).map_err(|why| why + doubt)?;
-                let changes = self.saw_volumes(found, root);
+            (Some(PlannedJob::Job(job)), CallResponse::Storage(found)) => {
+                let root = volumes::check_result(job, &self.jobs.volumes, found)
+                    .map_err(|why| why + hint)?;
+                let changes = self.record_volumes(found, root);
                 self.finished(changes)
             }
-            _ => Next::GoOn,
+            _ => Next::Continue,
         })
     }
 
     fn plan_volumes(mut self, found: &[Controller]) -> Result<Next, String> {
         let jobs = match self.kind {
             JobStep::Foreign => foreign::jobs(&self.step, found)?,
-            _ => layout::wanted(self.view.node, &self.step)?.jobs(found)?,
+            _ => layout::parse_args(self.view.node, &self.step)?.jobs(found)?,
         };
         let mut changes = self.switched(PowerState::On);
-        changes.extend(self.saw_volumes(found, None));
-        Ok(self.planned(jobs.into_iter().map(Planned::Job), changes))
+        changes.extend(self.record_volumes(found, None));
+        Ok(self.planned(jobs.into_iter().map(PlannedJob::Job), changes))
     }
 
-    fn saw_volumes(&mut self, found: &[Controller], root: Option<&Volume>) -> Vec<NodeChange> {
+    fn record_volumes(&mut self, found: &[Controller], root: Option<&Volume>) -> Vec<NodeChange> {
         self.jobs.volumes = volumes::paths(found);
         match self.kind {
             // Volumes in `raid_config` would change what `delete_configuration` deletes.
@@ -318,19 +336,19 @@ impl<'a> Run<'a> {
     }
 
     /// Restarts the update as a new job, which serves the file from this conductor.
-    fn transfer_again(mut self, why: &str) -> Next {
+    fn transfer_again(mut self, reason: &str) -> Next {
         self.jobs.failed_transfers += 1;
         if self.jobs.failed_transfers < TRANSFERS_MAX {
             return self.next_job(Vec::new());
         }
         Next::Fail(format!(
-            "the file did not reach the BMC in {TRANSFERS_MAX} attempts, and nothing of it was installed: {why}"
+            "the file did not reach the BMC in {TRANSFERS_MAX} attempts, and nothing of it was installed: {reason}"
         ))
     }
 
-    fn watched(mut self, task: &Task) -> Result<Next, String> {
+    fn on_task_status(mut self, task: &Task) -> Result<Next, String> {
         let update = match self.jobs.left.front() {
-            Some(Planned::Update(update)) => Some(update),
+            Some(PlannedJob::Update(update)) => Some(update),
             _ => None,
         };
         let activates =
@@ -372,36 +390,39 @@ impl<'a> Run<'a> {
         };
         // The power-off is not a stage of its own, so that after a takeover the next conductor
         // reads the task again first.
-        let mut all = vec![Step::Settle(Duration::from_secs(wait.unwrap_or_default()))];
+        let mut all = vec![Action::Settle(Duration::from_secs(
+            wait.unwrap_or_default(),
+        ))];
         all.extend(self.power(PowerRequest::Off)?);
-        Ok(Next::Do(all))
+        Ok(Next::Run(all))
     }
 
     /// Moves on after the actions of the current stage are done.
-    pub(super) fn end(mut self, told: Option<Answer>) -> Next {
+    pub(super) fn end(mut self, last_response: Option<CallResponse>) -> Next {
         let Some(first) = self.jobs.left.front() else {
             // No jobs are planned yet, and all files have been fetched and checked.
-            return match firmware::wanted(&self.step) {
-                Ok(updates) => self.planned(updates.into_iter().map(Planned::Update), Vec::new()),
-                Err(why) => Next::Fail(why),
+            return match firmware::parse_args(&self.step) {
+                Ok(updates) => {
+                    self.planned(updates.into_iter().map(PlannedJob::Update), Vec::new())
+                }
+                Err(reason) => Next::Fail(reason),
             };
         };
         let current = &mut self.jobs.current;
-        match (current.stage, told) {
-            (Stage::Send, Some(Answer::Receipt(receipt))) => {
+        match (current.stage, last_response) {
+            (Stage::Send, Some(CallResponse::Receipt(receipt))) => {
                 current.receipt = Some(receipt);
                 self.enter(Stage::Watch)
             }
             (Stage::Send, _) => self.enter(Stage::Verify),
-            (Stage::Watch, told) => {
-                current.is_confirmed =
-                    matches!(told, Some(Answer::Task(task)) if task.state == TaskState::Done);
+            (Stage::Watch, response) => {
+                current.is_confirmed = matches!(response, Some(CallResponse::Task(task)) if task.state == TaskState::Done);
                 (current.stage, current.was_restarted) = (Stage::Start, true);
                 if Ramdisk::of(self.view.node).is_some() {
                     self.step["reboot_requested"] = true.into();
                 }
                 let off = self.switched(PowerState::Off);
-                self.note(off)
+                self.save(off)
             }
             (Stage::Start, _) => {
                 current.stage = if current.is_confirmed {
@@ -410,19 +431,18 @@ impl<'a> Run<'a> {
                     Stage::Watch
                 };
                 let on = self.switched(PowerState::On);
-                self.note(on)
+                self.save(on)
             }
-            (Stage::Verify, _) if matches!(first, Planned::Job(_)) => self.finished(Vec::new()),
+            (Stage::Verify, _) if matches!(first, PlannedJob::Job(_)) => self.finished(Vec::new()),
             (Stage::Fetch | Stage::Look | Stage::Verify, _) => {
                 Next::Fail("Internal error: unexpected response".to_owned())
             }
         }
     }
 
-    // --- The
-    // record -------------------------------------------------------------------------------
+    // --- The record ------------------------------------------------------------------------------
 
-    fn planned(mut self, jobs: impl Iterator<Item = Planned>, changes: Vec<NodeChange>) -> Next {
+    fn planned(mut self, jobs: impl Iterator<Item = PlannedJob>, changes: Vec<NodeChange>) -> Next {
         self.jobs.left = jobs.collect();
         self.next_job(changes)
     }
@@ -434,27 +454,27 @@ impl<'a> Run<'a> {
     }
 
     fn next_job(mut self, changes: Vec<NodeChange>) -> Next {
-        let [high, low, ..] = self.view.context.chance;
-        self.jobs.current = Current {
+        let [high, low, ..] = self.view.context.randomness;
+        self.jobs.current = CurrentJob {
             stage: match self.jobs.left.front() {
-                Some(Planned::Update(_)) => Stage::Fetch,
+                Some(PlannedJob::Update(_)) => Stage::Fetch,
                 _ => Stage::Send,
             },
             id: self.view.node.revision.0,
             token: format!("{high:016x}{low:016x}").into(),
-            ..Current::default()
+            ..CurrentJob::default()
         };
-        self.note(changes)
+        self.save(changes)
     }
 
     fn enter(mut self, stage: Stage) -> Next {
         self.jobs.current.stage = stage;
-        self.note(Vec::new())
+        self.save(Vec::new())
     }
 
-    fn note(mut self, mut changes: Vec<NodeChange>) -> Next {
+    fn save(mut self, mut changes: Vec<NodeChange>) -> Next {
         self.step[jobs::KEY] = json!(self.jobs);
         changes.extend(Progress::of(self.view.node, self.flow).replace_running(self.step));
-        Next::Note(changes)
+        Next::Save(changes)
     }
 }

@@ -30,24 +30,24 @@ pub(super) use agent::WORK_LIMIT;
 pub(super) use clean_up::CleanUp;
 pub(super) use contact::Contact;
 pub use engine::can_be_handed_over;
-pub(super) use engine::{Hands, RETRY_AFTER, Turn, Work, WorkEvent};
-use refusal::{NotTaken, Remedy};
+pub(super) use engine::{RETRY_AFTER, Transition, Work, WorkContext, WorkEvent};
+use refusal::{CommandFailure, Remedy};
 
 use super::edit::Refused;
 use super::intent::{BmcWrite, IntentKind, Rewiring};
-use super::interface::{Context, ReadError};
-use super::knobs::Knobs;
+use super::interface::{CallError, Context};
 use super::power::{Caller, PowerCause, PowerRequest, PowerState};
 use super::provision::{ProvisionState, Verb};
 use super::queued::Queued;
 use super::record::NodeRecord;
 use super::relatives::{Parent, Relatives};
+use super::settings::NodeSettings;
 use super::steps::Flow;
 use crate::command::{NodeChange, by};
 use crate::env::Mono;
 use crate::hardware::Provided;
 use crate::json::Json;
-use crate::machine::{Answer, BmcCommand, Call, PowerAction, PowerReading};
+use crate::machine::{BmcCommand, Call, CallResponse, PowerAction, PowerReading};
 use crate::port::node::NodeRequest;
 use std::fmt;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ use std::time::Duration;
 /// How long a BMC may be unreachable during work on its machine. A BMC that restarts is back within
 /// five minutes, which is also what Ironic allows after a firmware update
 /// (`[redfish]firmware_update_wait_unresponsive_bmc`).
-const BMC_AWAY_MAX: Duration = Duration::from_secs(600);
+const BMC_OUTAGE_MAX: Duration = Duration::from_secs(600);
 
 /// The decisions that are specific to one kind of work. A value holds the arguments of its request.
 pub(super) trait WorkKind: fmt::Debug + Send + Sync {
@@ -65,7 +65,7 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused>;
 
     /// Returns the contents of the Raft entry that takes the lock.
-    fn opening(&self, view: NodeView<'_>) -> LockEntry;
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry;
 
     /// Plans the next actions from the record, once no previous holder can act on the machine any
     /// more. A new holder of the lock starts here too: see [`NodeView::taken_over`].
@@ -76,19 +76,19 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     /// # Errors
     /// The reason why the call has to be repeated: the machine has not reached the expected state
     /// yet.
-    fn heard(&self, _: NodeView<'_>, _: StepAnswer<'_>) -> Result<Next, Box<str>> {
-        Ok(Next::GoOn)
+    fn on_response(&self, _: NodeView<'_>, _: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        Ok(Next::Continue)
     }
 
     /// Decides how to continue when all actions are done. `last_response` is the last response to a
     /// call of this work.
-    fn end(&self, view: NodeView<'_>, told: Option<Answer>) -> Next;
+    fn end(&self, view: NodeView<'_>, last_response: Option<CallResponse>) -> Next;
 
     /// Returns how long the BMC may be busy or unreachable before the work fails. The default is
     /// shorter before the first command: failing then loses little, and a user who has mistyped an
     /// address gets the error soon.
-    fn patience(&self, view: NodeView<'_>) -> Duration {
-        view.usual_patience()
+    fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
+        view.default_retry_timeout()
     }
 
     /// Whether the lock protects the machine now, so that a call is retried until its time limit
@@ -99,12 +99,12 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
 
     /// Returns the minimum delay before a failed command is sent again; `None` if it must not be
     /// retried any more.
-    fn pause(&self, _: NodeView<'_>, _: NotTaken<'_>) -> Option<Duration> {
+    fn min_retry_delay(&self, _: NodeView<'_>, _: CommandFailure<'_>) -> Option<Duration> {
         Some(Duration::ZERO)
     }
 
     /// Decides how to continue after a command has failed and is not retried.
-    fn refused(&self, view: NodeView<'_>, refusal: NotTaken<'_>) -> Remedy {
+    fn on_command_failure(&self, view: NodeView<'_>, refusal: CommandFailure<'_>) -> Remedy {
         refusal
             .for_one_boot(view)
             .map_or(Remedy::None, Remedy::Instead)
@@ -112,23 +112,23 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
 
     /// Decides how to continue when the deploy agent has not sent a heartbeat in time.
     /// `last_activity` describes the last observation of the machine.
-    fn silent(&self, _: NodeView<'_>, seen: &str) -> Next {
-        Next::Fail(seen.to_owned())
+    fn on_agent_timeout(&self, _: NodeView<'_>, last_activity: &str) -> Next {
+        Next::Fail(last_activity.to_owned())
     }
 
     /// Formats an error for `last_error`. `is_read_error` is set if a read of the machine has
     /// failed.
-    fn failure(&self, node: &NodeRecord, error: &str, reading: bool) -> String;
+    fn failure_message(&self, node: &NodeRecord, error: &str, is_read_error: bool) -> String;
 
     /// Returns the changes to store on failure, besides `last_error`. Not used for provision work,
     /// which `node::early_end` ends.
-    fn failed(&self, _: &NodeRecord) -> Vec<NodeChange> {
+    fn failure_changes(&self, _: &NodeRecord) -> Vec<NodeChange> {
         Vec::new()
     }
 
     /// Returns the reason why a new lock holder cannot resume the work; `None` if it can. Only
     /// called if [`ProvisionState::at_takeover`] is `Fail`.
-    fn lost(&self, _: &NodeRecord) -> Option<String> {
+    fn resume_error(&self, _: &NodeRecord) -> Option<String> {
         Some(String::new())
     }
 
@@ -138,29 +138,29 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     }
 
     /// Returns the HTTP status for the caller after a command has failed with this error.
-    fn status(&self, error: &ReadError) -> u16 {
+    fn status(&self, error: &CallError) -> u16 {
         error.status()
     }
 }
 
 /// Returns the work that runs in a provision state, if any. `requested` is the verb that leads to
 /// the state, with its arguments, as long as the transition has not been made.
-fn in_state(state: ProvisionState, asked: Option<(Verb, &Json)>) -> Option<Arc<dyn WorkKind>> {
+fn in_state(state: ProvisionState, requested: Option<(Verb, &Json)>) -> Option<Arc<dyn WorkKind>> {
     Some(match state {
         ProvisionState::Verifying => Arc::new(verify::Verify),
         ProvisionState::Adopting => Arc::new(adopt::Adopt),
         ProvisionState::Inspecting | ProvisionState::InspectWait => Arc::new(inspect::Inspect),
         ProvisionState::Deleting => Arc::new(tear_down::TearDown),
-        ProvisionState::Rescuing | ProvisionState::RescueWait => {
-            Arc::new(rescue::Rescue::new(asked.map(|(_, arguments)| arguments)))
-        }
+        ProvisionState::Rescuing | ProvisionState::RescueWait => Arc::new(rescue::Rescue::new(
+            requested.map(|(_, arguments)| arguments),
+        )),
         ProvisionState::Unrescuing => Arc::new(rescue::Unrescue),
         ProvisionState::Cleaning
         | ProvisionState::CleanWait
         | ProvisionState::Deploying
         | ProvisionState::WaitCallBack
         | ProvisionState::Servicing
-        | ProvisionState::ServiceWait => Arc::new(steps::Steps::new(Flow::of(state)?, asked)),
+        | ProvisionState::ServiceWait => Arc::new(steps::Steps::new(Flow::of(state)?, requested)),
         _ => return None,
     })
 }
@@ -205,7 +205,7 @@ pub(super) fn of_request(
             caller: Some(Caller::Operator),
         },
         NodeRequest::Command(command) => IntentKind::Command(command.clone()),
-        NodeRequest::Connect(why) => IntentKind::Connect(why.clone()),
+        NodeRequest::Connect(rewiring) => IntentKind::Connect(rewiring.clone()),
         NodeRequest::Provision { verb, arguments } => {
             let mut state = node.provision_state.after(*verb)?;
             if *verb == Verb::Unhold {
@@ -283,9 +283,9 @@ pub(super) struct NodeView<'a> {
     pub(super) node: &'a NodeRecord,
     pub(super) context: Context<'a>,
     /// The last power reading, if it is fresh enough to replace a new read.
-    pub(super) seen: Option<PowerReading>,
+    pub(super) reading: Option<PowerReading>,
     /// When the deploy agent sent its last heartbeat.
-    pub(super) called: Option<Mono>,
+    pub(super) last_heartbeat: Option<Mono>,
     /// Whether a previous lock holder has begun the work, or its progress is uncertain for another
     /// reason.
     pub(super) taken_over: bool,
@@ -302,12 +302,12 @@ impl<'a> NodeView<'a> {
         self.announced().and_then(|write| write.command.leads_to()) == Some(PowerReading::On)
     }
 
-    /// Returns the default of [`WorkKind::patience`].
-    fn usual_patience(&self) -> Duration {
+    /// Returns the default of [`WorkKind::retry_timeout`].
+    fn default_retry_timeout(&self) -> Duration {
         if self.announced().is_some() {
-            BMC_AWAY_MAX
+            BMC_OUTAGE_MAX
         } else {
-            self.context.knobs.change_timeout
+            self.context.settings.change_timeout
         }
     }
 
@@ -316,26 +316,26 @@ impl<'a> NodeView<'a> {
         NodeChange::Power {
             state,
             cause,
-            notify: self.context.knobs.notify,
+            notify: self.context.settings.notify,
         }
     }
 }
 
 /// The response to an `Action::Call`, with its context.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct StepAnswer<'a> {
-    answer: &'a Answer,
+pub(super) struct ActionResponse<'a> {
+    response: &'a CallResponse,
     /// The time since the first attempt of the call.
     waited: Duration,
     /// Whether no other action follows the call.
     is_last: bool,
 }
 
-impl StepAnswer<'_> {
+impl ActionResponse<'_> {
     /// Returns the power state in the response, unless it is unknown or still changing.
     fn power(&self) -> Option<PowerState> {
-        match self.answer {
-            Answer::Power(read) => PowerState::from_reading(read.power),
+        match self.response {
+            CallResponse::Power(read) => PowerState::from_reading(read.power),
             _ => None,
         }
     }
@@ -344,32 +344,32 @@ impl StepAnswer<'_> {
 /// One operation that the engine executes for a piece of work. An Ironic step consists of any
 /// number of actions.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Step {
-    /// Repeat a call until [`WorkKind::heard`] accepts the response, for at most `limit`.
-    Ask {
+pub(super) enum Action {
+    /// Repeat a call until [`WorkKind::on_response`] accepts the response, for at most `limit`.
+    Call {
         call: Call,
         limit: Duration,
         /// Whether to retry after any error that does not need an operator, for example while the
         /// machine starts.
-        patient: bool,
+        retries_errors: bool,
     },
     /// Send a command.
     Send(BmcCommand),
     /// Send a command, and continue even if the BMC declines it.
-    Try(BmcCommand),
+    TrySend(BmcCommand),
     /// Poll until the machine is in this power state, for at most `limit`.
-    Await { state: PowerState, limit: Duration },
+    AwaitPower { state: PowerState, limit: Duration },
     /// Wait for the first heartbeat of the deploy agent, for at most this time.
-    Expect(Duration),
+    AwaitAgent(Duration),
     /// Read the power state, and run the matching branch before the remaining actions.
-    IfPower { on: Vec<Step>, off: Vec<Step> },
+    IfPower { on: Vec<Action>, off: Vec<Action> },
     /// Continue as if the `WorkKind` had returned this value.
     Then(Next),
     /// Sleep for this time.
     Settle(Duration),
     /// Switch the parent or child nodes, and wait for at most `limit`.
-    Relatives {
-        whom: Relatives,
+    SwitchRelatives {
+        targets: Relatives,
         request: PowerRequest,
         limit: Duration,
         /// Makes the request id unique within the work.
@@ -377,28 +377,33 @@ pub(super) enum Step {
     },
 }
 
-impl Step {
+impl Action {
     /// Longer than any call takes, including its time in the queue. It only guards against a lost
     /// response.
-    const ANSWER_LIMIT: Duration = Duration::from_secs(180);
+    const RESPONSE_TIMEOUT: Duration = Duration::from_secs(180);
 
-    const fn ask(call: Call) -> Self {
-        Self::Ask {
+    const fn call(call: Call) -> Self {
+        Self::Call {
             call,
-            limit: Self::ANSWER_LIMIT,
-            patient: false,
+            limit: Self::RESPONSE_TIMEOUT,
+            retries_errors: false,
         }
     }
 
     /// Creates the action that requests a power change from the owners of the parent or child
     /// nodes.
-    fn relatives(whom: Relatives, request: PowerRequest, number: usize, knobs: &Knobs) -> Self {
-        Self::Relatives {
-            whom,
+    fn relatives(
+        targets: Relatives,
+        request: PowerRequest,
+        number: usize,
+        settings: &NodeSettings,
+    ) -> Self {
+        Self::SwitchRelatives {
+            targets,
             request,
             // The time limit of their power change, plus the time that they may wait for their
             // locks.
-            limit: plan::limit(request, None, knobs) + knobs.lock_wait,
+            limit: plan::limit(request, None, settings) + settings.lock_wait,
             number,
         }
     }
@@ -412,11 +417,11 @@ impl Step {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Next {
     /// Continue with the next action.
-    GoOn,
+    Continue,
     /// Replace the remaining actions with these.
-    Do(Vec<Step>),
+    Run(Vec<Action>),
     /// Commit these changes, then call `WorkKind::begin` again with the updated record.
-    Note(Vec<NodeChange>),
+    Save(Vec<NodeChange>),
     /// The work has succeeded. These changes go into the entry that releases the lock.
     Done(Vec<NodeChange>),
     /// The work has failed for this reason.
@@ -436,9 +441,9 @@ fn check_maintenance(node: &NodeRecord, operation: &str) -> Result<(), Refused> 
 }
 
 /// Returns the error message for work that a new owner cannot resume.
-pub(super) fn lost(node: &NodeRecord, host: &str, why: &str) -> String {
+pub(super) fn cannot_resume_message(node: &NodeRecord, host: &str, reason: &str) -> String {
     format!(
-        "The {} state can't be resumed by conductor {host}{why}. Moving to fail state.",
+        "The {} state can't be resumed by conductor {host}{reason}. Moving to fail state.",
         node.provision_state
     )
 }

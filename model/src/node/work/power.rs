@@ -2,12 +2,13 @@
 //! has the commands of each driver.
 
 use super::{
-    LockEntry, Next, NodeView, NotTaken, Remedy, Rules, Step, StepAnswer, WorkKind, agent, plan,
+    Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
+    agent, plan,
 };
 use crate::command::NodeChange;
 use crate::corrections::Correction;
 use crate::hardware::{PowerDriver, fake, supported_power_requests};
-use crate::machine::{Answer, BmcCommand, Call, Health, PowerAction, PowerReading};
+use crate::machine::{BmcCommand, Call, CallResponse, Health, PowerAction, PowerReading};
 use crate::node::boot;
 use crate::node::edit::Refused;
 use crate::node::held::CRITICAL_HEALTH;
@@ -64,7 +65,7 @@ impl Power {
     /// Returns the action that switches related machines first, because a child cannot be on while
     /// its parent is off. As in Ironic, a soft power-off or a reboot affects only this node. Power
     /// sync never switches other nodes.
-    fn relatives(self, view: NodeView<'_>) -> Option<Step> {
+    fn switch_relatives(self, view: NodeView<'_>) -> Option<Action> {
         let needs = match self.request {
             _ if self.is_by_sync() && !planted("sync-parents") => false,
             // The request comes from the parent, which is locked and cannot be switched now.
@@ -78,14 +79,19 @@ impl Power {
             PowerRequest::Off => view.context.has_children,
             PowerRequest::Reboot | PowerRequest::SoftOff | PowerRequest::SoftReboot => false,
         };
-        let whom = Relatives::SamePower;
-        needs.then(|| Step::relatives(whom, self.request, 0, view.context.knobs))
+        let targets = Relatives::SamePower;
+        needs.then(|| Action::relatives(targets, self.request, 0, view.context.settings))
     }
 
-    fn steps(self, view: NodeView<'_>, seen: Option<PowerState>) -> Next {
-        let knobs = view.context.knobs;
-        match plan::plan(view.node, self.request, self.timeout, seen, knobs) {
-            Ok(steps) => Next::Do(self.relatives(view).into_iter().chain(steps).collect()),
+    fn actions(self, view: NodeView<'_>, seen: Option<PowerState>) -> Next {
+        let settings = view.context.settings;
+        match plan::plan(view.node, self.request, self.timeout, seen, settings) {
+            Ok(actions) => Next::Run(
+                self.switch_relatives(view)
+                    .into_iter()
+                    .chain(actions)
+                    .collect(),
+            ),
             Err(refused) => Next::Fail(refused.text.into()),
         }
     }
@@ -108,13 +114,13 @@ impl Power {
 
     /// Returns the correction that puts the node on hold, if its health has become critical while
     /// the power-on was queued.
-    fn new_fault(self, view: NodeView<'_>, answer: &Answer) -> Option<Correction> {
-        let (knobs, Answer::Power(read)) = (view.context.knobs, answer) else {
+    fn new_fault(self, view: NodeView<'_>, response: &CallResponse) -> Option<Correction> {
+        let (settings, CallResponse::Power(read)) = (view.context.settings, response) else {
             return None;
         };
         let applies = self.is_by_sync()
             && self.request == PowerRequest::On
-            && view.context.has_brake()
+            && view.context.has_safeguards()
             && read.power == PowerReading::Off
             && read.health == Some(Health::Critical);
         applies.then(|| Correction {
@@ -122,7 +128,7 @@ impl Power {
             limit: None,
             is_paced: true,
             fault: Some(CRITICAL_HEALTH.into()),
-            notify: knobs.notify,
+            notify: settings.notify,
         })
     }
 
@@ -175,11 +181,11 @@ impl Power {
         // A power-on is the second half of a reboot, so the machine was off before it.
         let is_certain = write.accepted || write.command == BmcCommand::Power(PowerAction::On);
         match seen {
-            Some(PowerState::Off) => Next::Do(vec![
-                Step::power(PowerAction::On),
-                Step::Await {
+            Some(PowerState::Off) => Next::Run(vec![
+                Action::power(PowerAction::On),
+                Action::AwaitPower {
                     state: PowerState::On,
-                    limit: view.context.knobs.change_timeout,
+                    limit: view.context.settings.change_timeout,
                 },
             ]),
             Some(PowerState::On) if is_certain => self.done(view, seen),
@@ -233,19 +239,19 @@ impl WorkKind for Power {
         plan::plan(node, request, None, None, &Default::default()).map(drop)
     }
 
-    fn opening(&self, view: NodeView<'_>) -> LockEntry {
-        let knobs = view.context.knobs;
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
+        let settings = view.context.settings;
         let target = self.request.target();
-        let seen = view.seen.map(PowerState::from_reading);
-        let mut limit = plan::limit(self.request, self.timeout, knobs);
+        let seen = view.reading.map(PowerState::from_reading);
+        let mut limit = plan::limit(self.request, self.timeout, settings);
         let mut first = None;
-        if let Some(Step::Relatives { limit: more, .. }) = self.relatives(view) {
+        if let Some(Action::SwitchRelatives { limit: more, .. }) = self.switch_relatives(view) {
             // The related nodes are switched first, so add their time limit.
             limit += more;
         } else if let Some(seen) = seen
             && (self.request.is_reboot() || seen != Some(target))
-            && let Ok(steps) = plan::plan(view.node, self.request, self.timeout, seen, knobs)
-            && let Some(Step::Send(command)) = steps.into_iter().next()
+            && let Ok(actions) = plan::plan(view.node, self.request, self.timeout, seen, settings)
+            && let Some(Action::Send(command)) = actions.into_iter().next()
         {
             first = Some(command);
         }
@@ -273,26 +279,26 @@ impl WorkKind for Power {
         }
         let is_reset = self.request == PowerRequest::Reboot && node.disable_power_off;
         if PowerDriver::of(node).has_bmc() && (!is_reset || self.interrupted(view).is_some()) {
-            Next::Do(vec![Step::ask(Call::ReadPower)])
+            Next::Run(vec![Action::call(Call::ReadPower)])
         } else {
-            self.steps(view, None)
+            self.actions(view, None)
         }
     }
 
-    fn heard(&self, view: NodeView<'_>, heard: StepAnswer<'_>) -> Result<Next, Box<str>> {
+    fn on_response(&self, view: NodeView<'_>, heard: ActionResponse<'_>) -> Result<Next, Box<str>> {
         let seen = heard.power();
         if let Some(write) = self.interrupted(view) {
             return Ok(self.after_interruption(view, write, seen));
         }
-        if let Some(fault) = self.new_fault(view, heard.answer) {
+        if let Some(fault) = self.new_fault(view, heard.response) {
             return Ok(Next::Done(vec![NodeChange::Correct(fault)]));
         }
         let target = self.request.target();
         if self.request.is_reboot() || seen != Some(target) {
-            return Ok(self.steps(view, seen));
+            return Ok(self.actions(view, seen));
         }
-        let former = view.node.unfenced.as_ref();
-        let leads_to = former.and_then(|write| write.command.leads_to());
+        let previous = view.node.unfenced.as_ref();
+        let leads_to = previous.and_then(|write| write.command.leads_to());
         let leads_elsewhere = leads_to.is_some_and(|to| PowerState::from_reading(to) != seen);
         if leads_elsewhere && heard.waited < LATE_EFFECT {
             return Err(
@@ -302,39 +308,39 @@ impl WorkKind for Power {
         Ok(self.done(view, seen))
     }
 
-    fn end(&self, view: NodeView<'_>, _: Option<Answer>) -> Next {
+    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
         self.done(view, Some(self.request.target()))
     }
 
     /// Retries for as long as the timeout of the request.
-    fn patience(&self, view: NodeView<'_>) -> Duration {
-        self.timeout.unwrap_or(view.context.knobs.change_timeout)
+    fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
+        self.timeout.unwrap_or(view.context.settings.change_timeout)
     }
 
-    fn pause(&self, view: NodeView<'_>, refusal: NotTaken<'_>) -> Option<Duration> {
-        refusal.boot_pause(view)
+    fn min_retry_delay(&self, view: NodeView<'_>, refusal: CommandFailure<'_>) -> Option<Duration> {
+        refusal.boot_retry_delay(view)
     }
 
-    fn refused(&self, _: NodeView<'_>, refusal: NotTaken<'_>) -> Remedy {
+    fn on_command_failure(&self, _: NodeView<'_>, refusal: CommandFailure<'_>) -> Remedy {
         if refusal.is_in_doubt() {
-            Remedy::Look
+            Remedy::Recheck
         } else {
             Remedy::None
         }
     }
 
-    fn failure(&self, _: &NodeRecord, error: &str, reading: bool) -> String {
+    fn failure_message(&self, _: &NodeRecord, error: &str, is_read_error: bool) -> String {
         let request = self.request;
         // Ironic does not read the power state before a reboot, so a failed read gets the message
         // of a failed reboot.
-        if reading && !request.is_reboot() {
+        if is_read_error && !request.is_reboot() {
             return format!("{FAILED} to '{request}': {error}");
         }
         let target = request.target();
         format!("{FAILED} to '{target}' by '{request}': {error}")
     }
 
-    fn failed(&self, _: &NodeRecord) -> Vec<NodeChange> {
+    fn failure_changes(&self, _: &NodeRecord) -> Vec<NodeChange> {
         vec![NodeChange::TargetPower(None)]
     }
 }
@@ -347,7 +353,7 @@ mod tests {
     use crate::machine::{BmcSession, PowerRead};
     use crate::node::intent::{Intent, IntentKind};
     use crate::node::interface::Context;
-    use crate::node::knobs::Knobs;
+    use crate::node::settings::NodeSettings;
     use uuid::Uuid;
 
     /// Returns the decision of a new holder about a reboot whose last announced command is `write`,
@@ -370,7 +376,7 @@ mod tests {
             request: None,
             write: Some(write),
         });
-        let knobs = Knobs::default();
+        let settings = NodeSettings::default();
         let view = NodeView {
             node: &node,
             context: Context {
@@ -379,39 +385,39 @@ mod tests {
                 wall: WallMs(0),
                 lease_until: Mono(1),
                 is_owner: true,
-                other_holds: false,
+                is_locked_by_other: false,
                 has_children: false,
                 relative_flashes: false,
                 turn: None,
                 parent: None,
                 usual_boot: None,
-                written: &[],
-                knobs: &knobs,
+                objects: &[],
+                settings: &settings,
                 host: "one",
-                chance: [0; 6],
+                randomness: [0; 6],
             },
-            seen: None,
-            called: None,
+            reading: None,
+            last_heartbeat: None,
             taken_over: true,
         };
-        let answer = Answer::Power(PowerRead {
+        let response = CallResponse::Power(PowerRead {
             power: PowerReading::On,
             session: None,
             health: None,
         });
-        let heard = StepAnswer {
-            answer: &answer,
+        let outcome = ActionResponse {
+            response: &response,
             waited: Duration::ZERO,
             is_last: true,
         };
         let work = Power::new(PowerRequest::Reboot, None, Some(Caller::Operator));
-        work.heard(view, heard).expect("it decides at once")
+        work.on_response(view, outcome).expect("it decides at once")
     }
 
     /// Every announced command leads to a decision, and only an unconfirmed command that must not
     /// be repeated fails the reboot.
     #[test]
-    fn every_interrupted_reboot_has_an_answer() {
+    fn every_interrupted_reboot_is_decided() {
         use PowerAction::{Cycle, Nmi, Off, On, Reset, SoftOff, SoftReset};
         for action in [On, Off, SoftOff, Reset, Cycle, SoftReset, Nmi] {
             for accepted in [false, true] {

@@ -3,30 +3,30 @@
 use super::NodeView;
 use crate::hardware::PowerDriver;
 use crate::machine::{BmcCommand, BmcError};
-use crate::node::interface::ReadError;
+use crate::node::interface::CallError;
 use std::time::Duration;
 
 /// A command that the BMC has not accepted, with its error.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::node) struct NotTaken<'a> {
+pub(in crate::node) struct CommandFailure<'a> {
     pub(super) command: &'a BmcCommand,
-    pub(super) error: &'a ReadError,
+    pub(super) error: &'a CallError,
     /// The number of failed attempts.
     pub(super) tries: u32,
 }
 
-impl NotTaken<'_> {
+impl CommandFailure<'_> {
     /// Whether it is unknown if the command was executed, and the command must not be repeated.
     pub(super) fn is_in_doubt(&self) -> bool {
-        !self.command.is_repeatable() && self.error.may_pass() && !self.error.had_no_effect()
+        !self.command.is_repeatable() && self.error.is_transient() && !self.error.had_no_effect()
     }
 
     /// Returns the retry delay from `[redfish]` if a busy BMC has rejected a boot device, or `None`
     /// after the last attempt. For other failures the delay is zero.
-    pub(super) fn boot_pause(&self, view: NodeView<'_>) -> Option<Duration> {
+    pub(super) fn boot_retry_delay(&self, view: NodeView<'_>) -> Option<Duration> {
         let is_boot = matches!(self.command, BmcCommand::SetBootDevice(_));
         if is_boot && matches!(self.error.bmc(), Some(BmcError::Busy { .. })) {
-            view.context.knobs.boot_tries.pause_after(self.tries)
+            view.context.settings.boot_tries.pause_after(self.tries)
         } else {
             Some(Duration::ZERO)
         }
@@ -38,12 +38,12 @@ impl NotTaken<'_> {
         let mut command = self.command.clone();
         let order = match &mut command {
             BmcCommand::SetBootDevice(order) => order,
-            BmcCommand::SetHttpBoot(wish) => &mut wish.0,
+            BmcCommand::SetHttpBoot(http_boot) => &mut http_boot.0,
             _ => return None,
         };
         let is_declined = matches!(
             self.error,
-            ReadError::Bmc(BmcError::Declined { .. } | BmcError::Unsupported { .. })
+            CallError::Bmc(BmcError::Declined { .. } | BmcError::Unsupported { .. })
         );
         let may_help =
             order.persistent && is_declined && PowerDriver::of(view.node) == PowerDriver::Redfish;
@@ -60,8 +60,8 @@ pub(in crate::node) enum Remedy {
     /// Send this command instead.
     Instead(BmcCommand),
     /// Continue with the next action. A later check shows whether the command was executed.
-    GoOn,
+    Continue,
     /// It is unknown whether the command was executed, and it must not be repeated. Read the
     /// machine and decide as after a takeover.
-    Look,
+    Recheck,
 }

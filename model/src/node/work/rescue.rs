@@ -1,11 +1,13 @@
 //! Rescue and unrescue. In a rescue, the machine of an instance boots the ramdisk with the deploy
 //! agent, where the instance's user can log in.
 
-use super::{LockEntry, Next, NodeView, Rules, StepAnswer, WorkKind, agent, by, check_maintenance};
+use super::{
+    ActionResponse, LockEntry, Next, NodeView, Rules, WorkKind, agent, by, check_maintenance,
+};
 use crate::command::NodeChange;
 use crate::hardware::{Slot, fake};
 use crate::json::Json;
-use crate::machine::{AgentCall, Answer, Network};
+use crate::machine::{AgentCall, CallResponse, Network};
 use crate::node::boot::unsupported;
 use crate::node::edit::Refused;
 use crate::node::power::{PowerCause, PowerState};
@@ -32,11 +34,11 @@ impl Rescue {
 #[derive(Debug)]
 pub(super) struct Unrescue;
 
-fn check(node: &NodeRecord, rules: Rules, what: &str) -> Result<(), Refused> {
+fn check(node: &NodeRecord, rules: Rules, operation: &str) -> Result<(), Refused> {
     match &*node.interfaces.rescue {
         "fake" => Ok(()),
         "agent" => agent::check(node, rules, "rescue", &[Slot::Power, Slot::Rescue]),
-        _ => Err(unsupported(node, what)),
+        _ => Err(unsupported(node, operation)),
     }
 }
 
@@ -69,8 +71,8 @@ impl WorkKind for Rescue {
         check(node, rules, "rescue")
     }
 
-    fn opening(&self, view: NodeView<'_>) -> LockEntry {
-        agent::opening(forget(view.node, self.password.as_ref()))
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
+        agent::lock_entry(forget(view.node, self.password.as_ref()))
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
@@ -82,15 +84,16 @@ impl WorkKind for Rescue {
             // The agent stops responding once it has received the password.
             agent::begin_boot(view, 0)
         } else {
-            agent::bring(view).unwrap_or_else(|| {
-                let login = has_password(view.node).then(|| agent::ask(view, AgentCall::Rescue));
+            agent::ensure_running(view).unwrap_or_else(|| {
+                let login =
+                    has_password(view.node).then(|| agent::poll_call(view, AgentCall::Rescue));
                 // The user logs in from the network of the instance.
-                let home = agent::connect(view, Network::Instance);
-                Next::Do(
+                let network = agent::connect(view, Network::Instance);
+                Next::Run(
                     login
                         .into_iter()
                         .chain(agent::eject(view.node))
-                        .chain(home)
+                        .chain(network)
                         .collect(),
                 )
             })
@@ -99,12 +102,12 @@ impl WorkKind for Rescue {
 
     /// Saves that the agent has the password. The next conductor needs to know that, and connecting
     /// the networks may take long.
-    fn heard(&self, view: NodeView<'_>, _: StepAnswer<'_>) -> Result<Next, Box<str>> {
-        Ok(Next::Note(vec![with_password(view.node, None)]))
+    fn on_response(&self, view: NodeView<'_>, _: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        Ok(Next::Save(vec![with_password(view.node, None)]))
     }
 
-    fn end(&self, view: NodeView<'_>, _: Option<Answer>) -> Next {
-        if let Some(next) = agent::brought(view) {
+    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
+        if let Some(next) = agent::after_boot_actions(view) {
             return next;
         }
         let waits = view.node.provision_state.is_waiting();
@@ -114,11 +117,11 @@ impl WorkKind for Rescue {
         Next::Done(changes)
     }
 
-    fn silent(&self, view: NodeView<'_>, seen: &str) -> Next {
-        agent::silent(view, seen)
+    fn on_agent_timeout(&self, view: NodeView<'_>, last_activity: &str) -> Next {
+        agent::on_boot_timeout(view, last_activity)
     }
 
-    fn failure(&self, _: &NodeRecord, error: &str, _: bool) -> String {
+    fn failure_message(&self, _: &NodeRecord, error: &str, _: bool) -> String {
         format!("Failed to rescue: {error}")
     }
 }
@@ -129,8 +132,8 @@ impl WorkKind for Unrescue {
         check(node, rules, "unrescue")
     }
 
-    fn opening(&self, view: NodeView<'_>) -> LockEntry {
-        agent::opening(forget(view.node, None))
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
+        agent::lock_entry(forget(view.node, None))
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
@@ -139,18 +142,18 @@ impl WorkKind for Unrescue {
         } else if &*view.node.interfaces.rescue == "fake" {
             Next::Done(vec![by(Verb::Done)])
         } else {
-            let mut steps = agent::end(view, Some(Network::Instance));
-            steps.extend(agent::start_instance(view));
-            Next::Do(steps)
+            let mut actions = agent::end(view, Some(Network::Instance));
+            actions.extend(agent::start_instance(view));
+            Next::Run(actions)
         }
     }
 
-    fn end(&self, view: NodeView<'_>, _: Option<Answer>) -> Next {
+    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
         let on = view.power(Some(PowerState::On), PowerCause::Step);
         Next::Done(vec![on, by(Verb::Done)])
     }
 
-    fn failure(&self, _: &NodeRecord, error: &str, _: bool) -> String {
+    fn failure_message(&self, _: &NodeRecord, error: &str, _: bool) -> String {
         format!("Failed to unrescue: {error}")
     }
 }

@@ -1,15 +1,15 @@
 //! Runs the flows of steps: cleaning, deployment and service. Each step is stored before it runs,
 //! and a last entry ends the flow. `node::steps` defines the steps.
 
-use super::jobs::Run;
+use super::jobs::JobRun;
 use super::{
-    LockEntry, Next, NodeView, NotTaken, Remedy, Rules, Step, StepAnswer, WorkKind, agent, by,
-    check_maintenance, plan,
+    Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
+    agent, by, check_maintenance, plan,
 };
 use crate::command::{LimitedWork, NodeChange};
 use crate::hardware::Slot;
 use crate::json::Json;
-use crate::machine::{AgentCall, AgentSteps, Answer, BmcCommand, Call, Network};
+use crate::machine::{AgentCall, AgentSteps, BmcCommand, Call, CallResponse, Network};
 use crate::node::bios;
 use crate::node::boot::unsupported;
 use crate::node::early_end::aborted;
@@ -35,20 +35,20 @@ const BIOS_LIMIT: Duration = Duration::from_secs(1200);
 pub(super) struct Steps {
     flow: Flow,
     /// The verb of the request and its arguments; `None` if the work was built from the record.
-    asked: Option<(Verb, Json)>,
+    requested: Option<(Verb, Json)>,
 }
 
 impl Steps {
-    pub(super) fn new(flow: Flow, asked: Option<(Verb, &Json)>) -> Self {
-        let asked = asked.map(|(verb, arguments)| (verb, arguments.clone()));
-        Self { flow, asked }
+    pub(super) fn new(flow: Flow, requested: Option<(Verb, &Json)>) -> Self {
+        let requested = requested.map(|(verb, arguments)| (verb, arguments.clone()));
+        Self { flow, requested }
     }
 
     /// Returns the actions of the node's power driver for a request.
-    fn power(view: NodeView<'_>, request: PowerRequest) -> Result<Vec<Step>, String> {
+    fn power(view: NodeView<'_>, request: PowerRequest) -> Result<Vec<Action>, String> {
         let from = |state| {
-            let steps = plan::plan(view.node, request, None, Some(state), view.context.knobs);
-            steps.map_err(|refused| String::from(refused.text))
+            let actions = plan::plan(view.node, request, None, Some(state), view.context.settings);
+            actions.map_err(|refused| String::from(refused.text))
         };
         // The actions of a reboot depend on the power state, and after a takeover the record may be
         // out of date.
@@ -56,26 +56,26 @@ impl Steps {
         Ok(if on == off {
             on
         } else {
-            vec![Step::IfPower { on, off }]
+            vec![Action::IfPower { on, off }]
         })
     }
 
     /// Returns the actions that change BIOS settings: send them, restart the machine, and read them
     /// back. `on_response` skips these actions if the settings already have the requested values.
-    fn bios(view: NodeView<'_>, change: BiosChange, step: &Value) -> Result<Vec<Step>, String> {
+    fn bios(view: NodeView<'_>, change: BiosChange, step: &Value) -> Result<Vec<Action>, String> {
         let wanted = bios::wanted(step).unwrap_or_default();
         let mut all = match change {
             BiosChange::Apply => vec![
-                Step::ask(Call::ReadFirmware),
-                Step::Send(BmcCommand::ApplyBios(Json::from_map(&wanted))),
+                Action::call(Call::ReadFirmware),
+                Action::Send(BmcCommand::ApplyBios(Json::from_map(&wanted))),
             ],
-            BiosChange::Reset => vec![Step::Send(BmcCommand::ResetBios)],
+            BiosChange::Reset => vec![Action::Send(BmcCommand::ResetBios)],
         };
         all.extend(Self::power(view, PowerRequest::Reboot)?);
-        all.push(Step::Ask {
+        all.push(Action::Call {
             call: Call::ReadFirmware,
             limit: BIOS_LIMIT,
-            patient: true,
+            retries_errors: true,
         });
         Ok(all)
     }
@@ -84,35 +84,35 @@ impl Steps {
     /// agent offers.
     fn automated_cleaning(&self, view: NodeView<'_>) -> Next {
         let node = view.node;
-        let knobs = view.context.knobs;
-        if !node.automated_clean.unwrap_or(knobs.automated_clean) {
+        let settings = view.context.settings;
+        if !node.automated_clean.unwrap_or(settings.automated_clean) {
             if ramdisk::is_left(node) && !self.leaves_agent(view) {
                 // An empty flow still shuts down the ramdisk that earlier work has left running.
-                return Next::Note(Progress::of(node, Flow::Clean).begin(Vec::new()));
+                return Next::Save(Progress::of(node, Flow::Clean).begin(Vec::new()));
             }
-            Next::Done(vec![by(Self::way_out(node))])
-        } else if let Some(runbooks) = &knobs.cleaning_runbooks
-            && let Some(written) = runbooks
+            Next::Done(vec![by(Self::final_verb(node))])
+        } else if let Some(runbooks) = &settings.cleaning_runbooks
+            && let Some(runbook_steps) = runbooks
                 .steps(
                     node,
-                    view.context.written.first(),
-                    knobs.limits.wait_step_seconds,
+                    view.context.objects.first(),
+                    settings.limits.wait_step_seconds,
                 )
                 .transpose()
         {
-            match written {
-                Ok(steps) => Next::Note(Progress::of(node, Flow::Clean).begin_by_runbook(steps)),
-                Err(why) => Next::Fail(why),
+            match runbook_steps {
+                Ok(steps) => Next::Save(Progress::of(node, Flow::Clean).begin_by_runbook(steps)),
+                Err(reason) => Next::Fail(reason),
             }
         } else if &*node.interfaces.deploy == "fake" {
-            let list = steps::automated(node, &[], &knobs.clean_priorities);
-            Next::Note(Progress::of(node, Flow::Clean).begin(list))
+            let list = steps::automated(node, &[], &settings.clean_priorities);
+            Next::Save(Progress::of(node, Flow::Clean).begin(list))
         } else if steps::uses_agent(node) {
             match self.with_agent(view, StepKind::Ramdisk, &Value::Null) {
-                Next::Fail(why) => {
-                    let why = why.trim_end_matches('.');
+                Next::Fail(reason) => {
+                    let reason = reason.trim_end_matches('.');
                     Next::Fail(format!(
-                        "{why}. To skip cleaning, set automated_clean to false"
+                        "{reason}. To skip cleaning, set automated_clean to false"
                     ))
                 }
                 next => next,
@@ -126,7 +126,7 @@ impl Steps {
     }
 
     /// Returns the verb that ends automated cleaning.
-    const fn way_out(node: &NodeRecord) -> Verb {
+    const fn final_verb(node: &NodeRecord) -> Verb {
         if node.retired {
             Verb::Manage
         } else {
@@ -135,7 +135,7 @@ impl Steps {
     }
 
     /// Whether the flow is automated cleaning and has no step list yet.
-    fn makes_list(&self, node: &NodeRecord) -> bool {
+    fn needs_step_list(&self, node: &NodeRecord) -> bool {
         self.flow == Flow::Clean
             && !steps::is_manual(node)
             && !Progress::of(node, self.flow).is_known()
@@ -145,7 +145,7 @@ impl Steps {
     /// just run.
     fn next(&self, view: NodeView<'_>, mut changes: Vec<NodeChange>) -> Next {
         let node = view.node;
-        if steps::is_to_end(node, self.flow) {
+        if steps::is_abort_pending(node, self.flow) {
             changes.extend(aborted(node, view.context.environment()));
             return Next::Done(changes);
         }
@@ -158,13 +158,13 @@ impl Steps {
             .as_ref()
             .and_then(|step| steps::kind(node, self.flow, step));
         if let (Some(StepKind::Agent), Some(ramdisk)) = (kind, Ramdisk::of(node)) {
-            ramdisk.note_step(progress.info());
+            ramdisk.record_step(progress.info());
         }
         let has_ended = matches!(kind, Some(StepKind::EndRamdisk | StepKind::LiveMedium));
         let mut token = Vec::new();
         if has_ended {
             token.extend(forget_ramdisk(node));
-            token.extend(agent::set_left(view, false));
+            token.extend(agent::set_shutdown_pending(view, false));
         } else if step
             .as_ref()
             .is_some_and(|step| self.has_stopped_agent(view, step))
@@ -173,16 +173,16 @@ impl Steps {
         }
         if let Some(index) = progress.next().map(|(index, _)| index) {
             changes.extend(progress.enter(index).into_iter().chain(token));
-            return Next::Note(changes);
+            return Next::Save(changes);
         }
         if ramdisk::is_left(node) && !has_ended {
             if step.is_some() {
                 // Store the last step as done first, so that it is not repeated after a takeover.
                 changes.extend(progress.pause().into_iter().chain(token));
-                return Next::Note(changes);
+                return Next::Save(changes);
             }
             if !self.leaves_agent(view) {
-                return Next::Do(self.end_ramdisk(view));
+                return Next::Run(self.end_ramdisk(view));
             }
         }
         self.finish(view, changes)
@@ -203,7 +203,7 @@ impl Steps {
 
     /// Whether the agent keeps running after this flow.
     fn leaves_agent(&self, view: NodeView<'_>) -> bool {
-        self.flow == Flow::Clean && agent::stays(view)
+        self.flow == Flow::Clean && agent::keeps_running(view)
     }
 
     /// Returns the changes that end the flow.
@@ -221,15 +221,14 @@ impl Steps {
         changes.push(by(if is_cleaning && steps::is_manual(node) {
             Verb::Manage
         } else if is_cleaning {
-            Self::way_out(node)
+            Self::final_verb(node)
         } else {
             Verb::Done
         }));
         Next::Done(changes)
     }
 
-    // --- The deploy
-    // agent -------------------------------------------------------------------------
+    // --- The deploy agent ------------------------------------------------------------------------
 
     /// Advances a step that needs the deploy agent: first boots the ramdisk, then fetches the
     /// agent's list of steps, then runs the step.
@@ -238,16 +237,19 @@ impl Steps {
         let ramdisk = Ramdisk::of(node);
         // Prepare the image first, so that the machine is not switched off if the image is missing.
         if ramdisk.is_none() && self.flow == Flow::Deploy && kind == StepKind::Ramdisk {
-            return Next::Do(vec![agent::ask(view, AgentCall::PrepareImage)]);
+            return Next::Run(vec![agent::poll_call(view, AgentCall::PrepareImage)]);
         }
-        let ramdisk = match (agent::bring(view), ramdisk) {
+        let ramdisk = match (agent::ensure_running(view), ramdisk) {
             (None, Some(ramdisk)) => ramdisk,
-            (next, _) => return next.unwrap_or(Next::GoOn),
+            (next, _) => return next.unwrap_or(Next::Continue),
         };
         // Automated cleaning builds its list from the response, so it always makes this call.
-        let Some(version) = ramdisk.listed(self.flow).filter(|_| !self.makes_list(node)) else {
+        let Some(version) = ramdisk
+            .listed(self.flow)
+            .filter(|_| !self.needs_step_list(node))
+        else {
             let list = AgentCall::ListSteps(self.flow);
-            return Next::Do(vec![agent::ask(view, list)]);
+            return Next::Run(vec![agent::poll_call(view, list)]);
         };
         let call = match kind {
             StepKind::Agent => AgentCall::RunStep {
@@ -260,15 +262,15 @@ impl Steps {
             _ => return self.next(view, Vec::new()),
         };
         if node.provision_state.is_waiting() {
-            Next::Do(vec![agent::ask(view, call)])
+            Next::Run(vec![agent::poll_call(view, call)])
         } else {
-            Next::Note(vec![by(Verb::Wait)])
+            Next::Save(vec![by(Verb::Wait)])
         }
     }
 
     /// Returns the actions that shut down the ramdisk after the last step, and start the instance
     /// if there is one.
-    fn end_ramdisk(&self, view: NodeView<'_>) -> Vec<Step> {
+    fn end_ramdisk(&self, view: NodeView<'_>) -> Vec<Action> {
         if self.flow == Flow::Clean {
             return agent::shut_down(view, Some(Network::Nothing));
         }
@@ -279,10 +281,10 @@ impl Steps {
 
     /// Merges the steps that the agent has listed into the flow. Fails if a required step is
     /// missing.
-    fn listed(&self, view: NodeView<'_>, found: &AgentSteps) -> Next {
+    fn on_steps_listed(&self, view: NodeView<'_>, found: &AgentSteps) -> Next {
         let node = view.node;
         let mut progress = Progress::of(node, self.flow);
-        let priorities = &view.context.knobs.clean_priorities;
+        let priorities = &view.context.settings.clean_priorities;
         let list = steps::with_offers(node, &progress, self.flow, &found.steps, priorities);
         let to_do = list.get(progress.index().unwrap_or_default()..);
         let to_do = to_do.unwrap_or_default();
@@ -293,15 +295,15 @@ impl Steps {
             ));
         }
         if let Some(ramdisk) = Ramdisk::of(node) {
-            ramdisk.note_list(progress.info(), self.flow, found.version.clone());
+            ramdisk.record_list(progress.info(), self.flow, found.version.clone());
         }
-        Next::Note(progress.list(list))
+        Next::Save(progress.list(list))
     }
 }
 
 impl WorkKind for Steps {
     fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
-        let Some((verb, arguments)) = &self.asked else {
+        let Some((verb, arguments)) = &self.requested else {
             return Ok(());
         };
         match verb {
@@ -339,27 +341,27 @@ impl WorkKind for Steps {
         )
     }
 
-    fn opening(&self, view: NodeView<'_>) -> LockEntry {
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
         // Work that continues after a hold keeps its agent, and may have jobs left.
-        let goes_on = matches!(self.asked, Some((Verb::Unhold, _)));
-        let entry = if goes_on || steps::uses_agent(view.node) {
-            agent::opening
+        let is_unhold = matches!(self.requested, Some((Verb::Unhold, _)));
+        let entry = if is_unhold || steps::uses_agent(view.node) {
+            agent::lock_entry
         } else {
             LockEntry::provision
         };
-        let left_over = if goes_on {
+        let left_over = if is_unhold {
             Vec::new()
         } else {
-            agent::left_over(view)
+            agent::revoke_if_stale(view)
         };
         let mut node = view.node.clone();
         if !left_over.is_empty() {
             ramdisk::leave(&mut node);
         }
-        let Some((verb, arguments)) = &self.asked else {
+        let Some((verb, arguments)) = &self.requested else {
             return entry(left_over);
         };
-        let limits = &view.context.knobs.limits;
+        let limits = &view.context.settings.limits;
         let limited = match verb {
             Verb::Deploy | Verb::Rebuild => {
                 Some((LimitedWork::Provisioning, limits.concurrent_deploy))
@@ -368,9 +370,9 @@ impl WorkKind for Steps {
             _ => None,
         };
         let limited = limited.map(|(work, max)| NodeChange::CheckLimit { work, max });
-        let wanted = steps::wanted(&node, *verb, &arguments.to_map());
+        let wanted = steps::request_changes(&node, *verb, &arguments.to_map());
         let entry = if wanted.contains(&NodeChange::UsesJobs) {
-            agent::opening
+            agent::lock_entry
         } else {
             entry
         };
@@ -381,7 +383,7 @@ impl WorkKind for Steps {
         let node = view.node;
         let progress = Progress::of(node, self.flow);
         let Some(step) = progress.running().cloned() else {
-            return if self.makes_list(node) {
+            return if self.needs_step_list(node) {
                 self.automated_cleaning(view)
             } else {
                 self.next(view, Vec::new())
@@ -390,7 +392,7 @@ impl WorkKind for Steps {
         if let Some(error) = steps::fake_failure(node, &step) {
             return Next::Fail(error);
         }
-        let steps = match steps::kind(node, self.flow, &step) {
+        let actions = match steps::kind(node, self.flow, &step) {
             None => Err("the interfaces of the node do not have this step".to_owned()),
             Some(StepKind::Hold) => {
                 let mut changes = progress.pause();
@@ -409,10 +411,10 @@ impl WorkKind for Steps {
                 agent::boot_live(view).ok_or_else(|| "the instance has no boot_iso".to_owned())
             }),
             Some(StepKind::Asynchronous) => return Next::Done(vec![by(Verb::Wait)]),
-            Some(StepKind::Instant) => Ok(vec![plan::fake_call(node, view.context.knobs)]),
-            Some(StepKind::Wait(seconds)) => {
-                Ok(vec![Step::Settle(Duration::from_secs(u64::from(seconds)))])
-            }
+            Some(StepKind::Instant) => Ok(vec![plan::fake_call(node, view.context.settings)]),
+            Some(StepKind::Wait(seconds)) => Ok(vec![Action::Settle(Duration::from_secs(
+                u64::from(seconds),
+            ))]),
             // The machine was not switched off, so it still runs the ramdisk.
             Some(StepKind::Power(_))
                 if node.disable_power_off && steps::name(&step) == "deploy.boot_instance" =>
@@ -421,42 +423,42 @@ impl WorkKind for Steps {
             }
             Some(StepKind::Power(request)) => Self::power(view, request),
             Some(StepKind::Children(request)) => {
-                let whom = Relatives::Children(steps::named_children(&step));
+                let targets = Relatives::Children(steps::named_children(&step));
                 let number = progress.index().unwrap_or_default();
-                Ok(vec![Step::relatives(
-                    whom,
+                Ok(vec![Action::relatives(
+                    targets,
                     request,
                     number,
-                    view.context.knobs,
+                    view.context.settings,
                 )])
             }
             Some(StepKind::Bios(change)) => Self::bios(view, change, &step),
-            Some(StepKind::ClearLog) => Ok(vec![Step::Send(BmcCommand::ClearLog)]),
+            Some(StepKind::ClearLog) => Ok(vec![Action::Send(BmcCommand::ClearLog)]),
             Some(StepKind::SpeedSelect) => steps::speed_select::commands(&step)
-                .map(|all| all.into_iter().map(Step::Send).collect())
+                .map(|all| all.into_iter().map(Action::Send).collect())
                 .map_err(Into::into),
             Some(StepKind::Jobs(_)) => {
-                let next = Run::of(view, self.flow).and_then(Run::begin);
+                let next = JobRun::of(view, self.flow).and_then(JobRun::begin);
                 return next.unwrap_or_else(|| self.next(view, Vec::new()));
             }
         };
-        steps.map_or_else(Next::Fail, Next::Do)
+        actions.map_or_else(Next::Fail, Next::Run)
     }
 
     /// Handles the responses for jobs, the agent's list of steps, and BIOS settings, which are read
     /// before the change and after the restart.
-    fn heard(&self, view: NodeView<'_>, heard: StepAnswer<'_>) -> Result<Next, Box<str>> {
-        if let Some(run) = Run::of(view, self.flow) {
-            return run.heard(heard.answer).map_err(Into::into);
+    fn on_response(&self, view: NodeView<'_>, heard: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        if let Some(run) = JobRun::of(view, self.flow) {
+            return run.on_response(heard.response).map_err(Into::into);
         }
-        let found = match heard.answer {
-            Answer::Steps(found) => return Ok(self.listed(view, found)),
-            Answer::Firmware(found) => found,
-            _ => return Ok(Next::GoOn),
+        let found = match heard.response {
+            CallResponse::Steps(found) => return Ok(self.on_steps_listed(view, found)),
+            CallResponse::Firmware(found) => found,
+            _ => return Ok(Next::Continue),
         };
         let progress = Progress::of(view.node, self.flow);
         let step = progress.running();
-        let wrong = match step.and_then(|step| steps::kind(view.node, self.flow, step)) {
+        let mismatch = match step.and_then(|step| steps::kind(view.node, self.flow, step)) {
             Some(StepKind::Bios(BiosChange::Apply)) => {
                 let mut wanted = step
                     .and_then(|step| bios::wanted(step).ok())
@@ -474,29 +476,29 @@ impl WorkKind for Steps {
             }
             _ => String::new(),
         };
-        match (wrong.is_empty(), heard.is_last) {
+        match (mismatch.is_empty(), heard.is_last) {
             // The settings already have the requested values, so skip the command and the restart.
-            (true, false) => Ok(Next::Do(Vec::new())),
-            (true, true) | (false, false) => Ok(Next::GoOn),
+            (true, false) => Ok(Next::Run(Vec::new())),
+            (true, true) | (false, false) => Ok(Next::Continue),
             (false, true) => {
                 let text =
-                    format!("the BIOS settings are still different after the restart: {wrong}");
+                    format!("the BIOS settings are still different after the restart: {mismatch}");
                 Err(text.into())
             }
         }
     }
 
     /// Collects the results of the running step after its actions are done, and moves on.
-    fn end(&self, view: NodeView<'_>, told: Option<Answer>) -> Next {
-        if let Some(run) = Run::of(view, self.flow) {
-            return run.end(told);
+    fn end(&self, view: NodeView<'_>, last_response: Option<CallResponse>) -> Next {
+        if let Some(run) = JobRun::of(view, self.flow) {
+            return run.end(last_response);
         }
         let node = view.node;
         let ramdisk = Ramdisk::of(node);
         let progress = Progress::of(node, self.flow);
         let step = progress.running();
         let kind = step.and_then(|step| steps::kind(node, self.flow, step));
-        let needs_agent = self.makes_list(node)
+        let needs_agent = self.needs_step_list(node)
             || matches!(
                 kind,
                 Some(StepKind::Ramdisk | StepKind::Agent | StepKind::FinishDisk)
@@ -505,7 +507,7 @@ impl WorkKind for Steps {
             // The image is ready.
             return agent::begin_boot(view, 0);
         }
-        if let Some(next) = agent::brought(view).filter(|_| needs_agent) {
+        if let Some(next) = agent::after_boot_actions(view).filter(|_| needs_agent) {
             return next;
         }
         let Some(step) = step else {
@@ -516,31 +518,31 @@ impl WorkKind for Steps {
             };
             return self.finish(view, vec![view.power(Some(state), PowerCause::Step)]);
         };
-        let mut learnt = Vec::new();
+        let mut results = Vec::new();
         match kind {
             Some(StepKind::Power(request)) => {
-                learnt.push(view.power(Some(request.target()), PowerCause::Step));
+                results.push(view.power(Some(request.target()), PowerCause::Step));
             }
             Some(StepKind::Bios(_)) => {
-                if let Some(Answer::Firmware(found)) = told {
-                    learnt.extend(bios::findings(node, found));
+                if let Some(CallResponse::Firmware(found)) = last_response {
+                    results.extend(bios::findings(node, found));
                 }
                 // The machine was restarted, unless the settings already had the requested values.
                 if view.has_started_machine() {
-                    learnt.push(view.power(Some(PowerState::On), PowerCause::Step));
+                    results.push(view.power(Some(PowerState::On), PowerCause::Step));
                 }
             }
-            Some(StepKind::Instant) => learnt.extend(steps::fake_findings(node, step)),
+            Some(StepKind::Instant) => results.extend(steps::fake_findings(node, step)),
             Some(StepKind::LiveMedium) => {
-                learnt.push(view.power(Some(PowerState::On), PowerCause::Step));
+                results.push(view.power(Some(PowerState::On), PowerCause::Step));
             }
             Some(StepKind::Agent) => {
-                if let Some(Answer::Raid(found)) = told {
-                    learnt.extend(raid::changed(node, found));
+                if let Some(CallResponse::Raid(found)) = last_response {
+                    results.extend(raid::changed(node, found));
                 }
             }
             Some(StepKind::EndRamdisk) => {
-                learnt.push(view.power(Some(agent::stopped(node)), PowerCause::Step));
+                results.push(view.power(Some(agent::stopped(node)), PowerCause::Step));
             }
             Some(
                 StepKind::Ramdisk
@@ -555,42 +557,42 @@ impl WorkKind for Steps {
             )
             | None => {}
         }
-        self.next(view, learnt)
+        self.next(view, results)
     }
 
     /// Continues after an uncertain BIOS restart or job command, because the check of the settings
     /// or of the job's result shows whether it was executed.
-    fn refused(&self, view: NodeView<'_>, refusal: NotTaken<'_>) -> Remedy {
+    fn on_command_failure(&self, view: NodeView<'_>, refusal: CommandFailure<'_>) -> Remedy {
         let progress = Progress::of(view.node, self.flow);
         let step = progress.running();
         let kind = step.and_then(|step| steps::kind(view.node, self.flow, step));
-        let shows = matches!(
+        let is_verified_later = matches!(
             (kind, refusal.command),
             (Some(StepKind::Bios(_)), BmcCommand::Power(_)) | (_, BmcCommand::Job(_))
         );
-        if shows && refusal.is_in_doubt() {
-            return Remedy::GoOn;
+        if is_verified_later && refusal.is_in_doubt() {
+            return Remedy::Continue;
         }
         refusal
             .for_one_boot(view)
             .map_or(Remedy::None, Remedy::Instead)
     }
 
-    fn patience(&self, view: NodeView<'_>) -> Duration {
-        let short = Run::of(view, self.flow).and_then(|run| run.patience());
-        short.unwrap_or_else(|| view.usual_patience())
+    fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
+        let short = JobRun::of(view, self.flow).and_then(|run| run.retry_timeout());
+        short.unwrap_or_else(|| view.default_retry_timeout())
     }
 
     /// A BMC that updates its own firmware may refuse logins, or present another certificate.
     fn keeps_lock(&self, view: NodeView<'_>) -> bool {
-        Run::of(view, self.flow).is_some_and(|run| run.may_flash())
+        JobRun::of(view, self.flow).is_some_and(|run| run.may_flash())
     }
 
-    fn silent(&self, view: NodeView<'_>, seen: &str) -> Next {
-        agent::silent(view, seen)
+    fn on_agent_timeout(&self, view: NodeView<'_>, last_activity: &str) -> Next {
+        agent::on_boot_timeout(view, last_activity)
     }
 
-    fn failure(&self, node: &NodeRecord, error: &str, _: bool) -> String {
+    fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {
         let progress = Progress::of(node, self.flow);
         let step = progress
             .running()
@@ -604,10 +606,10 @@ impl WorkKind for Steps {
         }
     }
 
-    fn lost(&self, node: &NodeRecord) -> Option<String> {
+    fn resume_error(&self, node: &NodeRecord) -> Option<String> {
         match steps::after_takeover(node, self.flow) {
-            Resume::GoOn => None,
-            Resume::Fail(why) => Some(format!(": {why}")),
+            Resume::Continue => None,
+            Resume::Fail(reason) => Some(format!(": {reason}")),
         }
     }
 }

@@ -2,17 +2,18 @@
 //! the record.
 
 use super::{
-    LockEntry, Next, NodeView, NotTaken, Remedy, Rules, Step, StepAnswer, WorkKind, agent, by,
+    Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
+    agent, by,
 };
 use crate::command::{LimitedWork, NodeChange};
 use crate::console;
 use crate::hardware::{PowerDriver, Slot, Validation, fake, validate};
 use crate::json::Json;
-use crate::machine::{Answer, BmcCommand, BmcError, Call, Network};
+use crate::machine::{BmcCommand, BmcError, Call, CallResponse, Network};
 use crate::node::edit::{NodeEdit, Refused};
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::Verb;
-use crate::node::ramdisk::BootWay;
+use crate::node::ramdisk::BootMethod;
 use crate::node::record::NodeRecord;
 use crate::node::steps::end_lease;
 
@@ -23,7 +24,7 @@ pub(super) struct TearDown;
 fn forget_instance(view: NodeView<'_>, state: Option<PowerState>) -> Next {
     let mut info = view.node.driver_internal_info.to_map();
     let mut changes = Vec::from_iter(end_lease(&mut info));
-    changes.extend(agent::set_left(view, false));
+    changes.extend(agent::set_shutdown_pending(view, false));
     changes.extend([
         NodeChange::InternalInfo(Json::from_map(&info)),
         NodeChange::ForgetRamdisk,
@@ -31,18 +32,22 @@ fn forget_instance(view: NodeView<'_>, state: Option<PowerState>) -> Next {
         NodeChange::ForgetInstance,
         by(Verb::Clean),
     ]);
-    Next::Note(changes)
+    Next::Save(changes)
 }
 
 /// Returns the action that empties all virtual drives, whatever the boot interface, because users
 /// can insert media too. If the node has an owner or a lessee, who may have done so, a failure to
 /// eject fails the undeployment.
-fn eject_all(node: &NodeRecord) -> Option<Step> {
-    let has_drives =
-        PowerDriver::of(node) == PowerDriver::Redfish || BootWay::of(node) == Some(BootWay::Media);
+fn eject_all(node: &NodeRecord) -> Option<Action> {
+    let has_drives = PowerDriver::of(node) == PowerDriver::Redfish
+        || BootMethod::of(node) == Some(BootMethod::Media);
     let has_project = node.owner.is_some() || node.lessee.is_some();
-    let step = if has_project { Step::Send } else { Step::Try };
-    has_drives.then(|| step(BmcCommand::EjectMedia(None)))
+    let action = if has_project {
+        Action::Send
+    } else {
+        Action::TrySend
+    };
+    has_drives.then(|| action(BmcCommand::EjectMedia(None)))
 }
 
 impl WorkKind for TearDown {
@@ -61,13 +66,13 @@ impl WorkKind for TearDown {
         }
     }
 
-    fn opening(&self, view: NodeView<'_>) -> LockEntry {
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
         // In a waiting state, the running work has already been ended for this request, so the
         // limit must not refuse it.
         let is_free = !view.node.provision_state.is_waiting();
         let limit = is_free.then_some(NodeChange::CheckLimit {
             work: LimitedWork::Unprovisioning,
-            max: view.context.knobs.limits.concurrent_clean,
+            max: view.context.settings.limits.concurrent_clean,
         });
         // Disable the console, as Ironic does, so that a user who knows its port cannot reach the
         // next tenant's machine.
@@ -81,39 +86,39 @@ impl WorkKind for TearDown {
         if let Some(error) = fake::failure(view.node, &view.node.interfaces.deploy, "tear_down") {
             Next::Fail(error)
         } else if PowerDriver::of(view.node).has_bmc() {
-            Next::Do(vec![Step::ask(Call::ReadPower)])
+            Next::Run(vec![Action::call(Call::ReadPower)])
         } else {
             forget_instance(view, view.node.power_state)
         }
     }
 
-    fn heard(&self, view: NodeView<'_>, heard: StepAnswer<'_>) -> Result<Next, Box<str>> {
-        let mut steps = Vec::new();
+    fn on_response(&self, view: NodeView<'_>, heard: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        let mut actions = Vec::new();
         if heard.power() != Some(PowerState::Off) {
-            steps = agent::stop(view);
+            actions = agent::stop(view);
         }
         // Reset the firmware settings now: during cleaning, the settings of the instance are no
         // longer in the record.
-        steps.extend(agent::firmware(view.node, false));
-        steps.extend(eject_all(view.node));
-        steps.extend(agent::connect(view, Network::Nothing));
-        steps.extend(agent::reboot_if_running(view));
-        Ok(Next::Do(steps))
+        actions.extend(agent::firmware_settings(view.node, false));
+        actions.extend(eject_all(view.node));
+        actions.extend(agent::connect(view, Network::Nothing));
+        actions.extend(agent::reboot_if_running(view));
+        Ok(Next::Run(actions))
     }
 
     /// A BMC without virtual drives has nothing to eject.
-    fn refused(&self, _: NodeView<'_>, refusal: NotTaken<'_>) -> Remedy {
+    fn on_command_failure(&self, _: NodeView<'_>, refusal: CommandFailure<'_>) -> Remedy {
         match (refusal.command, refusal.error.bmc()) {
-            (BmcCommand::EjectMedia(_), Some(BmcError::Unsupported { .. })) => Remedy::GoOn,
+            (BmcCommand::EjectMedia(_), Some(BmcError::Unsupported { .. })) => Remedy::Continue,
             _ => Remedy::None,
         }
     }
 
-    fn end(&self, view: NodeView<'_>, _: Option<Answer>) -> Next {
+    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
         forget_instance(view, Some(agent::stopped(view.node)))
     }
 
-    fn failure(&self, _: &NodeRecord, error: &str, _: bool) -> String {
+    fn failure_message(&self, _: &NodeRecord, error: &str, _: bool) -> String {
         format!("Failed to tear down: {error}")
     }
 }

@@ -1,8 +1,8 @@
 //! Verification, `enroll` to `manageable`: checks that the BMC responds.
 
-use super::{LockEntry, Next, NodeView, Rules, Step, StepAnswer, WorkKind, by};
+use super::{Action, ActionResponse, LockEntry, Next, NodeView, Rules, WorkKind, by};
 use crate::hardware::{PowerDriver, fake};
-use crate::machine::{Answer, Call, PowerReading};
+use crate::machine::{Call, CallResponse, PowerReading};
 use crate::node::edit::Refused;
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::Verb;
@@ -24,7 +24,7 @@ impl WorkKind for Verify {
         Ok(())
     }
 
-    fn opening(&self, _: NodeView<'_>) -> LockEntry {
+    fn lock_entry(&self, _: NodeView<'_>) -> LockEntry {
         LockEntry::provision(Vec::new())
     }
 
@@ -34,10 +34,10 @@ impl WorkKind for Verify {
             return Next::Fail(error);
         }
         match PowerDriver::of(view.node) {
-            PowerDriver::Ipmi | PowerDriver::Redfish => Next::Do(vec![Step::Ask {
+            PowerDriver::Ipmi | PowerDriver::Redfish => Next::Run(vec![Action::Call {
                 call: Call::ReadPower,
                 limit: TRANSITION_LIMIT,
-                patient: false,
+                retries_errors: false,
             }]),
             PowerDriver::Fake => done(view, view.node.power_state),
             PowerDriver::None => {
@@ -46,9 +46,9 @@ impl WorkKind for Verify {
         }
     }
 
-    fn heard(&self, view: NodeView<'_>, heard: StepAnswer<'_>) -> Result<Next, Box<str>> {
-        match heard.answer {
-            Answer::Power(read)
+    fn on_response(&self, view: NodeView<'_>, heard: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        match heard.response {
+            CallResponse::Power(read)
                 if matches!(
                     read.power,
                     PowerReading::PoweringOn | PowerReading::PoweringOff
@@ -60,11 +60,11 @@ impl WorkKind for Verify {
         }
     }
 
-    fn end(&self, view: NodeView<'_>, _: Option<Answer>) -> Next {
+    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
         done(view, view.node.power_state)
     }
 
-    fn failure(&self, node: &NodeRecord, error: &str, _: bool) -> String {
+    fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {
         format!(
             "Failed to get power state for node {}. Error: {error}",
             node.id

@@ -5,9 +5,9 @@ use crate::node::power::PowerRequest;
 
 const WINDOW: Duration = Duration::from_secs(600);
 
-fn refused(guard: &RaceGuard, now: Mono, wish: PowerRequest) -> bool {
+fn refused(guard: &RaceGuard, now: Mono, request: PowerRequest) -> bool {
     guard
-        .contradiction(now, Uuid::from_u128(1), None, wish, WINDOW)
+        .contradiction(now, Uuid::from_u128(1), None, request, WINDOW)
         .is_some()
 }
 
@@ -32,15 +32,15 @@ fn the_compute_service_may_not_undo_what_it_has_not_heard_of() {
     );
 
     // After the delivery, Nova gets a moment to record it. Then it may request any state.
-    let told = OutboxEvent {
+    let delivered = OutboxEvent {
         in_doubt: false,
         status: EventStatus::Told {
             at: WallMs(0),
-            how: Told::Accepted,
+            how: Delivery::Accepted,
         },
         ..on
     };
-    guard.update(after(1000), told.instance, Some(&told));
+    guard.update(after(1000), delivered.instance, Some(&delivered));
     assert!(refused(&guard, after(5_999), PowerRequest::Off));
     assert!(!refused(&guard, after(6_000), PowerRequest::Off));
     guard.update(after(6_000), Uuid::from_u128(2), None);
@@ -53,11 +53,11 @@ fn the_compute_service_may_not_undo_what_it_has_not_heard_of() {
 #[test]
 fn what_the_compute_service_asked_for_it_may_undo() {
     let mut guard = RaceGuard::default();
-    let wished = OutboxEvent {
+    let requested = OutboxEvent {
         cause: PowerCause::Compute,
         ..event(1, 5, PowerState::Off)
     };
-    guard.update(START, wished.instance, Some(&wished));
+    guard.update(START, requested.instance, Some(&requested));
     assert!(!refused(&guard, after(10), PowerRequest::On));
 }
 

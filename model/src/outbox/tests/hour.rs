@@ -21,9 +21,9 @@ use crate::command::{
 };
 use crate::ids::{LogIndex, StartCount};
 use crate::node::record::NodeRecord;
-use crate::outbox::view::{may_send, seen};
+use crate::outbox::view::{event_view, may_send};
 use crate::state::{Change, ClusterState, ConductorStatus};
-use ledger::{Ledger, Said};
+use ledger::{AcceptedEvent, Ledger};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
@@ -37,9 +37,9 @@ const MARGIN: u64 = 250;
 /// The client's time limit of a request.
 const REQUEST_LIMIT: u64 = 20_000;
 
-struct Chance(u64);
+struct Rng(u64);
 
-impl Chance {
+impl Rng {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -54,7 +54,7 @@ impl Chance {
 
 /// The bug that is injected into the conductors.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Plant {
+enum InjectedBug {
     Nothing,
     /// A successor does not wait for what its predecessor may have sent.
     NoWait,
@@ -68,7 +68,7 @@ enum Plant {
 
 struct Conductor {
     id: u64,
-    life: u64,
+    incarnation: u64,
     alive: bool,
     /// Whether it is shutting down: it ends once it is idle.
     stopping: bool,
@@ -89,7 +89,7 @@ impl Conductor {
     fn session(&self) -> Session {
         Session {
             conductor: ConductorId(self.id),
-            incarnation: Incarnation(self.life),
+            incarnation: Incarnation(self.incarnation),
         }
     }
 }
@@ -127,7 +127,7 @@ struct Flight {
 
 struct World {
     now: u64,
-    chance: Chance,
+    rng: Rng,
     timers: BinaryHeap<Reverse<(u64, u64, Event)>>,
     count: u64,
     log: Vec<Proposal>,
@@ -139,14 +139,14 @@ struct World {
     kills: u32,
     /// The number of events that live senders have handed over.
     handed: usize,
-    plant: Plant,
+    plant: InjectedBug,
 }
 
 impl World {
-    fn new(seed: u64, plant: Plant) -> Self {
+    fn new(seed: u64, plant: InjectedBug) -> Self {
         let mut world = Self {
             now: 0,
-            chance: Chance(seed),
+            rng: Rng(seed),
             timers: BinaryHeap::new(),
             count: 0,
             log: Vec::new(),
@@ -161,7 +161,7 @@ impl World {
         for id in 1..=CONDUCTORS {
             world.conductors.push(Conductor {
                 id,
-                life: 0,
+                incarnation: 0,
                 alive: false,
                 stopping: false,
                 release: None,
@@ -225,7 +225,7 @@ impl World {
 
     fn settings(&self) -> OutboxSettings {
         let mut settings = OutboxSettings::default();
-        if self.plant == Plant::NoWait {
+        if self.plant == InjectedBug::NoWait {
             settings.handover_wait = Duration::ZERO;
         }
         settings
@@ -242,12 +242,11 @@ impl World {
             .filter(host)
             .map(|one| one.id)
             .collect();
-        let at = usize::try_from(self.chance.below(all.len().max(1) as u64)).expect("small");
+        let at = usize::try_from(self.rng.below(all.len().max(1) as u64)).expect("small");
         all.get(at).copied().filter(|_| all.len() > 1)
     }
 
-    // --- Plans of the
-    // operators -------------------------------------------------------------------
+    // --- Plans of the operators ------------------------------------------------------------------
 
     fn order(&mut self, id: u64, drained: bool) {
         let host = format!("conductor-{id}").into();
@@ -257,7 +256,7 @@ impl World {
     fn drain(&mut self) {
         if let Some(id) = self.serving() {
             self.order(id, true);
-            let span = 500 + self.chance.below(20_000);
+            let span = 500 + self.rng.below(20_000);
             self.at(span, Event::Undrain(id));
         }
     }
@@ -268,7 +267,7 @@ impl World {
         if let Some(id) = self.serving() {
             let conductor = self.conductor(id);
             conductor.stopping = true;
-            let (session, life) = (conductor.session(), conductor.life);
+            let (session, life) = (conductor.session(), conductor.incarnation);
             self.commit(Command::ConductorDraining(session));
             self.at(5_000, Event::End(id, life));
         }
@@ -276,23 +275,22 @@ impl World {
 
     fn end(&mut self, id: u64, life: u64) {
         let conductor = self.conductor(id);
-        if conductor.alive && conductor.life == life && conductor.stopping {
+        if conductor.alive && conductor.incarnation == life && conductor.stopping {
             conductor.alive = false;
             let session = conductor.session();
             self.commit(Command::ConductorDown(session));
-            let back = 1_000 + self.chance.below(5_000);
+            let back = 1_000 + self.rng.below(5_000);
             self.at(back, Event::Start(id));
         }
     }
 
-    // --- Faults of the
-    // conductors -----------------------------------------------------------------
+    // --- Faults of the conductors ----------------------------------------------------------------
 
     fn start(&mut self, id: u64) {
         let (now, ttl) = (self.now, TTL - MARGIN);
         let settings = self.settings();
         let conductor = self.conductor(id);
-        conductor.life += 1;
+        conductor.incarnation += 1;
         conductor.alive = true;
         conductor.stopping = false;
         conductor.release = None;
@@ -316,7 +314,7 @@ impl World {
         let sending = self.flights.values().find(|flight| {
             let (id, life) = flight.sender;
             let conductor = &self.conductors[usize::try_from(id - 1).expect("small")];
-            let lives = conductor.alive && conductor.life == life && !conductor.stopping;
+            let lives = conductor.alive && conductor.incarnation == life && !conductor.stopping;
             flight.result.is_none() && lives && !conductor.cut
         });
         let alive = self.conductors.iter().filter(|one| one.alive).count();
@@ -328,16 +326,16 @@ impl World {
         self.kills += 1;
         let conductor = self.conductor(id);
         conductor.alive = false;
-        let life = conductor.life;
+        let life = conductor.incarnation;
         self.at(TTL + MARGIN, Event::Expire(id, life));
-        let back = 2_000 + self.chance.below(60_000);
+        let back = 2_000 + self.rng.below(60_000);
         self.at(back, Event::Start(id));
     }
 
     fn expire(&mut self, id: u64, life: u64) {
         let conductor = self.conductor(id);
         let session = conductor.session();
-        if conductor.life == life && (!conductor.alive || conductor.cut) {
+        if conductor.incarnation == life && (!conductor.alive || conductor.cut) {
             self.commit(Command::ConductorDown(session));
         }
     }
@@ -345,7 +343,7 @@ impl World {
     fn cut(&mut self, cut: bool) {
         let conductor = self.conductor(2);
         conductor.cut = cut;
-        let (life, alive) = (conductor.life, conductor.alive);
+        let (life, alive) = (conductor.incarnation, conductor.alive);
         if cut {
             self.at(TTL + MARGIN, Event::Expire(2, life));
         } else if alive {
@@ -361,7 +359,7 @@ impl World {
         if self.now >= HOUR {
             return;
         }
-        let n = 1 + u128::from(self.chance.below(u64::try_from(INSTANCES).expect("small")));
+        let n = 1 + u128::from(self.rng.below(u64::try_from(INSTANCES).expect("small")));
         let node = self
             .truth
             .node(NodeId(Uuid::from_u128(n)))
@@ -392,17 +390,16 @@ impl World {
                 }));
             }
         }
-        let pause = 20 + self.chance.below(600);
+        let pause = 20 + self.rng.below(600);
         self.at(pause, Event::Change);
     }
 
-    // --- A
-    // conductor ------------------------------------------------------------------------------
+    // --- A conductor -----------------------------------------------------------------------------
 
     fn step(&mut self, id: u64) {
         let now = self.now;
         let lag = self.lag(id);
-        let pause = 5 + self.chance.below(40);
+        let pause = 5 + self.rng.below(40);
         self.at(pause, Event::Step(id));
         let log: Vec<(usize, Proposal)> = {
             let conductor = self.conductor(id);
@@ -439,12 +436,12 @@ impl World {
         if !conductor.cut {
             conductor.lease_until = now + TTL - MARGIN;
         }
-        self.look(id);
+        self.run_notifier(id);
         let conductor = self.conductor(id);
         let drains = conductor.state.conductor(ConductorId(id));
         let drains = drains.is_some_and(|record| record.status == ConductorStatus::Draining);
         if conductor.stopping && drains && conductor.core.is_idle() {
-            let life = conductor.life;
+            let life = conductor.incarnation;
             self.at(0, Event::End(id, life));
         }
     }
@@ -455,12 +452,12 @@ impl World {
         if id == 1 && (53 * 60_000..54 * 60_000).contains(&self.now) {
             4_000
         } else {
-            1 + self.chance.below(30)
+            1 + self.rng.below(30)
         }
     }
 
     /// Does the work of the notifier actor.
-    fn look(&mut self, id: u64) {
+    fn run_notifier(&mut self, id: u64) {
         let mono = Mono(self.now);
         let conductor = self.conductor(id);
         let me = conductor.session();
@@ -470,28 +467,28 @@ impl World {
             touched.extend(conductor.core.known());
         }
         for instance in touched {
-            let known = seen(&conductor.state, me, instance);
+            let known = event_view(&conductor.state, me, instance);
             conductor.core.update(mono, instance, known);
         }
         let written = self.log.len();
         let conductor = self.conductor(id);
         let (claims, mut done) = (conductor.core.claims(mono), conductor.core.done());
         let mut events = conductor.core.releases(mono);
-        if self.plant == Plant::HandOverInFlight {
+        if self.plant == InjectedBug::HandOverInFlight {
             let state = &self.conductor(id).state;
             let mine = state.outbox().filter(|event| event.sender == me);
             events = mine.map(|event| (event.instance, event.seq)).collect();
         }
-        if self.plant == Plant::Lose && self.chance.below(2_000) == 0 {
+        if self.plant == InjectedBug::Lose && self.rng.below(2_000) == 0 {
             let state = &self.conductor(id).state;
             done.extend(state.outbox().take(1).map(|event| EventDone {
                 instance: event.instance,
                 seq: event.seq,
-                outcome: EventOutcome::Told(Told::Accepted),
+                outcome: EventOutcome::Told(Delivery::Accepted),
                 in_doubt: false,
             }));
         }
-        if self.plant == Plant::Forget && self.chance.below(500) == 0 {
+        if self.plant == InjectedBug::Forget && self.rng.below(500) == 0 {
             let settings = self.settings();
             self.conductor(id).core = Outbox::new(settings);
             self.conductor(id).everything = true;
@@ -553,9 +550,9 @@ impl World {
             self.flights.insert(key, flight);
             if allowed {
                 // Some requests hang in a proxy, and arrive even after their sender has died.
-                let way = match self.chance.below(20) {
-                    0 => 1 + self.chance.below(15_000),
-                    _ => 1 + self.chance.below(200),
+                let way = match self.rng.below(20) {
+                    0 => 1 + self.rng.below(15_000),
+                    _ => 1 + self.rng.below(200),
                 };
                 self.at(way, Event::Arrive(key));
             } else {
@@ -564,8 +561,7 @@ impl World {
         }
     }
 
-    // --- The
-    // service ------------------------------------------------------------------------------
+    // --- The service -----------------------------------------------------------------------------
 
     fn answer(&mut self, key: u64, result: Result<Vec<ItemResult>, ComputeError>, after: u64) {
         if let Some(flight) = self.flights.get_mut(&key) {
@@ -580,12 +576,16 @@ impl World {
             return;
         };
         let items = flight.items.clone();
-        let status = |code| unavailable(Trouble::Status(code));
-        let roll = self.chance.below(100);
+        let status = |code| unavailable(UnavailableCause::Status(code));
+        let roll = self.rng.below(100);
         match minute {
             // Down for twenty minutes: connections fail or time out.
-            5..=24 if roll < 50 => return self.answer(key, unavailable(Trouble::Unreachable), 3),
-            5..=24 => return self.answer(key, unavailable(Trouble::Timeout), REQUEST_LIMIT),
+            5..=24 if roll < 50 => {
+                return self.answer(key, unavailable(UnavailableCause::Unreachable), 3);
+            }
+            5..=24 => {
+                return self.answer(key, unavailable(UnavailableCause::Timeout), REQUEST_LIMIT);
+            }
             // A burst of errors.
             26..=32 if roll < 30 => return self.answer(key, batch_error(500), 50),
             26..=32 if roll < 50 => return self.answer(key, status(503), 50),
@@ -604,36 +604,38 @@ impl World {
         let mut results = Vec::with_capacity(items.len());
         for (instance, seq, state) in items {
             // Some events fail by themselves for a while.
-            let code = match self.chance.below(100) {
+            let code = match self.rng.below(100) {
                 0..=9 if (44..=47).contains(&minute) => 500,
                 10..=14 if (44..=47).contains(&minute) => 422,
                 _ => 200,
             };
             results.push(ItemResult(code));
             if code == 200 {
-                let said = Said {
+                let accepted = AcceptedEvent {
                     at: self.now,
                     seq,
                     state,
                     flight: key,
                 };
-                self.ledger.hear(instance, said);
+                self.ledger.record(instance, accepted);
             }
         }
         // Nova has accepted the events, but the response may be late or lost.
         match minute {
-            35..=39 if roll < 25 => self.answer(key, unavailable(Trouble::Reset), 20),
-            35..=39 if roll < 35 => self.answer(key, unavailable(Trouble::Timeout), REQUEST_LIMIT),
+            35..=39 if roll < 25 => self.answer(key, unavailable(UnavailableCause::Reset), 20),
+            35..=39 if roll < 35 => {
+                self.answer(key, unavailable(UnavailableCause::Timeout), REQUEST_LIMIT)
+            }
             48..=50 => {
-                let took = 2_000 + self.chance.below(24_000);
+                let took = 2_000 + self.rng.below(24_000);
                 if took >= REQUEST_LIMIT {
-                    self.answer(key, unavailable(Trouble::Timeout), REQUEST_LIMIT);
+                    self.answer(key, unavailable(UnavailableCause::Timeout), REQUEST_LIMIT);
                 } else {
                     self.answer(key, Ok(results), took);
                 }
             }
             _ => {
-                let took = 20 + self.chance.below(150);
+                let took = 20 + self.rng.below(150);
                 self.answer(key, Ok(results), took);
             }
         }
@@ -644,13 +646,15 @@ impl World {
             return;
         };
         let (id, life) = flight.sender;
-        let (now, spread) = (Mono(self.now), self.chance.next());
+        let (now, spread) = (Mono(self.now), self.rng.next());
         let conductor = self.conductor(id);
-        if !conductor.alive || conductor.life != life {
+        if !conductor.alive || conductor.incarnation != life {
             return;
         }
         let Some(result) = flight.result else { return };
-        conductor.core.answered(now, flight.batch, &result, spread);
+        conductor
+            .core
+            .handle_response(now, flight.batch, &result, spread);
         if !conductor.cut && result.is_ok() {
             self.ledger.answered(key, (id, life));
         }
@@ -687,7 +691,7 @@ impl World {
 #[test]
 fn an_hour_of_faults_ends_with_every_state_told_in_order_and_nothing_lost() {
     for seed in 1..=3 {
-        let mut world = World::new(seed, Plant::Nothing);
+        let mut world = World::new(seed, InjectedBug::Nothing);
         world.run().unwrap();
         assert!(world.kills >= 10, "{} kills", world.kills);
         assert!(world.handed > 0, "no event was handed over by its sender");
@@ -700,7 +704,7 @@ fn an_hour_of_faults_ends_with_every_state_told_in_order_and_nothing_lost() {
 }
 
 /// Asserts that some seed detects the injected bug, with one of these messages.
-fn assert_caught(plant: Plant, words: &[&str]) {
+fn assert_caught(plant: InjectedBug, messages: &[&str]) {
     let found = (1..=5).find_map(|seed| {
         let mut world = World::new(seed, plant);
         world
@@ -709,27 +713,27 @@ fn assert_caught(plant: Plant, words: &[&str]) {
             .err()
     });
     let found = found.unwrap_or_else(|| panic!("{plant:?} was not caught"));
-    let is_it = words.iter().any(|words| found.contains(words));
+    let is_it = messages.iter().any(|words| found.contains(words));
     assert!(is_it, "{plant:?}: {found}");
 }
 
 #[test]
 fn the_ledger_catches_successors_that_do_not_wait() {
-    assert_caught(Plant::NoWait, &["out of order", "told again"]);
+    assert_caught(InjectedBug::NoWait, &["out of order", "told again"]);
 }
 
 /// Takes two minutes: few seeds have a handover at the moment that exposes the bug.
 #[test]
 fn the_ledger_catches_events_handed_over_while_they_are_under_way() {
-    assert_caught(Plant::HandOverInFlight, &["out of order", "told"]);
+    assert_caught(InjectedBug::HandOverInFlight, &["out of order", "told"]);
 }
 
 #[test]
 fn the_ledger_catches_lost_events() {
-    assert_caught(Plant::Lose, &["not its machine's", "never told"]);
+    assert_caught(InjectedBug::Lose, &["not its machine's", "never told"]);
 }
 
 #[test]
 fn the_ledger_catches_notifiers_that_forget_what_is_under_way() {
-    assert_caught(Plant::Forget, &["out of order", "told"]);
+    assert_caught(InjectedBug::Forget, &["out of order", "told"]);
 }

@@ -21,11 +21,11 @@ impl<T> SyncPool<T> {
             }
             self.start(now, id, class, block, out);
         }
-        if self.sensors_in_flight >= self.sensor_knee.limit() {
-            self.sensor_knee.bound();
+        if self.sensors_in_flight >= self.sensor_concurrency.limit() {
+            self.sensor_concurrency.bound();
         }
         if !self.has_room(Lane::Healthy, false) && self.waits_for_room() {
-            self.knee.bound();
+            self.concurrency.bound();
         }
     }
 
@@ -53,14 +53,15 @@ impl<T> SyncPool<T> {
 
     /// Whether half of the slots are free, and sensors are below their own limit.
     const fn has_spare_room(&self) -> bool {
-        self.in_flight[0] * 2 < self.knee.limit()
-            && self.sensors_in_flight < self.sensor_knee.limit()
+        self.in_flight[0] * 2 < self.concurrency.limit()
+            && self.sensors_in_flight < self.sensor_concurrency.limit()
     }
 
-    pub(super) fn note_in_flight(&mut self, now: Mono) {
+    pub(super) fn update_in_flight(&mut self, now: Mono) {
         let others = self.in_flight[0].saturating_sub(self.sensors_in_flight);
-        self.knee.in_flight(now, others);
-        self.sensor_knee.in_flight(now, self.sensors_in_flight);
+        self.concurrency.in_flight(now, others);
+        self.sensor_concurrency
+            .in_flight(now, self.sensors_in_flight);
     }
 
     pub(super) fn has_room(&self, lane: Lane, reserve: bool) -> bool {
@@ -71,7 +72,7 @@ impl<T> SyncPool<T> {
                 } else {
                     0
                 };
-                self.in_flight[0] < self.knee.limit().saturating_add(extra)
+                self.in_flight[0] < self.concurrency.limit().saturating_add(extra)
             }
             Lane::Suspect => self.in_flight[1] < self.suspect_quota,
         }
@@ -115,11 +116,11 @@ impl<T> SyncPool<T> {
             started: now,
             lane,
             late_at,
-            telling: budget * 2 >= wanted,
+            timeout_counts: budget * 2 >= wanted,
             outdated: false,
         });
         let waited = now.since(entry.submitted);
-        self.counters.left(priority, waited);
+        self.counters.record_start(priority, waited);
         self.waiting[priority.index()] -= 1;
         self.deadlines
             .remove(&(deadline - self.settings.left_min, id));
@@ -134,14 +135,14 @@ impl<T> SyncPool<T> {
         self.list_lane(block, lane);
         if lane == Lane::Healthy {
             self.lates.insert((late_at, id));
-            self.note_in_flight(now);
+            self.update_in_flight(now);
         }
         out.push(Effect::Start { id, budget });
     }
 
     pub(super) fn advance(&mut self, now: Mono, out: &mut Vec<Effect<T>>) {
-        self.knee.advance(now);
-        self.sensor_knee.advance(now);
+        self.concurrency.advance(now);
+        self.sensor_concurrency.advance(now);
         while let Some((at, id)) = self.deadlines.first().copied()
             && at <= now
         {
@@ -158,7 +159,7 @@ impl<T> SyncPool<T> {
             && self.may_move_late()
         {
             self.lates.remove(&(at, id));
-            self.note_late(now, id);
+            self.move_late(now, id);
         }
     }
 
@@ -167,7 +168,7 @@ impl<T> SyncPool<T> {
     }
 
     /// Moves a late call out of the healthy lane, to free its slot.
-    pub(super) fn note_late(&mut self, now: Mono, id: JobId) {
+    pub(super) fn move_late(&mut self, now: Mono, id: JobId) {
         let Some(entry) = self.jobs.get_mut(&id) else {
             return;
         };
@@ -178,7 +179,7 @@ impl<T> SyncPool<T> {
         self.counters.moved_late += 1;
         self.in_flight[0] -= 1;
         self.in_flight[1] += 1;
-        self.note_in_flight(now);
+        self.update_in_flight(now);
         if let Some(found) = self.blocks.get_mut(&block) {
             found.in_flight[0] -= 1;
             found.in_flight[1] += 1;
@@ -194,7 +195,7 @@ impl<T> SyncPool<T> {
         let key = entry.job.endpoint.bmc;
         let state = self.bmcs.get(&key);
         let reason = match state {
-            Some(state) if state.flying.is_some() => "another call to this BMC was slow",
+            Some(state) if state.in_flight.is_some() => "another call to this BMC was slow",
             Some(state) if state.hold.is_some() => "the circuit breaker of the BMC is open",
             Some(_) | None => "the concurrency limit was reached",
         };

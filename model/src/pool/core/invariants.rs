@@ -13,7 +13,7 @@ impl<T> SyncPool<T> {
             if let Some(flight) = entry.flight {
                 in_flight[flight.lane as usize] += 1;
                 per_block.entry(entry.job.endpoint.block).or_default()[flight.lane as usize] += 1;
-                assert_eq!(state.flying, Some(*id));
+                assert_eq!(state.in_flight, Some(*id));
                 assert_eq!(
                     self.lates.contains(&(flight.late_at, *id)),
                     flight.lane == Lane::Healthy
@@ -41,7 +41,7 @@ impl<T> SyncPool<T> {
                     .is_some_and(|at| self.holds.contains(&(at, *key))),
                 state.hold.is_some()
             );
-            let idle = state.flying.is_none() && !state.queue.is_empty();
+            let idle = state.in_flight.is_none() && !state.queue.is_empty();
             assert_eq!(idle, state.offer.is_some() || state.hold.is_some());
             if let Some((class, id)) = state.offer {
                 assert!(self.blocks[&state.block].ready[class.index()].contains(&(id, *key)));

@@ -18,17 +18,17 @@ impl<T> SyncPool<T> {
         rtt: Duration,
         outcome: Outcome<'_>,
     ) {
-        let spread = self.draw();
+        let jitter = self.next_random();
         let Some(state) = self.bmcs.get_mut(&job.endpoint.bmc) else {
             return;
         };
         let was_suspect = state.is_suspect();
         if matches!(outcome, Outcome::NotMade) {
             self.counters.refused_lease += 1;
-            state.flying = None;
+            state.in_flight = None;
             return;
         }
-        state.land(job.call.is_write(), now);
+        state.end_call(job.call.is_write(), now);
         let mut answered = false;
         match outcome {
             Outcome::NotMade => {}
@@ -37,15 +37,15 @@ impl<T> SyncPool<T> {
             // A BMC may be slow or fail at its sensors, and still report the power state normally.
             Outcome::Failed(error) if job.priority == Priority::Sensors => {
                 self.counters.failed += 1;
-                if flight.telling && matches!(error, BmcError::Silent { .. }) {
-                    self.sensor_knee.silent(flight.started);
+                if flight.timeout_counts && matches!(error, BmcError::Silent { .. }) {
+                    self.sensor_concurrency.silent(flight.started);
                 }
             }
             Outcome::Answered if job.priority == Priority::Sensors => {
                 answered = true;
                 self.counters.answered += 1;
                 state.used_session(now);
-                self.sensor_knee.answered(now, flight.started, None);
+                self.sensor_concurrency.answered(now, flight.started, None);
             }
             Outcome::Failed(BmcError::Refused { .. }) if flight.outdated => {
                 self.counters.auth_refused += 1;
@@ -53,11 +53,11 @@ impl<T> SyncPool<T> {
             Outcome::Answered
             | Outcome::Failed(BmcError::Declined { .. } | BmcError::Unsupported { .. }) => {
                 answered = true;
-                let inflation = state.answered(Some(rtt), now);
+                let inflation = state.record_response(Some(rtt), now);
                 self.counters.answered += 1;
                 self.counters.rtt.record(rtt);
                 // Only short reads measure the network.
-                self.knee.answered(
+                self.concurrency.answered(
                     now,
                     flight.started,
                     inflation.filter(|_| !job.call.is_long()),
@@ -65,13 +65,13 @@ impl<T> SyncPool<T> {
             }
             Outcome::Failed(error @ (BmcError::Silent { .. } | BmcError::Unreachable { .. })) => {
                 self.counters.silent += 1;
-                if flight.telling {
-                    state.silent(error.clone(), now, spread, &self.settings);
+                if flight.timeout_counts {
+                    state.silent(error.clone(), now, jitter, &self.settings);
                     let silent = matches!(error, BmcError::Silent { .. });
                     // A probe for another conductor is expected to fail, so it does not indicate
                     // overload.
                     if silent && !was_suspect && job.call != Call::LogIn {
-                        self.knee.silent(flight.started);
+                        self.concurrency.silent(flight.started);
                     }
                 }
             }
@@ -86,7 +86,7 @@ impl<T> SyncPool<T> {
             Outcome::Failed(BmcError::Garbled { .. } | BmcError::Tls { .. }) => {
                 // The BMC is reachable, but the time of an incomplete call is not a valid sample.
                 self.counters.failed += 1;
-                state.answered(None, now);
+                state.record_response(None, now);
             }
             // No request reached a BMC, so its state stays unchanged.
             Outcome::Failed(BmcError::Misconfigured { .. } | BmcError::SessionOver { .. }) => {
@@ -103,7 +103,7 @@ impl<T> SyncPool<T> {
     /// outweighs four timeouts: in an overloaded network most calls may fail, but at dead BMCs all
     /// do.
     pub(super) fn adapt_suspects(&mut self, answered: bool) {
-        let least = SUSPECT_QUOTA_MIN.max(self.knee.limit() / 4);
+        let least = SUSPECT_QUOTA_MIN.max(self.concurrency.limit() / 4);
         let quota = if answered {
             self.suspect_quota.saturating_sub(4)
         } else {
@@ -120,7 +120,7 @@ impl<T> SyncPool<T> {
                 return;
             };
             let key = *key;
-            let idle = state.flying.is_none() && state.queue.is_empty();
+            let idle = state.in_flight.is_none() && state.queue.is_empty();
             // Keep a BMC with an open auth breaker: dropping it would allow another failed login.
             let barred = state.auth_broken().is_some_and(|(_, until)| now < until);
             let old = now.since(state.touched_at) >= self.settings.forget_after;
@@ -132,9 +132,9 @@ impl<T> SyncPool<T> {
     }
 
     /// splitmix64, for the jitter only.
-    pub(super) const fn draw(&mut self) -> u64 {
-        self.chance = self.chance.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let z = (self.chance ^ (self.chance >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    pub(super) const fn next_random(&mut self) -> u64 {
+        self.rng_state = self.rng_state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let z = (self.rng_state ^ (self.rng_state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         z ^ (z >> 31)
     }

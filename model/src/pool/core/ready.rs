@@ -19,7 +19,7 @@ impl<T> SyncPool<T> {
         let Some(state) = self.bmcs.get(&key) else {
             return;
         };
-        if state.flying.is_some() {
+        if state.in_flight.is_some() {
             return;
         }
         for (priority, id) in state.candidates() {
@@ -102,7 +102,7 @@ impl<T> SyncPool<T> {
         }
     }
 
-    pub(super) fn land_in_block(&mut self, key: BlockKey, lane: Lane) {
+    pub(super) fn end_call_in_block(&mut self, key: BlockKey, lane: Lane) {
         if let Some(block) = self.blocks.get_mut(&key) {
             block.in_flight[lane as usize] -= 1;
         }

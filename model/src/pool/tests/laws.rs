@@ -50,7 +50,7 @@ enum Fate {
 
 /// The pool, and a naive model of the state of every job.
 struct Account {
-    rig: Rig,
+    fixture: PoolFixture,
     /// By ticket, which is unique here.
     fates: BTreeMap<u64, (JobId, Job, Fate)>,
 }
@@ -58,11 +58,11 @@ struct Account {
 impl Account {
     /// Records the effects, and checks each against the model.
     fn book(&mut self) {
-        for effect in std::mem::take(&mut self.rig.out) {
+        for effect in std::mem::take(&mut self.fixture.out) {
             let (ticket, fate) = match effect {
                 Effect::Start { id, budget } => {
-                    let job = self.rig.pool.job(id).expect("a started job is known").0;
-                    assert!(!budget.is_zero() && self.rig.now + budget <= job.deadline);
+                    let job = self.fixture.pool.job(id).expect("a started job is known").0;
+                    assert!(!budget.is_zero() && self.fixture.now + budget <= job.deadline);
                     let same_bmc = |(_, other, fate): &&(JobId, Job, Fate)| {
                         *fate == Fate::Flying && other.endpoint.bmc == job.endpoint.bmc
                     };
@@ -83,9 +83,9 @@ impl Account {
             *was = fate;
         }
         let flying = self.flying().len();
-        let told = self.rig.pool.settings();
-        assert!(flying <= told.limit_max + told.user_reserve + told.suspects_max);
-        self.rig.pool.assert_sound();
+        let settings = self.fixture.pool.settings();
+        assert!(flying <= settings.limit_max + settings.user_reserve + settings.suspects_max);
+        self.fixture.pool.assert_sound();
     }
 
     fn flying(&self) -> Vec<u64> {
@@ -115,19 +115,22 @@ impl Account {
             4 | 5 => Outcome::Failed(&silent),
             _ => Outcome::Answered,
         };
-        let rig = &mut self.rig;
-        let ended = rig.pool.finished(rig.now, id, ms(7), outcome, &mut rig.out);
+        let fixture = &mut self.fixture;
+        let ended = fixture
+            .pool
+            .finished(fixture.now, id, ms(7), outcome, &mut fixture.out);
         assert_eq!(ended.map(|ended| ended.job.ticket), Some(Ticket(ticket)));
         assert!(
-            rig.pool
-                .finished(rig.now, id, ms(7), outcome, &mut rig.out)
+            fixture
+                .pool
+                .finished(fixture.now, id, ms(7), outcome, &mut fixture.out)
                 .is_none()
         );
         self.book();
     }
 
     fn run(&mut self, ticket: u64, event: Event) {
-        let now = self.rig.now;
+        let now = self.fixture.now;
         match event {
             Event::Submit {
                 bmc,
@@ -143,9 +146,9 @@ impl Account {
                     job.call = command(PowerAction::Off);
                 }
                 let id = self
-                    .rig
+                    .fixture
                     .pool
-                    .submit(now, job.clone(), (), &mut self.rig.out);
+                    .submit(now, job.clone(), (), &mut self.fixture.out);
                 self.fates.insert(ticket, (id, job, Fate::Waiting));
             }
             Event::End { which, how } => {
@@ -156,16 +159,16 @@ impl Account {
             }
             Event::Forget { bmc } => {
                 let node = NodeId(Uuid::from_u128(u128::from(bmc)));
-                self.rig
+                self.fixture
                     .pool
-                    .forget(now, BmcKey(bmc), node, &mut self.rig.out);
+                    .forget(now, BmcKey(bmc), node, &mut self.fixture.out);
             }
             Event::Credentials { bmc } => {
-                self.rig
+                self.fixture
                     .pool
-                    .credentials_changed(now, BmcKey(bmc), &mut self.rig.out);
+                    .credentials_changed(now, BmcKey(bmc), &mut self.fixture.out);
             }
-            Event::Pass { millis } => self.rig.pass(ms(millis)),
+            Event::Pass { millis } => self.fixture.pass(ms(millis)),
         }
         self.book();
     }
@@ -195,7 +198,7 @@ proptest! {
             packets_burst: packets,
             ..PoolSettings::default()
         };
-        let mut account = Account { rig: Rig::new(settings), fates: BTreeMap::new() };
+        let mut account = Account { fixture: PoolFixture::new(settings), fates: BTreeMap::new() };
         for (ticket, event) in events.into_iter().enumerate() {
             account.run(ticket as u64, event);
         }
@@ -204,14 +207,14 @@ proptest! {
             while let Some(ticket) = account.flying().pop() {
                 account.end(ticket, 7);
             }
-            let Some(at) = account.rig.pool.wake_at() else { break };
-            account.rig.now = account.rig.now.max(at);
-            account.rig.pass(Duration::ZERO);
+            let Some(at) = account.fixture.pool.wake_at() else { break };
+            account.fixture.now = account.fixture.now.max(at);
+            account.fixture.pass(Duration::ZERO);
             account.book();
         }
         for (ticket, (_, _, fate)) in &account.fates {
             prop_assert!(!matches!(fate, Fate::Waiting | Fate::Flying), "{ticket}: {fate:?}");
         }
-        prop_assert_eq!(account.rig.pool.wake_at(), None);
+        prop_assert_eq!(account.fixture.pool.wake_at(), None);
     }
 }

@@ -62,11 +62,11 @@ struct World {
     now_us: u64,
     busy_until_us: u64,
     /// The scheduled events by time: the end of a call, or the next read of a BMC.
-    agenda: BTreeMap<(u64, u64), Happening>,
+    agenda: BTreeMap<(u64, u64), SimEvent>,
     sequence: u64,
     answers: u64,
     /// When each BMC's read was due; `answered_us` has its last response.
-    wished_us: Vec<u64>,
+    due_us: Vec<u64>,
     answered_us: Vec<u64>,
     /// The latencies from due time to response of the BMCs that the outage does not affect.
     lags_us: Vec<u64>,
@@ -83,12 +83,12 @@ struct Call {
     pause_us: u64,
 }
 
-enum Happening {
+enum SimEvent {
     Answer(JobId, u64),
     /// The retransmission of a call, with the arrival time of the response to an earlier datagram.
     Again(Call, u64),
     Silence(JobId),
-    Wish(u64),
+    ReadDue(u64),
 }
 
 impl World {
@@ -102,19 +102,19 @@ impl World {
             agenda: BTreeMap::new(),
             sequence: 0,
             answers: 0,
-            wished_us: vec![0; count],
+            due_us: vec![0; count],
             answered_us: vec![0; count],
             lags_us: Vec::new(),
         };
         let apart_us = (switch.interval_us / switch.bmcs).max(10);
         for bmc in 0..switch.bmcs {
             let after = (bmc * apart_us).next_multiple_of(switch.beat_us);
-            world.plan(world.now_us + after, Happening::Wish(bmc));
+            world.plan(world.now_us + after, SimEvent::ReadDue(bmc));
         }
         world
     }
 
-    fn plan(&mut self, at_us: u64, happening: Happening) {
+    fn plan(&mut self, at_us: u64, happening: SimEvent) {
         self.sequence += 1;
         self.agenda.insert((at_us, self.sequence), happening);
     }
@@ -126,21 +126,21 @@ impl World {
                 Effect::Reject { job, refusal, .. } => {
                     let pause = refusal.retry_in().unwrap_or(ms(100)).max(ms(10));
                     let at = self.now_us + u64::try_from(pause.as_micros()).unwrap_or(u64::MAX);
-                    self.wish_again(job.endpoint.bmc.0, at);
+                    self.schedule_read(job.endpoint.bmc.0, at);
                 }
             }
         }
     }
 
     /// Schedules the next read of a BMC: after its interval, or at `at` if it is read continuously.
-    fn wish_again(&mut self, bmc: u64, at: u64) {
-        let due = self.wished_us[index(bmc)] + self.switch.interval_us;
+    fn schedule_read(&mut self, bmc: u64, at: u64) {
+        let due = self.due_us[index(bmc)] + self.switch.interval_us;
         let at = if self.switch.interval_us == 0 {
             at
         } else {
             due.max(self.now_us)
         };
-        self.plan(at, Happening::Wish(bmc));
+        self.plan(at, SimEvent::ReadDue(bmc));
     }
 
     fn is_dead(&self, bmc: u64) -> bool {
@@ -184,17 +184,17 @@ impl World {
         if answer_at <= again_at.min(call.gives_up_us) {
             self.plan(
                 answer_at,
-                Happening::Answer(call.id, answer_at - call.sent_us),
+                SimEvent::Answer(call.id, answer_at - call.sent_us),
             );
         } else if again_at < call.gives_up_us {
             // The response to an earlier datagram may still arrive first, and then counts.
             let pause_us = call.pause_us * 2;
             self.plan(
                 again_at,
-                Happening::Again(Call { pause_us, ..call }, answer_at),
+                SimEvent::Again(Call { pause_us, ..call }, answer_at),
             );
         } else {
-            self.plan(call.gives_up_us, Happening::Silence(call.id));
+            self.plan(call.gives_up_us, SimEvent::Silence(call.id));
         }
     }
 
@@ -207,7 +207,7 @@ impl World {
             }
             self.plan(
                 answer_at,
-                Happening::Answer(call.id, answer_at - call.sent_us),
+                SimEvent::Answer(call.id, answer_at - call.sent_us),
             );
         } else {
             self.transmit(call);
@@ -235,20 +235,20 @@ impl World {
                 .map(|entry| entry.remove())
             {
                 None => self.pool.tick(Mono(at.div_ceil(1000)), &mut effects),
-                Some(Happening::Wish(bmc)) => {
-                    self.wished_us[index(bmc)] = at;
+                Some(SimEvent::ReadDue(bmc)) => {
+                    self.due_us[index(bmc)] = at;
                     self.pool
                         .submit(now, job(now, bmc, Priority::Sync), (), &mut effects);
                 }
-                Some(Happening::Answer(id, rtt)) => {
+                Some(SimEvent::Answer(id, rtt)) => {
                     self.answers += 1;
                     self.end(now, id, rtt, Outcome::Answered, &mut effects);
                 }
-                Some(Happening::Again(call, answer_at)) => {
+                Some(SimEvent::Again(call, answer_at)) => {
                     // The datagram is sent all the same, and loads the switch.
                     self.transmit_again(call, answer_at);
                 }
-                Some(Happening::Silence(id)) => {
+                Some(SimEvent::Silence(id)) => {
                     self.end(now, id, 0, Outcome::Failed(&silent()), &mut effects);
                 }
             }
@@ -273,10 +273,10 @@ impl World {
         if matches!(outcome, Outcome::Answered) {
             self.answered_us[index(bmc)] = self.now_us;
             if bmc % 100 >= self.switch.dead_percent {
-                self.lags_us.push(self.now_us - self.wished_us[index(bmc)]);
+                self.lags_us.push(self.now_us - self.due_us[index(bmc)]);
             }
         }
-        self.wish_again(bmc, self.now_us + 1_000);
+        self.schedule_read(bmc, self.now_us + 1_000);
     }
 
     /// Answers per second between two moments.
@@ -515,9 +515,9 @@ fn after_a_blackout_everybody_is_read_again_and_nothing_is_flooded() {
 #[test]
 fn a_whole_fleet_that_is_due_at_once_leaves_in_turns() {
     let mut world = World::new(CALM, PoolSettings::default());
-    let wishes = std::mem::take(&mut world.agenda);
-    for wish in wishes.into_values() {
-        world.plan(world.now_us, wish);
+    let events = std::mem::take(&mut world.agenda);
+    for event in events.into_values() {
+        world.plan(world.now_us, event);
     }
     let mut most = 0;
     for tenth in 1..=450 {

@@ -4,14 +4,14 @@ use super::*;
 
 #[test]
 fn one_conversation_per_bmc_even_for_two_nodes() {
-    let mut rig = Rig::new(PoolSettings::default());
-    let first = rig.submit(job(START, 1, Priority::Sync));
+    let mut fixture = PoolFixture::new(PoolSettings::default());
+    let first = fixture.submit(job(START, 1, Priority::Sync));
     let mut other = job(START, 1, Priority::User);
     other.node = NodeId(Uuid::from_u128(99));
-    let second = rig.submit(other);
-    assert_eq!(rig.started(), [first]);
-    rig.end(first, Outcome::Answered);
-    assert_eq!(rig.started(), [second]);
+    let second = fixture.submit(other);
+    assert_eq!(fixture.started(), [first]);
+    fixture.end(first, Outcome::Answered);
+    assert_eq!(fixture.started(), [second]);
 }
 
 #[test]
@@ -23,16 +23,16 @@ fn users_go_first_and_sync_is_not_starved() {
         user_reserve: 0,
         ..PoolSettings::default()
     };
-    let mut rig = Rig::new(settings);
-    let mut flying = rig.submit(job(START, 1, Priority::User));
-    let sync = rig.submit(job(START, 2, Priority::Sync));
-    let recovery = rig.submit(job(START, 3, Priority::Recovery));
-    rig.started();
+    let mut fixture = PoolFixture::new(settings);
+    let mut flying = fixture.submit(job(START, 1, Priority::User));
+    let sync = fixture.submit(job(START, 2, Priority::Sync));
+    let recovery = fixture.submit(job(START, 3, Priority::Recovery));
+    fixture.started();
     let mut order = Vec::new();
     for n in 0..64 {
-        rig.submit(job(START, 100 + n, Priority::User));
-        rig.end(flying, Outcome::Answered);
-        let [next] = rig.started()[..] else {
+        fixture.submit(job(START, 100 + n, Priority::User));
+        fixture.end(flying, Outcome::Answered);
+        let [next] = fixture.started()[..] else {
             panic!("one leaves when one lands");
         };
         order.push(next);
@@ -47,15 +47,15 @@ fn users_go_first_and_sync_is_not_starved() {
 
 #[test]
 fn a_stream_of_users_jobs_at_one_bmc_lets_its_sync_through() {
-    let mut rig = Rig::new(PoolSettings::default());
-    let mut flying = rig.submit(job(START, 1, Priority::User));
-    let sync = rig.submit(job(START, 1, Priority::Sync));
-    rig.started();
+    let mut fixture = PoolFixture::new(PoolSettings::default());
+    let mut flying = fixture.submit(job(START, 1, Priority::User));
+    let sync = fixture.submit(job(START, 1, Priority::Sync));
+    fixture.started();
     let mut before = 0;
     loop {
-        rig.submit(job(rig.now, 1, Priority::User));
-        rig.end(flying, Outcome::Answered);
-        let [next] = rig.started()[..] else {
+        fixture.submit(job(fixture.now, 1, Priority::User));
+        fixture.end(flying, Outcome::Answered);
+        let [next] = fixture.started()[..] else {
             panic!("one leaves when one lands");
         };
         if next == sync {
@@ -73,14 +73,14 @@ fn a_block_has_its_own_limit() {
         block_max: 2,
         ..PoolSettings::default()
     };
-    let mut rig = Rig::new(settings);
+    let mut fixture = PoolFixture::new(settings);
     let ids: Vec<JobId> = (0..4)
-        .map(|n| rig.submit(job(START, n, Priority::Sync)))
+        .map(|n| fixture.submit(job(START, n, Priority::Sync)))
         .collect();
-    let elsewhere = rig.submit(job(START, 100, Priority::Sync));
-    assert_eq!(rig.started(), [ids[0], ids[1], elsewhere]);
-    rig.end(ids[1], Outcome::Answered);
-    assert_eq!(rig.started(), [ids[2]]);
+    let elsewhere = fixture.submit(job(START, 100, Priority::Sync));
+    assert_eq!(fixture.started(), [ids[0], ids[1], elsewhere]);
+    fixture.end(ids[1], Outcome::Answered);
+    assert_eq!(fixture.started(), [ids[2]]);
 }
 
 #[test]
@@ -90,28 +90,28 @@ fn packets_are_paced() {
         packets_burst: 12,
         ..PoolSettings::default()
     };
-    let mut rig = Rig::new(settings);
-    rig.submit(job(START, 1, Priority::Sync));
-    rig.submit(job(START, 2, Priority::Sync));
-    assert_eq!(rig.started().len(), 1);
-    assert_eq!(rig.pool.wake_at(), Some(START + secs(1)));
-    rig.pass(secs(1));
-    assert_eq!(rig.started().len(), 1);
+    let mut fixture = PoolFixture::new(settings);
+    fixture.submit(job(START, 1, Priority::Sync));
+    fixture.submit(job(START, 2, Priority::Sync));
+    assert_eq!(fixture.started().len(), 1);
+    assert_eq!(fixture.pool.wake_at(), Some(START + secs(1)));
+    fixture.pass(secs(1));
+    assert_eq!(fixture.started().len(), 1);
 }
 
 #[test]
 fn power_commands_keep_their_distance_and_reads_do_not() {
-    let mut rig = Rig::new(PoolSettings::default());
-    rig.ask(write(START, 1), Outcome::Answered);
-    let second = rig.submit(write(START, 1));
-    rig.ask(job(START, 1, Priority::User), Outcome::Answered);
-    assert_eq!(rig.pool.wake_at(), Some(START + secs(5)));
-    rig.pass(secs(5));
-    assert_eq!(rig.started(), [second]);
-    rig.end(second, Outcome::Answered);
-    let mut hurried = write(rig.now, 1);
-    hurried.deadline = rig.now + secs(3);
-    let refusal = rig.refusal(hurried);
+    let mut fixture = PoolFixture::new(PoolSettings::default());
+    fixture.run_job(write(START, 1), Outcome::Answered);
+    let second = fixture.submit(write(START, 1));
+    fixture.run_job(job(START, 1, Priority::User), Outcome::Answered);
+    assert_eq!(fixture.pool.wake_at(), Some(START + secs(5)));
+    fixture.pass(secs(5));
+    assert_eq!(fixture.started(), [second]);
+    fixture.end(second, Outcome::Answered);
+    let mut hurried = write(fixture.now, 1);
+    hurried.deadline = fixture.now + secs(3);
+    let refusal = fixture.refusal(hurried);
     assert!(
         refusal.to_string().contains("min_command_interval"),
         "{refusal}"
@@ -120,21 +120,21 @@ fn power_commands_keep_their_distance_and_reads_do_not() {
 
 #[test]
 fn a_job_whose_time_ran_out_says_what_it_waited_for() {
-    let mut rig = Rig::new(PoolSettings::default());
-    let first = rig.submit(job(START, 1, Priority::Sync));
-    rig.submit(Job {
+    let mut fixture = PoolFixture::new(PoolSettings::default());
+    let first = fixture.submit(job(START, 1, Priority::Sync));
+    fixture.submit(Job {
         deadline: START + secs(1),
         ..job(START, 1, Priority::Sync)
     });
-    assert_eq!(rig.started(), [first]);
-    let due = rig.pool.wake_at().expect("the deadline");
-    rig.pass(due.since(START));
-    let refusal = rig.rejected().pop().expect("a refusal");
+    assert_eq!(fixture.started(), [first]);
+    let due = fixture.pool.wake_at().expect("the deadline");
+    fixture.pass(due.since(START));
+    let refusal = fixture.rejected().pop().expect("a refusal");
     let text = "`power status` timed out after 750 ms in the queue: \
                 another call to this BMC was slow";
     assert_eq!(refusal.to_string(), text);
-    rig.end(first, Outcome::Answered);
-    assert_eq!(rig.started(), []);
+    fixture.end(first, Outcome::Answered);
+    assert_eq!(fixture.started(), []);
 }
 
 #[test]
@@ -144,17 +144,17 @@ fn queues_are_bounded() {
         queue_max: 3,
         ..PoolSettings::default()
     };
-    let mut rig = Rig::new(settings);
+    let mut fixture = PoolFixture::new(settings);
     for _ in 0..3 {
-        rig.submit(job(START, 1, Priority::Sync));
+        fixture.submit(job(START, 1, Priority::Sync));
     }
-    assert_eq!(rig.started().len(), 1);
-    let refusal = rig.refusal(job(START, 1, Priority::User));
+    assert_eq!(fixture.started().len(), 1);
+    let refusal = fixture.refusal(job(START, 1, Priority::User));
     assert!(refusal.to_string().contains("for this BMC"), "{refusal}");
-    rig.submit(job(START, 2, Priority::User));
-    rig.submit(job(START, 2, Priority::User));
-    rig.started();
-    let refusal = rig.refusal(job(START, 2, Priority::User));
+    fixture.submit(job(START, 2, Priority::User));
+    fixture.submit(job(START, 2, Priority::User));
+    fixture.started();
+    let refusal = fixture.refusal(job(START, 2, Priority::User));
     assert!(
         refusal.to_string().contains("in this conductor"),
         "{refusal}"
@@ -163,37 +163,41 @@ fn queues_are_bounded() {
 
 #[test]
 fn forgetting_a_node_rejects_its_jobs_and_keeps_those_of_the_neighbour() {
-    let mut rig = Rig::new(PoolSettings::default());
+    let mut fixture = PoolFixture::new(PoolSettings::default());
     let own = job(START, 1, Priority::Sync);
     let neighbour = Job {
         node: NodeId(Uuid::from_u128(99)),
         ..own.clone()
     };
-    let flying = rig.submit(own.clone());
-    rig.submit(own.clone());
-    let kept = rig.submit(neighbour);
-    rig.started();
-    rig.pool.forget(rig.now, BmcKey(1), own.node, &mut rig.out);
+    let flying = fixture.submit(own.clone());
+    fixture.submit(own.clone());
+    let kept = fixture.submit(neighbour);
+    fixture.started();
+    fixture
+        .pool
+        .forget(fixture.now, BmcKey(1), own.node, &mut fixture.out);
     assert!(matches!(
-        rig.rejected()[..],
+        fixture.rejected()[..],
         [PoolRefusal::Forgotten { .. }]
     ));
-    rig.end(flying, Outcome::Answered);
-    assert_eq!(rig.started(), [kept]);
-    rig.end(kept, Outcome::Answered);
-    rig.pool.forget(rig.now, BmcKey(1), own.node, &mut rig.out);
-    assert_eq!(rig.pool.stats(rig.now).bmcs, 0);
+    fixture.end(flying, Outcome::Answered);
+    assert_eq!(fixture.started(), [kept]);
+    fixture.end(kept, Outcome::Answered);
+    fixture
+        .pool
+        .forget(fixture.now, BmcKey(1), own.node, &mut fixture.out);
+    assert_eq!(fixture.pool.stats(fixture.now).bmcs, 0);
 }
 
 #[test]
 fn idle_bmcs_are_forgotten_in_the_end() {
-    let mut rig = Rig::new(PoolSettings::default());
+    let mut fixture = PoolFixture::new(PoolSettings::default());
     for n in 0..50 {
-        rig.ask(job(rig.now, n, Priority::Sync), Outcome::Answered);
+        fixture.run_job(job(fixture.now, n, Priority::Sync), Outcome::Answered);
     }
-    rig.pass(secs(3600));
+    fixture.pass(secs(3600));
     for _ in 0..30 {
-        rig.ask(job(rig.now, 1000, Priority::Sync), Outcome::Answered);
+        fixture.run_job(job(fixture.now, 1000, Priority::Sync), Outcome::Answered);
     }
-    assert_eq!(rig.pool.stats(rig.now).bmcs, 1);
+    assert_eq!(fixture.pool.stats(fixture.now).bmcs, 1);
 }

@@ -26,7 +26,9 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (folder, modules) in &crates {
         let imports = imports(modules);
-        let circles = modules.keys().filter_map(|module| circle(module, &imports));
+        let circles = modules
+            .keys()
+            .filter_map(|module| shortest_cycle(module, &imports));
         let text = |circle| format!("modules import each other in a circle: {circle}");
         let circles = BTreeSet::from_iter(circles).into_iter();
         findings.extend(circles.map(|circle| Finding::file(folder, text(circle))));
@@ -49,7 +51,7 @@ fn imports<'a>(modules: &BTreeMap<Path<'a>, &'a str>) -> BTreeMap<Path<'a>, BTre
     }
     let homes = |(module, used): (&Path<'a>, &Vec<(Path<'a>, bool)>)| {
         let imported = used.iter().filter(|(_, exported)| !exported);
-        let homes = imported.filter_map(|(name, _)| home(name, &names, 8));
+        let homes = imported.filter_map(|(name, _)| defining_module(name, &names, 8));
         (
             module.clone(),
             homes.filter(|home| !module.starts_with(home)).collect(),
@@ -137,7 +139,7 @@ fn from_root<'a>(
 }
 
 /// The module that defines a name, after at most `steps` re-exports.
-fn home<'a>(name: &[&'a str], names: &Names<'a>, steps: u8) -> Option<Path<'a>> {
+fn defining_module<'a>(name: &[&'a str], names: &Names<'a>, steps: u8) -> Option<Path<'a>> {
     let (module, rest) = (0..=name.len())
         .rev()
         .map(|end| name.split_at(end))
@@ -147,13 +149,13 @@ fn home<'a>(name: &[&'a str], names: &Names<'a>, steps: u8) -> Option<Path<'a>> 
         used.find(|used| used.last() == Some(first) && !name.starts_with(used))
     });
     match exported {
-        Some(used) => home(&[used, rest.get(1..)?].concat(), names, steps - 1),
+        Some(used) => defining_module(&[used, rest.get(1..)?].concat(), names, steps - 1),
         None => Some(module.to_vec()),
     }
 }
 
 /// Returns the shortest import cycle through `start`, as text.
-fn circle<'a>(
+fn shortest_cycle<'a>(
     start: &Path<'a>,
     imports: &BTreeMap<Path<'a>, BTreeSet<Path<'a>>>,
 ) -> Option<String> {

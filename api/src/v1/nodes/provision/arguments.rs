@@ -24,7 +24,7 @@ pub(super) fn check_arguments(
                 "\"{key}\" is only valid when setting the target provision state to {verbs}"
             )));
         }
-        call.needs(since).map(|()| true)
+        call.require_version(since).map(|()| true)
     };
     let rebuild_since = if verb == Verb::Rebuild { 35 } else { 1 };
     if only("configdrive", deploys, "active or rebuild", rebuild_since)? {
@@ -75,7 +75,7 @@ pub(super) fn check_arguments(
 fn check_configdrive(call: &Call, arguments: &Arguments) -> Result<(), ApiError> {
     match arguments.get("configdrive") {
         Some(Value::Object(parts)) => {
-            call.needs(56)?;
+            call.require_version(56)?;
             let known = ["meta_data", "network_data", "user_data", "vendor_data"];
             if let Some(key) = parts.keys().find(|key| !known.contains(&key.as_str())) {
                 return Err(ApiError::bad(format!(
@@ -84,7 +84,7 @@ fn check_configdrive(call: &Call, arguments: &Arguments) -> Result<(), ApiError>
                 )));
             }
             if parts.contains_key("vendor_data") {
-                call.needs(59)?;
+                call.require_version(59)?;
             }
             let is_wrong = |(key, value): &(&String, &Value)| match key.as_str() {
                 "user_data" => value.is_boolean() || value.is_number(),

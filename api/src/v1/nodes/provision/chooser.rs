@@ -1,6 +1,6 @@
 //! Authorization of the steps in a provision request.
 
-use crate::cluster::{Cluster, whose};
+use crate::cluster::{Cluster, node_tenancy};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::policy::Action;
@@ -28,7 +28,7 @@ const STEPS: [(&str, Option<Action>); 3] = [
 
 /// The source of a request's steps.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Chooser {
+pub(super) enum StepSource {
     /// The caller names them.
     Caller,
     /// A runbook that a project has made for itself.
@@ -37,7 +37,7 @@ pub(super) enum Chooser {
     Operators,
 }
 
-impl Chooser {
+impl StepSource {
     /// Checks that the caller may run these steps on this node.
     pub(super) fn check(
         self,
@@ -50,13 +50,13 @@ impl Chooser {
             return Ok(());
         }
         if let Some(action) = list.filter(|_| self == Self::Caller) {
-            call.access.check_also(action, || whose(node))?;
+            call.access.check_also(action, || node_tenancy(node))?;
         }
         if let Some(found) = reserved::in_steps(steps).filter(|_| call.access.is_limited()) {
-            check_reserved(call, &found, &whose(node))?;
+            check_reserved(call, &found, &node_tenancy(node))?;
         }
         for step in steps {
-            call.access.check_step(&name(step), || whose(node))?;
+            call.access.check_step(&name(step), || node_tenancy(node))?;
         }
         Ok(())
     }
@@ -109,7 +109,7 @@ pub(super) fn check_choice(
     }
     for (list, action) in STEPS {
         if let Some(Value::Array(steps)) = arguments.get(list) {
-            Chooser::Caller.check(call, node, action, steps)?;
+            StepSource::Caller.check(call, node, action, steps)?;
         }
     }
     Ok(())
@@ -121,7 +121,7 @@ pub(super) fn check_children(
     call: &Call,
     node: &NodeRecord,
     arguments: &Map<String, Value>,
-    chooser: Chooser,
+    chooser: StepSource,
 ) -> Result<(), ApiError> {
     let lists = STEPS.into_iter();
     let steps = lists.filter_map(|(key, action)| Some((action, arguments.get(key)?.as_array()?)));
@@ -139,7 +139,7 @@ pub(super) fn check_children(
         let is_meant = |id| named.as_ref().is_none_or(|named| named.contains(&id));
         for child in children.iter().filter(|child| is_meant(child.id)) {
             let action = "baremetal:node:set_provision_state";
-            call.access.check_also(action, || whose(child))?;
+            call.access.check_also(action, || node_tenancy(child))?;
             chooser.check(call, child, list, std::slice::from_ref(step))?;
         }
         let is_child = |id: &NodeId| children.iter().any(|child| child.id == *id);

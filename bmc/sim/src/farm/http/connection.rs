@@ -2,7 +2,7 @@
 //! For a BMC with a fault, it can also stay silent or refuse the handshake.
 
 use super::super::Shared;
-use super::response::{BrokenOff, Payload, X_AUTH_TOKEN, nobody, response};
+use super::response::{ConnectionAborted, Payload, X_AUTH_TOKEN, no_such_bmc, response};
 use super::transfer;
 use crate::bmc::{Reaction, TCP_RETRANSMIT};
 use crate::fault::FaultKind;
@@ -56,7 +56,7 @@ pub(super) async fn refuse_handshake(mut stream: TcpStream) {
 }
 
 /// The state of one client connection.
-pub(super) struct Caller {
+pub(super) struct ClientConnection {
     pub(super) shared: Arc<Shared>,
     pub(super) machine: Option<u32>,
     pub(super) remote: SocketAddr,
@@ -64,7 +64,7 @@ pub(super) struct Caller {
     pub(super) requests: AtomicU32,
 }
 
-impl Caller {
+impl ClientConnection {
     pub(super) async fn serve_tls(self, stream: TcpStream, config: Arc<rustls::ServerConfig>) {
         let handshake = Box::pin(TlsAcceptor::from(config).accept(stream));
         let stream = match tokio::time::timeout(HANDSHAKE_MAX, handshake).await {
@@ -89,7 +89,7 @@ impl Caller {
 
     pub(super) async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin) {
         let caller = &self;
-        let service = service_fn(move |request| caller.answer(request));
+        let service = service_fn(move |request| caller.handle(request));
         let served = hyper::server::conn::http1::Builder::new()
             .max_buf_size(8192) // hyper's minimum, because thousands of idle connections each hold a buffer
             .serve_connection(TokioIo::new(stream), service)
@@ -99,10 +99,10 @@ impl Caller {
         }
     }
 
-    async fn answer(
+    async fn handle(
         &self,
         request: hyper::Request<Incoming>,
-    ) -> Result<Response<Payload>, BrokenOff> {
+    ) -> Result<Response<Payload>, ConnectionAborted> {
         let (head, body) = request.into_parts();
         let body = if body.is_end_stream() {
             Bytes::new()
@@ -111,22 +111,24 @@ impl Caller {
             .get(header::CONTENT_TYPE)
             .is_some_and(|kind| kind.as_bytes().starts_with(b"multipart/form-data"))
         {
-            Box::pin(transfer::receive(body)).await.ok_or(BrokenOff)?
+            Box::pin(transfer::receive(body))
+                .await
+                .ok_or(ConnectionAborted)?
         } else {
             match Limited::new(body, BODY_MAX).collect().await {
                 Ok(body) => body.to_bytes(),
-                Err(_too_long_or_broken) => return Err(BrokenOff),
+                Err(_too_long_or_broken) => return Err(ConnectionAborted),
             }
         };
         let (machine, prefix, path) = match self.machine {
             Some(machine) => (machine, "", head.uri.path()),
             None => match split(head.uri.path()) {
                 Some(found) => found,
-                None => return Ok(nobody()),
+                None => return Ok(no_such_bmc()),
             },
         };
-        if self.shared.census.redfish_ordinal(machine).is_none() {
-            return Ok(nobody());
+        if self.shared.counts.redfish_ordinal(machine).is_none() {
+            return Ok(no_such_bmc());
         }
         let queued = self.pass_switch().await?;
         let text = |name: &HeaderName| head.headers.get(name).and_then(|v| v.to_str().ok());
@@ -157,35 +159,35 @@ impl Caller {
                 }
                 reaction
             }
-            None => return Ok(nobody()),
+            None => return Ok(no_such_bmc()),
         };
         match reaction {
-            Reaction::Answer(answer, delay) => {
+            Reaction::Respond(reply, delay) => {
                 wait(delay + queued).await;
-                Ok(response(answer, false))
+                Ok(response(reply, false))
             }
-            Reaction::Cut(answer, delay) => {
+            Reaction::Cut(reply, delay) => {
                 wait(delay + queued).await;
-                Ok(response(answer, true))
+                Ok(response(reply, true))
             }
             Reaction::Silence => {
                 tokio::time::sleep(SILENCE_MAX).await;
-                Err(BrokenOff)
+                Err(ConnectionAborted)
             }
-            Reaction::Hangup => Err(BrokenOff),
+            Reaction::Hangup => Err(ConnectionAborted),
         }
     }
 
     /// Returns the queueing delay in the switch. TCP retransmits lost segments with exponential
     /// backoff, so a loss only causes a wait.
-    async fn pass_switch(&self) -> Result<Duration, BrokenOff> {
+    async fn pass_switch(&self) -> Result<Duration, ConnectionAborted> {
         for attempt in 0..RETRANSMITS_MAX {
             if let Some(queued) = self.shared.pass_switch() {
                 return Ok(queued);
             }
             tokio::time::sleep(TCP_RETRANSMIT * (1 << attempt)).await;
         }
-        Err(BrokenOff)
+        Err(ConnectionAborted)
     }
 }
 

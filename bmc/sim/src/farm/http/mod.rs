@@ -5,13 +5,13 @@ mod connection;
 mod response;
 mod transfer;
 
+use super::addressing::{BoundEndpoints, ordinal_of};
 use super::config::Layout;
-use super::place::{Place, ordinal_of};
 use super::tls::Tls;
 use super::udp::only_loopback;
 use super::{FarmError, Shared, ssh};
 use crate::fault::FaultKind;
-use connection::{Caller, refuse_handshake, stay_silent};
+use connection::{ClientConnection, refuse_handshake, stay_silent};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -26,7 +26,7 @@ use tokio_util::task::TaskTracker;
 /// default).
 const BACKLOG: i32 = 4096;
 /// Delay after a failed accept (out of file descriptors), so that the listener does not spin.
-const ACCEPT_REST: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// How the machine of a connection is found.
 #[derive(Clone, Copy)]
@@ -38,7 +38,7 @@ enum Routing {
 
 /// Bound listeners that do not serve yet.
 pub(super) struct Tcp {
-    place: Place,
+    endpoints: BoundEndpoints,
     listeners: Vec<std::net::TcpListener>,
 }
 
@@ -47,7 +47,7 @@ pub(super) fn bind(layout: Layout, count: u32) -> Result<Tcp, FarmError> {
     const WHAT: &str = "simulated Redfish";
     if count == 0 {
         return Ok(Tcp {
-            place: Place::Nowhere,
+            endpoints: BoundEndpoints::Nowhere,
             listeners: Vec::new(),
         });
     }
@@ -58,7 +58,7 @@ pub(super) fn bind(layout: Layout, count: u32) -> Result<Tcp, FarmError> {
             let listener = listen(at, true).map_err(failed)?;
             let port = listener.local_addr().map_err(failed)?.port();
             Ok(Tcp {
-                place: Place::Addresses { first, port },
+                endpoints: BoundEndpoints::Addresses { first, port },
                 listeners: vec![listener],
             })
         }
@@ -67,7 +67,7 @@ pub(super) fn bind(layout: Layout, count: u32) -> Result<Tcp, FarmError> {
             let listener = listen(at, false).map_err(failed)?;
             let at = listener.local_addr().map_err(failed)?;
             Ok(Tcp {
-                place: Place::Paths { at },
+                endpoints: BoundEndpoints::Paths { at },
                 listeners: vec![listener],
             })
         }
@@ -87,7 +87,7 @@ pub(super) fn bind(layout: Layout, count: u32) -> Result<Tcp, FarmError> {
                 listeners.push(listener);
             }
             Ok(Tcp {
-                place: Place::Ports {
+                endpoints: BoundEndpoints::Ports {
                     address,
                     ports: ports.into(),
                 },
@@ -110,8 +110,8 @@ fn listen(at: SocketAddr, wildcard: bool) -> io::Result<std::net::TcpListener> {
 }
 
 impl Tcp {
-    pub(super) fn place(&self) -> Place {
-        self.place.clone()
+    pub(super) fn endpoints(&self) -> BoundEndpoints {
+        self.endpoints.clone()
     }
 
     /// Starts the accepting tasks.
@@ -123,10 +123,10 @@ impl Tcp {
         tasks: &TaskTracker,
     ) -> Result<(), FarmError> {
         for (listener, ordinal) in self.listeners.into_iter().zip(0..) {
-            let routing = match self.place {
-                Place::Addresses { first, .. } => Routing::ByAddress(first),
-                Place::Paths { .. } | Place::Nowhere => Routing::ByPath,
-                Place::Ports { .. } => match shared.census.redfish_machine(ordinal) {
+            let routing = match self.endpoints {
+                BoundEndpoints::Addresses { first, .. } => Routing::ByAddress(first),
+                BoundEndpoints::Paths { .. } | BoundEndpoints::Nowhere => Routing::ByPath,
+                BoundEndpoints::Ports { .. } => match shared.counts.redfish_machine(ordinal) {
                     Some(machine) => Routing::Fixed(machine),
                     None => continue,
                 },
@@ -134,7 +134,7 @@ impl Tcp {
             let at = listener
                 .local_addr()
                 .unwrap_or_else(|_| SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0));
-            let door = Door {
+            let acceptor = ConnectionAcceptor {
                 shared: Arc::clone(shared),
                 tls: tls.cloned(),
                 routing,
@@ -144,8 +144,8 @@ impl Tcp {
             let listener = TcpListener::from_std(listener)
                 .map_err(|source| FarmError::bind("simulated Redfish", at, ordinal, 0, source))?;
             tasks.spawn(async move {
-                let stop = door.stop.clone();
-                stop.run_until_cancelled(door.accept(listener)).await;
+                let stop = acceptor.stop.clone();
+                stop.run_until_cancelled(acceptor.accept(listener)).await;
             });
         }
         Ok(())
@@ -153,7 +153,7 @@ impl Tcp {
 }
 
 /// Accepts the connections of one listener.
-struct Door {
+struct ConnectionAcceptor {
     shared: Arc<Shared>,
     tls: Option<Arc<Tls>>,
     routing: Routing,
@@ -161,14 +161,14 @@ struct Door {
     tasks: TaskTracker,
 }
 
-impl Door {
+impl ConnectionAcceptor {
     async fn accept(self, listener: TcpListener) {
         loop {
             match listener.accept().await {
                 Ok((stream, remote)) => self.admit(stream, remote),
                 Err(error) => {
                     tracing::warn!(%error, "the simulated Redfish service cannot accept; check `ulimit -n`");
-                    tokio::time::sleep(ACCEPT_REST).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             }
         }
@@ -183,46 +183,48 @@ impl Door {
                     return;
                 };
                 let machine = ordinal_of(first, address)
-                    .and_then(|ordinal| self.shared.census.redfish_machine(ordinal));
+                    .and_then(|ordinal| self.shared.counts.redfish_machine(ordinal));
                 if machine.is_none() {
                     return; // no BMC has this address
                 }
                 machine
             }
         };
-        let manner = self.manner(machine);
-        if matches!(manner, Manner::Refuse) {
+        let handling = self.handling(machine);
+        if matches!(handling, ConnectionHandling::Refuse) {
             return;
         }
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "could not disable Nagle's algorithm");
         }
-        let caller = Caller {
+        let caller = ClientConnection {
             shared: Arc::clone(&self.shared),
             machine,
             remote,
             requests: AtomicU32::new(0),
         };
         let stop = self.stop.clone();
-        match manner {
-            Manner::Refuse => {}
-            Manner::Silent => {
+        match handling {
+            ConnectionHandling::Refuse => {}
+            ConnectionHandling::Silent => {
                 self.tasks.spawn(async move {
                     stop.run_until_cancelled(stay_silent(stream)).await;
                 });
             }
-            Manner::OldTls => {
+            ConnectionHandling::OldTls => {
                 self.tasks.spawn(async move {
                     stop.run_until_cancelled(refuse_handshake(stream)).await;
                 });
             }
-            Manner::Plain | Manner::Tls(_) => {
+            ConnectionHandling::Plain | ConnectionHandling::Tls(_) => {
                 self.tasks.spawn(stop.run_until_cancelled_owned(async move {
-                    match (machine, ssh::is_spoken(&stream).await, manner) {
+                    match (machine, ssh::is_ssh_client(&stream).await, handling) {
                         (Some(machine), true, _) => drop(
                             Box::pin(ssh::serve(Arc::clone(&caller.shared), machine, stream)).await,
                         ),
-                        (.., Manner::Tls(config)) => caller.serve_tls(stream, config).await,
+                        (.., ConnectionHandling::Tls(config)) => {
+                            caller.serve_tls(stream, config).await
+                        }
                         _ => caller.serve(stream).await,
                     }
                 }));
@@ -231,7 +233,7 @@ impl Door {
     }
 
     /// Decides how to treat a new connection, considering injected faults.
-    fn manner(&self, machine: Option<u32>) -> Manner {
+    fn handling(&self, machine: Option<u32>) -> ConnectionHandling {
         let mut foreign = false;
         if let Some(machine) = machine
             && let Some(mut bmc) = self.shared.bmc(machine)
@@ -241,34 +243,34 @@ impl Door {
             let faults = &mut bmc.core.faults;
             if faults.unreachable(now) {
                 return if faults.has(FaultKind::Silent) {
-                    Manner::Silent
+                    ConnectionHandling::Silent
                 } else {
-                    Manner::Refuse
+                    ConnectionHandling::Refuse
                 };
             }
             if self.tls.is_some() && faults.has(FaultKind::OldTls) {
-                return Manner::OldTls;
+                return ConnectionHandling::OldTls;
             }
             foreign = faults.has(FaultKind::ChangedCertificate);
         }
         let Some(tls) = &self.tls else {
-            return Manner::Plain;
+            return ConnectionHandling::Plain;
         };
         if foreign {
-            return Manner::Tls(tls.foreign());
+            return ConnectionHandling::Tls(tls.foreign());
         }
-        let ordinal = machine.and_then(|machine| self.shared.census.redfish_ordinal(machine));
+        let ordinal = machine.and_then(|machine| self.shared.counts.redfish_ordinal(machine));
         match tls.server(ordinal) {
-            Ok(config) => Manner::Tls(config),
+            Ok(config) => ConnectionHandling::Tls(config),
             Err(error) => {
                 tracing::error!(%error, "a simulated BMC has no certificate");
-                Manner::Refuse
+                ConnectionHandling::Refuse
             }
         }
     }
 }
 
-enum Manner {
+enum ConnectionHandling {
     Refuse,
     Silent,
     OldTls,

@@ -1,7 +1,7 @@
 //! Converts a simulated Redfish response to an HTTP response, whose body can be cut off in the
 //! middle.
 
-use crate::redfish::message::Answer;
+use crate::redfish::message::RedfishResponse;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
@@ -15,18 +15,18 @@ static ODATA_VERSION: HeaderName = HeaderName::from_static("odata-version");
 /// The error that makes hyper close a connection on purpose.
 #[derive(Debug, thiserror::Error)]
 #[error("the simulated BMC breaks the connection")]
-pub(super) struct BrokenOff;
+pub(super) struct ConnectionAborted;
 
-pub(super) fn nobody() -> Response<Payload> {
-    let answer = Answer {
+pub(super) fn no_such_bmc() -> Response<Payload> {
+    let answer = RedfishResponse {
         status: 404,
         body: br#"{"error":{"code":"Base.1.8.GeneralError","message":"No simulated Redfish BMC lives here; paths begin with /bmc/<machine>/redfish/v1/."}}"#.to_vec(),
-        ..Answer::default()
+        ..RedfishResponse::default()
     };
     response(answer, false)
 }
 
-pub(super) fn response(answer: Answer, cut: bool) -> Response<Payload> {
+pub(super) fn response(answer: RedfishResponse, cut: bool) -> Response<Payload> {
     let mut headers = HeaderMap::with_capacity(8);
     headers.insert(&ODATA_VERSION, HeaderValue::from_static("4.0"));
     if !answer.body.is_empty() {
@@ -104,12 +104,12 @@ impl Payload {
 
 impl Body for Payload {
     type Data = Bytes;
-    type Error = BrokenOff;
+    type Error = ConnectionAborted;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, BrokenOff>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, ConnectionAborted>>> {
         match self.state {
             State::Send => {
                 self.state = if self.withheld > 0 {
@@ -126,7 +126,7 @@ impl Body for Payload {
             }
             State::Break => {
                 self.state = State::Done;
-                Poll::Ready(Some(Err(BrokenOff)))
+                Poll::Ready(Some(Err(ConnectionAborted)))
             }
             State::Done => Poll::Ready(None),
         }

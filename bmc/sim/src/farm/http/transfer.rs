@@ -35,11 +35,11 @@ pub(super) async fn receive(mut body: Incoming) -> Option<Bytes> {
 
 async fn get(address: &str) -> Option<Bytes> {
     let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
-    let answer = timeout(SILENCE_MAX, client.get(address.parse().ok()?))
+    let response = timeout(SILENCE_MAX, client.get(address.parse().ok()?))
         .await
         .ok()?;
     receive(
-        answer
+        response
             .ok()
             .filter(|answer| answer.status().is_success())?
             .into_body(),

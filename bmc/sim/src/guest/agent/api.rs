@@ -1,7 +1,7 @@
 //! The HTTP API of the simulated agent (`ironic_python_agent/api/app.py`, `extensions/base.py`).
 
 use super::super::Guest;
-use super::super::boot::ask;
+use super::super::boot::send_request;
 use super::inventory;
 use super::version::AgentVersion;
 use crate::activity::Event;
@@ -101,8 +101,8 @@ impl Agent {
                 shared: Arc::clone(&guest.shared),
             };
             connections.spawn(async move {
-                let answer = service_fn(|request| agent.answer(request, &guest));
-                let served = http1::Builder::new().serve_connection(TokioIo::new(stream), answer);
+                let service = service_fn(|request| agent.handle(request, &guest));
+                let served = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
                 // Errors are expected: the conductor closes its connections without notice.
                 drop(served.await);
             });
@@ -110,7 +110,7 @@ impl Agent {
         }
     }
 
-    async fn answer(
+    async fn handle(
         &self,
         request: Request<Incoming>,
         guest: &Guest,
@@ -125,17 +125,17 @@ impl Agent {
             .collect()
             .await;
         let body = body.map(|body| body.to_bytes()).unwrap_or_default();
-        let (status, answer) = if !is_allowed && (is_command || self.version.guards_list()) {
+        let (status, reply) = if !is_allowed && (is_command || self.version.guards_list()) {
             (401, fault("401 Unauthorized: Token invalid."))
         } else if is_command {
             let command = serde_json::from_slice(&body).unwrap_or_default();
             self.begin(&command, guest)
         } else {
             let commands = self.commands();
-            let all: Vec<Value> = commands.iter().map(Command::shown).collect();
+            let all: Vec<Value> = commands.iter().map(Command::to_json).collect();
             (200, json!({ "commands": all }))
         };
-        let mut response = Response::new(Full::new(Bytes::from(answer.to_string())));
+        let mut response = Response::new(Full::new(Bytes::from(reply.to_string())));
         *response.status_mut() = status.try_into().unwrap_or_default();
         response.headers_mut().insert(
             "content-type",
@@ -204,13 +204,13 @@ impl Agent {
             name: name.to_owned(),
             state,
         };
-        let shown = command.shown();
+        let shown = command.to_json();
         commands.push(command);
         (200, shown)
     }
 
     /// Runs the asynchronous commands, one after another.
-    pub(super) async fn carry_out(&self, guest: &Guest) {
+    pub(super) async fn run_commands(&self, guest: &Guest) {
         loop {
             self.begun.notified().await;
             let Some(command) = self.work().take() else {
@@ -271,7 +271,7 @@ impl Agent {
     async fn write(&self, url: &str) -> Result<(), Failure> {
         let mut tries = 1;
         loop {
-            let failure = match ask(Method::GET, url, None, true).await {
+            let failure = match send_request(Method::GET, url, None, true).await {
                 Ok((200, _)) => return Ok(()),
                 Ok((status, _)) => Failure {
                     kind: if status < 500 {
@@ -308,12 +308,12 @@ fn fault(text: &str) -> Value {
 }
 
 impl Command {
-    fn shown(&self) -> Value {
+    fn to_json(&self) -> Value {
         let (status, result, error) = match &self.state {
             State::Running => ("RUNNING", Value::Null, Value::Null),
             State::Succeeded(result) => ("SUCCEEDED", result.clone(), Value::Null),
-            State::Failed(failure) => ("FAILED", Value::Null, failure.shown()),
-            State::Mismatch(failure) => ("CLEAN_VERSION_MISMATCH", Value::Null, failure.shown()),
+            State::Failed(failure) => ("FAILED", Value::Null, failure.to_json()),
+            State::Mismatch(failure) => ("CLEAN_VERSION_MISMATCH", Value::Null, failure.to_json()),
         };
         json!({
             "id": self.id, "command_name": self.name, "command_status": status, "command_error": error,
@@ -323,7 +323,7 @@ impl Command {
 }
 
 impl Failure {
-    fn shown(&self) -> Value {
+    fn to_json(&self) -> Value {
         json!({
             "type": self.kind, "code": self.code, "message": self.message, "details": self.details,
         })

@@ -1,16 +1,16 @@
 //! Personalities of specific models with their own quirks. Each quirk cites a public source.
 
-use super::{Complaint, GENERIC, IDRAC, ILO, Personality, SUPERMICRO};
-use crate::redfish::habits::{BootSettings, Drive, Habits, MediaBoot, STANDARD};
+use super::{GENERIC, IDRAC, ILO, Personality, SUPERMICRO, VendorErrorResponse};
+use crate::redfish::quirks::{BootSettings, Drive, MediaBoot, RedfishQuirks, STANDARD};
 
 /// Dell iDRAC 9 with firmware before 6.00: `Cd` means the physical drive (Ironic `redfish/boot.py`,
 /// `_validate_vendor`; dell/iDRAC-Redfish-Scripting issue 90).
 pub const IDRAC9_5: Personality = Personality {
     name: "dell-idrac9-5",
     firmware: "5.10.30.00",
-    habits: Habits {
+    quirks: RedfishQuirks {
         media_boot: MediaBoot::Attribute,
-        ..IDRAC.habits
+        ..IDRAC.quirks
     },
     ..IDRAC
 };
@@ -21,17 +21,17 @@ pub const IDRAC10: Personality = Personality {
     name: "dell-idrac10",
     model: "PowerEdge R770",
     firmware: "1.20.50.52",
-    habits: Habits {
+    quirks: RedfishQuirks {
         boot_settings: Some(BootSettings {
             id: "Settings",
             in_system: false,
-            refusal: Complaint {
+            refusal: VendorErrorResponse {
                 status: 400,
                 id: "Base.1.18.PropertyNotWritable",
                 text: "The property Boot is a read-only property and cannot be assigned a value.",
             },
         }),
-        ..IDRAC9_5.habits
+        ..IDRAC9_5.quirks
     },
     ..IDRAC
 };
@@ -42,9 +42,9 @@ pub const ILO6: Personality = Personality {
     name: "hpe-ilo6",
     model: "ProLiant DL380 Gen11",
     firmware: "iLO 6 v1.55",
-    habits: Habits {
+    quirks: RedfishQuirks {
         slashes: true,
-        ..ILO.habits
+        ..ILO.quirks
     },
     ..ILO
 };
@@ -52,13 +52,13 @@ pub const ILO6: Personality = Personality {
 /// Supermicro without the licence for out-of-band management (metal3-io/ironic-image issue 688).
 pub const SUPERMICRO_UNLICENSED: Personality = Personality {
     name: "supermicro-unlicensed",
-    habits: Habits {
-        unlicensed: Some(Complaint {
+    quirks: RedfishQuirks {
+        unlicensed: Some(VendorErrorResponse {
             status: 403,
             id: "SMC.1.0.OemLicenseNotPassed",
             text: "Not licensed to perform this request. The following licenses DCMS were needed",
         }),
-        ..SUPERMICRO.habits
+        ..SUPERMICRO.quirks
     },
     ..SUPERMICRO
 };
@@ -75,11 +75,11 @@ pub const AMI: Personality = Personality {
     system: "Self",
     manager: "Self",
     chassis: "Self",
-    habits: Habits {
+    quirks: RedfishQuirks {
         boot_settings: Some(BootSettings {
             id: "SD",
             in_system: true,
-            refusal: Complaint {
+            refusal: VendorErrorResponse {
                 status: 400,
                 id: "Ami.1.0.OperationSupportedInFutureStateURI",
                 text: "Support of this Operation for Boot Properties is moved to FutureState URI",
@@ -106,7 +106,7 @@ pub const CISCO: Personality = Personality {
     firmware: "5.2(2.240053)",
     iana: 5771,
     manager: "CIMC",
-    habits: Habits {
+    quirks: RedfishQuirks {
         drives: &[
             Drive {
                 id: "0",
@@ -118,7 +118,7 @@ pub const CISCO: Personality = Personality {
                 id: "1",
                 types: &["CD", "DVD"],
                 has_actions: true,
-                refusal: Some(Complaint {
+                refusal: Some(VendorErrorResponse {
                     status: 400,
                     id: "Base.1.4.GeneralError",
                     text: "This drive is used by the virtual console only.",
@@ -144,7 +144,7 @@ pub const HUAWEI: Personality = Personality {
     model: "1288H V5",
     firmware: "6.33",
     iana: 2011,
-    habits: Habits {
+    quirks: RedfishQuirks {
         managers: "Managers",
         ..STANDARD
     },

@@ -16,8 +16,11 @@ fn chassis() -> World {
 }
 
 fn assert_in_doubt(world: &mut World, job: Job) {
-    let told = world.run(job);
-    assert!(matches!(told, Err(BmcError::Garbled { .. })), "{told:?}");
+    let result = world.run(job);
+    assert!(
+        matches!(result, Err(BmcError::Garbled { .. })),
+        "{result:?}"
+    );
 }
 
 #[test]
@@ -47,10 +50,10 @@ fn a_reset_leaves_once_and_a_busy_bridge_is_waited_for() {
     world.bmc.confirm = |n| Some(CompletionCode(if n == 1 { 0 } else { 0xC0 }));
     assert_in_doubt(&mut world, Job::PowerState);
     world.bmc.bridged.clear();
-    let before = world.bmc.heard;
+    let before = world.bmc.received;
     assert_in_doubt(&mut world, Job::Control(ControlAction::HardReset));
     assert_eq!(
-        world.bmc.heard - before,
+        world.bmc.received - before,
         2,
         "the proof of life, and the reset"
     );

@@ -5,8 +5,8 @@ use super::*;
 use baton_model::command::{self, NodeChange};
 use baton_model::driver::BmcTarget;
 use baton_model::ids::{Epoch, LogIndex, NodeId, Revision, WallMs};
-use baton_model::machine::{Answer, Call, PowerRead};
-use baton_model::node::core::{Context, Effect, FirstRead, Input, Knobs, NodeCore};
+use baton_model::machine::{Call, CallResponse, PowerRead};
+use baton_model::node::core::{Context, Effect, FirstRead, Input, NodeCore, NodeSettings};
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -23,19 +23,19 @@ const LOSS: f64 = 0.05;
 
 /// One node with all components between it and its machine. Machines share no bottleneck, so each
 /// is simulated separately.
-struct Rig {
+struct NodeHarness {
     world: World,
     core: NodeCore,
     record: Arc<NodeRecord>,
     pool: SyncPool<()>,
-    knobs: Knobs,
+    settings: NodeSettings,
     wake: Mono,
     reads: u64,
     failed: u64,
     faults: u64,
 }
 
-impl Rig {
+impl NodeHarness {
     fn new(n: u64, lost: &Rc<Cell<u64>>) -> Self {
         let mut record = NodeRecord::new(
             NodeId(Uuid::from_u128(u128::from(n))),
@@ -45,22 +45,22 @@ impl Rig {
         record.interfaces.power = "ipmitool".into();
         record.provision_state = ProvisionState::Active;
         record.power_state = Some(PowerState::On);
-        let knobs = Knobs {
+        let settings = NodeSettings {
             sync_interval: Some(INTERVAL),
-            ..Knobs::default()
+            ..NodeSettings::default()
         };
         let mut world = World::new(target());
-        let chance = Rc::new(RefCell::new(StdRng::seed_from_u64(n)));
+        let rng = Rc::new(RefCell::new(StdRng::seed_from_u64(n)));
         let lost = Rc::clone(lost);
         world.lose = Box::new(move || {
-            let loses = chance.borrow_mut().random_bool(LOSS);
+            let loses = rng.borrow_mut().random_bool(LOSS);
             lost.set(lost.get() + u64::from(loses));
             loses
         });
         let record = Arc::new(record);
         let core = NodeCore::new(
             Arc::clone(&record),
-            context(world.now, &knobs),
+            context(world.now, &settings),
             FirstRead::WithinInterval,
             n * 997,
         );
@@ -70,7 +70,7 @@ impl Rig {
             core,
             record,
             pool,
-            knobs,
+            settings,
             wake: Mono(0),
             reads: 0,
             failed: 0,
@@ -81,7 +81,7 @@ impl Rig {
     /// Runs one call through the sync pool, which sets its budget and records its outcome.
     fn call(&mut self, call: Call, job: Job) -> Result<Reply, BmcError> {
         let target = BmcTarget::Ipmi(Arc::clone(self.world.conversation.target()));
-        let question = pool::Job {
+        let request = pool::Job {
             node: self.record.id,
             endpoint: Endpoint::of(self.record.id, &target, BlockPrefix::default()),
             priority: Priority::Sync,
@@ -92,7 +92,7 @@ impl Rig {
             login_reason: LogIndex(1),
         };
         let mut out = Vec::new();
-        let id = self.pool.submit(self.world.now, question, (), &mut out);
+        let id = self.pool.submit(self.world.now, request, (), &mut out);
         let Some(pool::Effect::Start { budget, .. }) = out.pop() else {
             panic!("a breaker opened over a network that only loses datagrams");
         };
@@ -111,7 +111,7 @@ impl Rig {
     fn step(&mut self, input: Input) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
-            let context = context(self.world.now, &self.knobs);
+            let context = context(self.world.now, &self.settings);
             for effect in self.core.step(context, input) {
                 match effect {
                     Effect::Call {
@@ -121,7 +121,7 @@ impl Rig {
                     } => {
                         self.reads += 1;
                         let result = match self.call(Call::ReadPower, Job::PowerState) {
-                            Ok(reply) => Ok(Answer::Power(PowerRead {
+                            Ok(reply) => Ok(CallResponse::Power(PowerRead {
                                 power: power(&reply),
                                 session: None,
                                 health: None,
@@ -131,7 +131,7 @@ impl Rig {
                                 Err(error.into())
                             }
                         };
-                        inputs.push_back(Input::Answer {
+                        inputs.push_back(Input::Response {
                             ticket,
                             result,
                             rtt: Duration::ZERO,
@@ -166,34 +166,34 @@ impl Rig {
                     Effect::WakeAt(at) => self.wake = at,
                     Effect::Call { .. }
                     | Effect::SwitchRelatives { .. }
-                    | Effect::Answer { .. }
+                    | Effect::Respond { .. }
                     | Effect::ForgetBmc
                     | Effect::Probe { .. }
-                    | Effect::Sensed { .. }
-                    | Effect::Note(_) => {}
+                    | Effect::SensorsRead { .. }
+                    | Effect::Log(_) => {}
                 }
             }
         }
     }
 }
 
-fn context(now: Mono, knobs: &Knobs) -> Context<'_> {
+fn context(now: Mono, settings: &NodeSettings) -> Context<'_> {
     Context {
         level: baton_model::level::LEVEL,
         now,
         wall: WallMs(0),
         lease_until: Mono(u64::MAX),
         is_owner: true,
-        other_holds: false,
+        is_locked_by_other: false,
         has_children: false,
         relative_flashes: false,
         turn: None,
         parent: None,
         usual_boot: None,
-        written: &[],
-        knobs,
+        objects: &[],
+        settings,
         host: "one",
-        chance: [0; 6],
+        randomness: [0; 6],
     }
 }
 
@@ -202,16 +202,16 @@ fn an_hour_of_five_percent_loss_faults_nobody_and_switches_nothing() {
     let lost = Rc::new(Cell::new(0));
     let (mut reads, mut failed, mut faults) = (0, 0, 0);
     for n in 0..NODES {
-        let mut rig = Rig::new(n, &lost);
-        let end = rig.world.now + Duration::from_secs(3600);
-        rig.step(Input::Wake);
-        while rig.wake < end {
-            rig.world.now = rig.world.now.max(rig.wake);
-            rig.step(Input::Wake);
+        let mut harness = NodeHarness::new(n, &lost);
+        let end = harness.world.now + Duration::from_secs(3600);
+        harness.step(Input::Wake);
+        while harness.wake < end {
+            harness.world.now = harness.world.now.max(harness.wake);
+            harness.step(Input::Wake);
         }
-        reads += rig.reads;
-        failed += rig.failed;
-        faults += rig.faults;
+        reads += harness.reads;
+        failed += harness.failed;
+        faults += harness.faults;
     }
     assert!(reads >= NODES * 59, "{reads} reads");
     assert!(

@@ -1,9 +1,9 @@
 //! Interruptions of a running flow: the operator aborts it, breaks its lock, or sets maintenance.
 
-use super::{Operator, REST_LIMIT_MS};
+use super::{FLOW_LIMIT_MS, Operator};
 use crate::blackbox::flows::{Flow, Interruption, Kind, is_final, state};
 use crate::blackbox::history::Ms;
-use crate::blackbox::http::{Answer, Lost};
+use crate::blackbox::http::{HttpResult, NoResponse};
 use serde_json::{Value, json};
 
 /// The text in `waiting_for` while baton waits for the result of a job whose task it has not
@@ -35,8 +35,8 @@ pub(super) struct Plan {
 }
 
 /// Whether a request was refused or never sent, and so has no effect.
-const fn is_refused(answer: &Answer) -> bool {
-    matches!(answer, Ok((400..=499, _)) | Err(Lost::NotSent))
+const fn is_refused(response: &HttpResult) -> bool {
+    matches!(response, Ok((400..=499, _)) | Err(NoResponse::NotSent))
 }
 
 impl Operator<'_> {
@@ -123,12 +123,12 @@ impl Operator<'_> {
         let lock = locks.find(|lock| lock["name"] == name.as_str() && !is_final(state(lock)))?;
         let path = format!("/admin/v1/nodes/{name}/lock/break");
         let body = json!({"intent": lock["intent"], "reason": REASON});
-        let response = self.member().operate(&path, &body).await;
+        let response = self.member().admin_post(&path, &body).await;
         if is_refused(&response) {
             return None;
         }
         let after = match response {
-            Ok((200, _)) => self.wait(REST_LIMIT_MS, |_| true).await,
+            Ok((200, _)) => self.wait(FLOW_LIMIT_MS, |_| true).await,
             _ => None,
         };
         Some(Interruption::BrokenLock(
@@ -141,7 +141,7 @@ impl Operator<'_> {
         let path = format!("/admin/v1/nodes/{}", self.node.name);
         let shown = self.member().admin(&path).await.unwrap_or_default();
         let now = self.world.now();
-        let says_so = shown["live"]["waiting_for"].to_string().contains(LOST_JOB);
-        says_so && now - *plan.lost_since.get_or_insert(now) > LOST_JOB_MS
+        let is_reported = shown["live"]["waiting_for"].to_string().contains(LOST_JOB);
+        is_reported && now - *plan.lost_since.get_or_insert(now) > LOST_JOB_MS
     }
 }

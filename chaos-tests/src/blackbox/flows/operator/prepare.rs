@@ -1,7 +1,7 @@
 //! The operator's preparations for a flow, and the request that starts it.
 
 use super::{BOOT_MS, Operator, POLL_MS, UNKNOWN_MS};
-use crate::blackbox::flows::{Kind, is_at_rest};
+use crate::blackbox::flows::{Kind, is_idle};
 use crate::blackbox::history::Ms;
 use crate::blackbox::world::pause;
 use baton_bmc_sim::activity::Device;
@@ -74,11 +74,11 @@ impl Operator<'_> {
 
     /// Gives the machine to the other tenant.
     pub(super) async fn attach_next_vif(&mut self) -> bool {
-        let former = self.vif;
-        self.vif = Some(former.map_or(0, |vif| (vif + 1) % self.node.vifs.len()));
+        let previous = self.vif;
+        self.vif = Some(previous.map_or(0, |vif| (vif + 1) % self.node.vifs.len()));
         let is_attached = self.attach_vif().await;
         if !is_attached {
-            self.vif = former;
+            self.vif = previous;
         }
         is_attached
     }
@@ -86,7 +86,7 @@ impl Operator<'_> {
     /// Makes the port of the present tenant the only VIF of the node.
     async fn attach_vif(&mut self) -> bool {
         let wanted = &self.node.vifs[*self.vif.get_or_insert(0)].1;
-        let Some(list) = self.member().look(&self.node.path("/vifs")).await else {
+        let Some(list) = self.member().get_json(&self.node.path("/vifs")).await else {
             return false;
         };
         let attached = list["vifs"].as_array().into_iter().flatten();
@@ -122,7 +122,7 @@ impl Operator<'_> {
         );
         if !self.succeeds("PUT", "/management/boot_device", &disk).await
             || !self.succeeds("PUT", "/states/power", &on).await
-            || self.wait(UNKNOWN_MS, is_at_rest).await.is_none()
+            || self.wait(UNKNOWN_MS, is_idle).await.is_none()
         {
             return Ok(false);
         }

@@ -10,10 +10,10 @@ use serde_json::json;
 pub(super) fn deploy(world: &mut World) {
     assert_eq!(
         world.verb(Verb::Deploy, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(deployment::STEP + Duration::from_secs(15));
     assert_eq!(
         world.state(),
@@ -31,7 +31,11 @@ fn a_deployment_brings_the_firmware_into_the_mode_that_is_asked_for() {
     });
     deploy(&mut world);
     let mode = BmcCommand::SetBootMode(BootMode::Bios);
-    assert_eq!(world.acted.get(1), Some(&mode), "before the ramdisk boots");
+    assert_eq!(
+        world.commands.get(1),
+        Some(&mode),
+        "before the ramdisk boots"
+    );
 
     let mut world = World::deployable(|node| {
         node.boot_mode = Some("uefi".into());
@@ -52,10 +56,10 @@ fn secure_boot_is_on_for_the_instance_and_off_for_the_ramdisk() {
     deploy(&mut world);
     assert_eq!(
         world.verb(Verb::Delete, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
-    let switched = world.acted.iter().filter_map(|command| match command {
+    let switched = world.commands.iter().filter_map(|command| match command {
         BmcCommand::SetSecureBoot(on) => Some(*on),
         _ => None,
     });
@@ -83,11 +87,11 @@ fn a_machine_boots_the_medium_that_its_operator_has_made() {
     });
     assert_eq!(
         world.verb(Verb::Deploy, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
     let medium = BmcCommand::InsertMedia("http://h/own.iso".into());
-    assert!(world.acted.contains(&medium), "{:?}", world.acted);
+    assert!(world.commands.contains(&medium), "{:?}", world.commands);
     let ramdisk = Ramdisk::of(world.record()).expect("it boots");
     assert!(
         ramdisk.token_to_give(world.record()).is_some(),
@@ -100,7 +104,7 @@ fn a_network_that_baton_cannot_switch_is_refused() {
     let mut world = World::deployable(|node| node.interfaces.network = "neutron".into());
     let refused = world.refused(Verb::Deploy, json!({}));
     assert!(refused.text.contains("set [neutron]"), "{}", refused.text);
-    assert!(world.acted.is_empty());
+    assert!(world.commands.is_empty());
 }
 
 #[test]
@@ -110,9 +114,12 @@ fn adoption_needs_no_ramdisk_but_the_medium_of_a_live_instance() {
             node.provision_state = ProvisionState::Manageable;
             edit(node);
         });
-        assert_eq!(world.verb(Verb::Adopt, json!({})), Ok(NodeAnswer::Accepted));
+        assert_eq!(
+            world.verb(Verb::Adopt, json!({})),
+            Ok(NodeResponse::Accepted)
+        );
         world.advance(Duration::from_secs(5));
-        assert!(world.acted.is_empty(), "the machine is left alone");
+        assert!(world.commands.is_empty(), "the machine is left alone");
         (world.state(), world.last_error().to_owned())
     };
     assert_eq!(adopted(|_| {}).0, ProvisionState::Active);

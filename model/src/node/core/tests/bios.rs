@@ -43,7 +43,7 @@ fn apply_steps() -> Value {
 
 impl World {
     /// Returns the BIOS settings that the API shows.
-    fn table(&self) -> Value {
+    fn bios_settings(&self) -> Value {
         let object = self.state.objects().get(Kind::Bios, NODE.0);
         Value::Object(
             object
@@ -53,18 +53,18 @@ impl World {
     }
 
     fn commands(&self) -> Vec<BmcCommand> {
-        self.acted.clone()
+        self.commands.clone()
     }
 }
 
 #[test]
-fn settings_are_told_the_machine_restarts_and_they_are_read_back() {
+fn settings_are_sent_the_machine_restarts_and_they_are_read_back() {
     let mut world = World::new(redfish);
     world.findings = findings("False");
     world.findings_later = Some((Mono(60_000), findings("True")));
     assert_eq!(
         world.verb(Verb::Clean, apply_steps()),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(30));
     assert_eq!(world.state(), ProvisionState::Cleaning);
@@ -78,7 +78,7 @@ fn settings_are_told_the_machine_restarts_and_they_are_read_back() {
         "{}",
         world.last_error()
     );
-    assert_eq!(world.table()["Virtualization"]["value"], "True");
+    assert_eq!(world.bios_settings()["Virtualization"]["value"], "True");
     assert_eq!(
         world.record().power_state,
         Some(PowerState::Off),
@@ -94,7 +94,7 @@ fn a_password_is_set_although_it_cannot_be_read_back() {
         "apply_configuration",
         &json!([{"name": "SetupPassword", "value": "x"}]),
     );
-    assert_eq!(world.verb(Verb::Clean, set), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(Verb::Clean, set), Ok(NodeResponse::Accepted));
     world.advance(Duration::from_secs(60));
     assert_eq!(world.state(), ProvisionState::Manageable);
     assert!(matches!(world.commands()[0], BmcCommand::ApplyBios(_)));
@@ -106,42 +106,42 @@ fn settings_that_are_there_already_restart_nothing() {
     world.findings = findings("True");
     assert_eq!(
         world.verb(Verb::Clean, apply_steps()),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
     assert_eq!(world.state(), ProvisionState::Manageable);
     assert_eq!(world.commands(), [OFF], "only the next step");
-    assert_eq!(world.table()["Virtualization"]["value"], "True");
+    assert_eq!(world.bios_settings()["Virtualization"]["value"], "True");
 }
 
 #[test]
-fn a_machine_that_does_not_take_them_fails_the_step_and_says_which() {
+fn settings_that_are_not_applied_fail_the_step_and_are_named() {
     let mut world = World::new(redfish);
     world.findings = findings("False");
     assert_eq!(
         world.verb(Verb::Clean, apply_steps()),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(1500));
     assert_eq!(world.state(), ProvisionState::CleanFailed);
-    let told = world.last_error();
+    let error = world.last_error();
     assert!(
-        told.contains("bios.apply_configuration") && told.contains("Virtualization is"),
-        "{told}"
+        error.contains("bios.apply_configuration") && error.contains("Virtualization is"),
+        "{error}"
     );
     assert_eq!(world.record().fault, Some(Fault::Clean));
 
     let mut world = World::new(redfish);
     world.findings = findings("False");
-    let declined = ReadError::Bmc(BmcError::Declined {
+    let declined = CallError::Bmc(BmcError::Declined {
         bmc: "192.0.2.1:443".into(),
         operation: "apply BIOS settings",
         reason: "read only".into(),
     });
-    world.takes.push_back(Err(declined));
+    world.command_results.push_back(Err(declined));
     assert_eq!(
         world.verb(Verb::Clean, apply_steps()),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
     assert_eq!(world.state(), ProvisionState::CleanFailed);
@@ -162,7 +162,7 @@ fn a_reset_waits_until_the_bmc_says_that_none_is_pending() {
     };
     world.findings_later = Some((Mono(90_000), findings("True")));
     let reset = steps("factory_reset", &Value::Null);
-    assert_eq!(world.verb(Verb::Clean, reset), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(Verb::Clean, reset), Ok(NodeResponse::Accepted));
     world.advance(Duration::from_secs(60));
     assert_eq!(world.state(), ProvisionState::Cleaning);
     world.advance(Duration::from_secs(60));
@@ -173,7 +173,7 @@ fn a_reset_waits_until_the_bmc_says_that_none_is_pending() {
         world.last_error()
     );
     assert_eq!(world.commands().first(), Some(&BmcCommand::ResetBios));
-    assert_eq!(world.table()["Virtualization"]["value"], "True");
+    assert_eq!(world.bios_settings()["Virtualization"]["value"], "True");
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn a_takeover_begins_the_step_again() {
     world.findings = findings("False");
     assert_eq!(
         world.verb(Verb::Clean, apply_steps()),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(30));
     world.findings = findings("True");
@@ -194,12 +194,12 @@ fn a_takeover_begins_the_step_again() {
         "{}",
         world.last_error()
     );
-    let told = world
+    let sent = world
         .commands()
         .iter()
         .filter(|action| **action == apply())
         .count();
-    assert_eq!(told, 1, "what is as wanted is not told again");
+    assert_eq!(sent, 1, "what is as wanted is not told again");
 }
 
 #[test]
@@ -221,7 +221,7 @@ fn a_step_without_settings_or_without_its_bmc_is_refused() {
 }
 
 #[test]
-fn a_fake_bios_has_what_it_was_told_and_nothing_after_a_reset() {
+fn a_fake_bios_keeps_applied_settings_until_a_reset() {
     let mut world = World::new(|node| {
         redfish(node);
         node.driver = "fake-hardware".into();
@@ -231,11 +231,14 @@ fn a_fake_bios_has_what_it_was_told_and_nothing_after_a_reset() {
     let only = |step: &str, settings: Value| json!({"clean_steps": [{"interface": "bios", "step": step, "args": {"settings": settings}}]});
     let settings = json!([{"name": "Hyperthreading", "value": true}]);
     let apply = only("apply_configuration", settings);
-    assert_eq!(world.verb(Verb::Clean, apply), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(Verb::Clean, apply), Ok(NodeResponse::Accepted));
     world.advance(Duration::from_secs(1));
-    assert_eq!(world.table(), json!({"Hyperthreading": {"value": "True"}}));
+    assert_eq!(
+        world.bios_settings(),
+        json!({"Hyperthreading": {"value": "True"}})
+    );
     let reset = only("factory_reset", Value::Null);
-    assert_eq!(world.verb(Verb::Clean, reset), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(Verb::Clean, reset), Ok(NodeResponse::Accepted));
     world.advance(Duration::from_secs(1));
-    assert_eq!(world.table(), json!({}));
+    assert_eq!(world.bios_settings(), json!({}));
 }

@@ -26,8 +26,8 @@ const fn order(device: BootDevice, persistent: bool) -> BmcCommand {
 
 const DISK: NodeRequest = NodeRequest::Command(order(BootDevice::Disk, true));
 
-fn refuses(operation: &'static str) -> Result<(), ReadError> {
-    Err(ReadError::Bmc(BmcError::Declined {
+fn refuses(operation: &'static str) -> Result<(), CallError> {
+    Err(CallError::Bmc(BmcError::Declined {
         bmc: "192.0.2.1".into(),
         operation,
         reason: "PropertyValueNotInList".into(),
@@ -35,13 +35,13 @@ fn refuses(operation: &'static str) -> Result<(), ReadError> {
 }
 
 impl World {
-    fn answer(&self, asker: Asker) -> Result<NodeAnswer, NodeError> {
-        let found = self.answers.iter().find(|(who, _)| *who == asker);
+    fn response(&self, caller: CallerId) -> Result<NodeResponse, NodeError> {
+        let found = self.responses.iter().find(|(who, _)| *who == caller);
         found.map(|(_, answer)| answer.clone()).expect("an answer")
     }
 
-    fn status(&self, asker: Asker) -> u16 {
-        match self.answer(asker) {
+    fn status(&self, caller: CallerId) -> u16 {
+        match self.response(caller) {
             Err(NodeError::Refused(refused)) => refused.status,
             other => panic!("{other:?}"),
         }
@@ -52,12 +52,12 @@ impl World {
 fn the_answer_comes_with_the_end_of_the_work_and_leaves_no_lock() {
     let mut world = World::new(ipmi);
     world.request(7, DISK);
-    assert_eq!(world.answer(7), Ok(NodeAnswer::Done));
-    assert_eq!(world.acted, [order(BootDevice::Disk, true)]);
+    assert_eq!(world.response(7), Ok(NodeResponse::Done));
+    assert_eq!(world.commands, [order(BootDevice::Disk, true)]);
     assert_eq!(world.record().intent, None);
     assert!(world.record().driver_internal_info.is_empty());
 
-    world.takes.push_back(refuses("set boot device"));
+    world.command_results.push_back(refuses("set boot device"));
     world.request(8, DISK);
     assert_eq!(world.status(8), 500);
     assert_eq!(world.record().intent, None);
@@ -83,11 +83,11 @@ fn a_read_does_not_wait_for_long_work() {
         device: Some(BootDevice::Cdrom),
         ..BootState::default()
     };
-    world.boots = Ok(state);
+    world.boot_state = Ok(state);
     world.request(2, NodeRequest::Ask(Call::ReadBoot));
     assert_eq!(
-        world.answer(2),
-        Ok(NodeAnswer::Machine(Box::new(Answer::Boot(state))))
+        world.response(2),
+        Ok(NodeResponse::Machine(Box::new(CallResponse::Boot(state))))
     );
     assert_eq!(world.record().provision_state, ProvisionState::Cleaning);
     // A change does wait for the lock, and times out.
@@ -102,7 +102,7 @@ fn how_a_machine_boots_is_recorded_when_it_is_managed_and_when_it_is_changed() {
         redfish(node);
         node.provision_state = ProvisionState::Enroll;
     });
-    world.boots = Ok(BootState {
+    world.boot_state = Ok(BootState {
         mode: Some(BootMode::Uefi),
         secure_boot: Some(false),
         ..BootState::default()
@@ -116,7 +116,7 @@ fn how_a_machine_boots_is_recorded_when_it_is_managed_and_when_it_is_changed() {
     assert_eq!(world.record().secure_boot, Some(false));
 
     world.request(2, NodeRequest::Command(BmcCommand::SetSecureBoot(true)));
-    assert_eq!(world.answer(2), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.response(2), Ok(NodeResponse::Accepted));
     assert_eq!(world.record().secure_boot, Some(true));
     assert_eq!(world.record().boot_mode.as_deref(), Some("uefi"));
     world.request(
@@ -126,7 +126,7 @@ fn how_a_machine_boots_is_recorded_when_it_is_managed_and_when_it_is_changed() {
     assert_eq!(world.record().boot_mode.as_deref(), Some("bios"));
     assert_eq!(world.record().last_error, None);
 
-    world.takes.push_back(refuses("set boot mode"));
+    world.command_results.push_back(refuses("set boot mode"));
     world.request(
         4,
         NodeRequest::Command(BmcCommand::SetBootMode(BootMode::Uefi)),
@@ -145,10 +145,10 @@ fn an_answer_from_before_a_new_boot_mode_is_not_recorded() {
         redfish(node);
         node.provision_state = ProvisionState::Manageable;
     });
-    world.takes_its_time = true;
+    world.delays_reads = true;
     world.request(1, NodeRequest::Ask(Call::ReadBoot));
-    let asked = world.unanswered.pop().expect("it is asked");
-    world.takes_its_time = false;
+    let ticket = world.unanswered.pop().expect("it is asked");
+    world.delays_reads = false;
     let bios = BmcCommand::SetBootMode(BootMode::Bios);
     world.request(2, NodeRequest::Command(bios));
     assert_eq!(world.record().boot_mode.as_deref(), Some("bios"));
@@ -157,9 +157,9 @@ fn an_answer_from_before_a_new_boot_mode_is_not_recorded() {
         mode: Some(BootMode::Uefi),
         ..BootState::default()
     };
-    world.step(Input::Answer {
-        ticket: asked,
-        result: Ok(Answer::Boot(before)),
+    world.step(Input::Response {
+        ticket,
+        result: Ok(CallResponse::Boot(before)),
         rtt: Duration::ZERO,
     });
     world.advance(Duration::from_secs(1));
@@ -167,7 +167,7 @@ fn an_answer_from_before_a_new_boot_mode_is_not_recorded() {
 }
 
 #[test]
-fn only_redfish_changes_how_a_machine_boots_and_not_on_its_way() {
+fn boot_settings_need_redfish_and_a_stable_provision_state() {
     let mut world = World::new(ipmi);
     world.request(
         1,
@@ -183,65 +183,67 @@ fn only_redfish_changes_how_a_machine_boots_and_not_on_its_way() {
 }
 
 #[test]
-fn a_device_that_the_bmc_keeps_for_one_boot_is_told_again_before_each() {
+fn a_one_time_boot_device_is_set_again_before_each_boot() {
     let mut world = World::new(redfish);
-    world.takes.push_back(refuses("set boot device"));
+    world.command_results.push_back(refuses("set boot device"));
     world.request(1, DISK);
-    assert_eq!(world.answer(1), Ok(NodeAnswer::Done));
+    assert_eq!(world.response(1), Ok(NodeResponse::Done));
     let (lasting, once) = (
         order(BootDevice::Disk, true),
         order(BootDevice::Disk, false),
     );
-    assert_eq!(world.acted, [lasting, once.clone()]);
+    assert_eq!(world.commands, [lasting, once.clone()]);
 
-    world.acted.clear();
+    world.commands.clear();
     world.power(2, PowerRequest::Reboot);
     world.advance(Duration::from_secs(5));
-    assert_eq!(world.acted, [OFF, once.clone(), ON]);
+    assert_eq!(world.commands, [OFF, once.clone(), ON]);
 
     // The machine is started even if its boot device cannot be set.
-    world.acted.clear();
-    world.takes = [Ok(()), refuses("set boot device")].into();
+    world.commands.clear();
+    world.command_results = [Ok(()), refuses("set boot device")].into();
     world.power(3, PowerRequest::Reboot);
     world.advance(Duration::from_secs(5));
-    assert_eq!(world.acted, [OFF, once, ON]);
+    assert_eq!(world.commands, [OFF, once, ON]);
     assert_eq!(world.record().power_state, Some(PowerState::On));
     assert_eq!(world.record().last_error, None);
 
     // Once the BMC accepts a persistent device, baton no longer sets it before each boot.
     world.request(4, DISK);
-    world.acted.clear();
+    world.commands.clear();
     world.power(5, PowerRequest::Reboot);
     world.advance(Duration::from_secs(5));
-    assert_eq!(world.acted, [OFF, ON]);
+    assert_eq!(world.commands, [OFF, ON]);
 }
 
 #[test]
 fn a_new_owner_sets_the_device_that_the_former_one_was_asked_for() {
     let mut world = World::new(redfish);
-    world.takes.push_back(Err(ReadError::NoRoom("full".into())));
+    world
+        .command_results
+        .push_back(Err(CallError::QueueFull("full".into())));
     world.request(1, DISK);
     assert!(world.record().intent.is_some());
-    world.acted.clear();
+    world.commands.clear();
     world.rebuild();
     world.advance(Duration::from_secs(40));
-    assert_eq!(world.acted.last(), Some(&order(BootDevice::Disk, true)));
+    assert_eq!(world.commands.last(), Some(&order(BootDevice::Disk, true)));
     assert_eq!(world.record().intent, None);
 }
 
 #[test]
-fn what_the_bmc_tells_of_its_firmware_is_kept_when_the_node_is_managed() {
+fn firmware_data_is_stored_when_the_node_is_managed() {
     let mut world = World::new(|node| {
         redfish(node);
         node.interfaces.bios = "redfish".into();
         node.interfaces.firmware = "no-firmware".into();
         node.provision_state = ProvisionState::Enroll;
     });
-    let told = json!({"BootMode": {"value": "Uefi"}});
-    let told = Json::from_map(told.as_object().expect("an object"));
+    let settings = json!({"BootMode": {"value": "Uefi"}});
+    let settings = Json::from_map(settings.as_object().expect("an object"));
     world.findings = Findings {
-        bios: Some(told.clone()),
-        firmware: Some(told.clone()),
+        bios: Some(settings.clone()),
+        firmware: Some(settings.clone()),
         ..Findings::default()
     };
     let arguments = Json::EMPTY;
@@ -249,32 +251,32 @@ fn what_the_bmc_tells_of_its_firmware_is_kept_when_the_node_is_managed() {
     world.request(1, NodeRequest::Provision { verb, arguments });
     world.advance(Duration::from_secs(1));
     let kept = |kind| world.state.objects().get(kind, NODE.0).cloned();
-    assert_eq!(kept(Kind::Bios).expect("settings").body, told);
+    assert_eq!(kept(Kind::Bios).expect("settings").body, settings);
     assert_eq!(kept(Kind::Firmware), None, "its interface shows none");
 }
 
 /// A BMC responds with busy while its machine runs the power-on self-test.
 #[test]
-fn a_boot_device_is_told_again_while_the_bmc_asks_for_patience() {
+fn a_boot_device_is_retried_while_the_bmc_is_busy() {
     let busy = || {
-        Err(ReadError::Bmc(BmcError::Busy {
+        Err(CallError::Bmc(BmcError::Busy {
             bmc: "192.0.2.1:443".into(),
             reason: "UnableToModifyDuringSystemPOST".into(),
             retry_after: None,
         }))
     };
     let mut world = World::new(redfish);
-    world.takes.extend([busy(), busy()]);
+    world.command_results.extend([busy(), busy()]);
     world.request(1, DISK);
-    assert_eq!(world.answers, []);
+    assert_eq!(world.responses, []);
     world.advance(Duration::from_secs(11));
-    assert_eq!(world.answers, [(1, Ok(NodeAnswer::Done))]);
-    assert_eq!(world.acted.len(), 3);
+    assert_eq!(world.responses, [(1, Ok(NodeResponse::Done))]);
+    assert_eq!(world.commands.len(), 3);
 
     let mut world = World::new(redfish);
-    world.takes.extend((0..20).map(|_| busy()));
+    world.command_results.extend((0..20).map(|_| busy()));
     world.request(1, DISK);
     world.advance(Duration::from_secs(59));
-    assert_eq!(world.acted.len(), 6, "post_boot_retry_attempts");
-    assert!(matches!(world.answers.last(), Some((1, Err(_)))));
+    assert_eq!(world.commands.len(), 6, "post_boot_retry_attempts");
+    assert!(matches!(world.responses.last(), Some((1, Err(_)))));
 }

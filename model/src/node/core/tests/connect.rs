@@ -8,7 +8,7 @@ use serde_json::json;
 
 /// Configures Neutron as available.
 fn connected(world: &mut World) {
-    world.knobs.provided.networks = true;
+    world.settings.provided.networks = true;
 }
 
 #[test]
@@ -17,11 +17,11 @@ fn a_machine_is_in_the_network_of_its_ramdisk_then_of_its_instance_and_then_in_n
     connected(&mut world);
     assert_eq!(
         world.verb(Verb::Deploy, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
     assert_eq!(world.agent.connected, [Network::Ramdisk]);
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(STEP + Duration::from_secs(15));
     assert_eq!(
         world.state(),
@@ -31,10 +31,10 @@ fn a_machine_is_in_the_network_of_its_ramdisk_then_of_its_instance_and_then_in_n
     );
     assert_eq!(world.agent.connected, [Network::Ramdisk, Network::Instance]);
     // Networks are changed only while the machine is off, so no running system sees both.
-    world.knobs.automated_clean = false;
+    world.settings.automated_clean = false;
     assert_eq!(
         world.verb(Verb::Delete, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(30));
     assert_eq!(
@@ -51,10 +51,10 @@ fn a_machine_is_in_the_network_of_its_ramdisk_then_of_its_instance_and_then_in_n
 fn while_the_network_service_is_away_a_deployment_waits_and_says_for_what() {
     let mut world = World::deployable(|node| node.interfaces.network = "flat".into());
     connected(&mut world);
-    world.agent.away_until = world.now + Duration::from_secs(300);
+    world.agent.neutron_down_until = world.now + Duration::from_secs(300);
     assert_eq!(
         world.verb(Verb::Deploy, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(60));
     assert_eq!(world.agent.connected, []);
@@ -84,9 +84,9 @@ fn begun(state: ProvisionState, verb: Verb) -> World {
         node.provision_state = state;
     });
     connected(&mut world);
-    world.knobs.automated_clean = true;
+    world.settings.automated_clean = true;
     let arguments = json!({"hashed_rescue_password": "$6$a"});
-    assert_eq!(world.verb(verb, arguments), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(verb, arguments), Ok(NodeResponse::Accepted));
     world.advance(SOON);
     world
 }
@@ -124,8 +124,8 @@ fn however_work_ends_early_its_machine_leaves_the_network_of_the_ramdisk() {
 fn a_clean_up_outlasts_neutron_and_its_conductor_and_holds_no_lock_meanwhile() {
     let mut world = begun(ProvisionState::Available, Verb::Deploy);
     world.agent.fails = Some("write_image");
-    world.agent.away_until = world.now + Duration::from_secs(600);
-    world.agent_calls();
+    world.agent.neutron_down_until = world.now + Duration::from_secs(600);
+    world.send_heartbeat();
     world.advance(Duration::from_secs(400));
     let error = world.last_error().to_owned();
     assert!(
@@ -152,8 +152,8 @@ fn a_machine_leaves_its_tenant_although_its_bmc_is_dead() {
 #[test]
 fn a_rescued_machine_is_where_its_user_can_log_in() {
     let mut world = begun(ProvisionState::Active, Verb::Rescue);
-    world.agent.away_until = world.now + SOON;
-    world.agent_calls();
+    world.agent.neutron_down_until = world.now + SOON;
+    world.send_heartbeat();
     world.rebuild();
     world.advance(SOON * 2);
     assert_eq!(
@@ -166,10 +166,10 @@ fn a_rescued_machine_is_where_its_user_can_log_in() {
 #[test]
 fn an_event_of_neutron_ends_the_wait_at_once() {
     let mut world = begun(ProvisionState::Manageable, Verb::Adopt);
-    world.agent.away_until = world.now + SOON;
+    world.agent.neutron_down_until = world.now + SOON;
     assert!(world.verb(Verb::Rebuild, json!({})).is_ok());
     world.advance(SOON / 2);
-    world.agent.away_until = world.now;
+    world.agent.neutron_down_until = world.now;
     world.request(9, NodeRequest::Seen("its port: ACTIVE".into()));
     assert_eq!(world.agent.connected, [Network::Ramdisk]);
 }
@@ -181,7 +181,7 @@ fn an_instance_on_a_volume_boots_from_the_network_without_an_agent() {
         node.interfaces.boot = "ipxe".into();
         node.instance_info = Json::EMPTY;
     });
-    world.knobs.provided.volumes = true;
+    world.settings.provided.volumes = true;
     assert!(world.verb(Verb::Deploy, json!({})).is_ok());
     world.advance(SOON);
     assert_eq!(world.state(), ProvisionState::Active);
@@ -191,7 +191,7 @@ fn an_instance_on_a_volume_boots_from_the_network_without_an_agent() {
         ["power off", "set boot device", "power on"]
     );
     assert!(
-        matches!(world.acted[1], BmcCommand::SetBootDevice(order) if order.device == BootDevice::Pxe && order.persistent)
+        matches!(world.commands[1], BmcCommand::SetBootDevice(order) if order.device == BootDevice::Pxe && order.persistent)
     );
 }
 
@@ -209,7 +209,7 @@ fn a_rebuild_that_has_no_image_leaves_the_running_system_connected() {
 fn an_undeployment_whose_lock_is_broken_is_cleaned_up_but_not_from_a_backup() {
     let mut world = begun(ProvisionState::Manageable, Verb::Adopt);
     world.commit(Command::RaiseLevel(2));
-    world.agent.away_until = world.now + SOON * 2;
+    world.agent.neutron_down_until = world.now + SOON * 2;
     assert!(world.verb(Verb::Delete, json!({})).is_ok());
     world.advance(SOON);
     world.break_lock();
@@ -231,10 +231,14 @@ fn http_ipxe_selects_http_boot_where_neutron_offers_it() {
         connected(&mut world);
         world.verb(Verb::Deploy, json!({})).unwrap();
         world.advance(Duration::from_secs(15));
-        let last = world.acted.iter().rev().find_map(|command| match command {
-            BmcCommand::SetBootDevice(order) => Some(order.device),
-            _ => None,
-        });
+        let last = world
+            .commands
+            .iter()
+            .rev()
+            .find_map(|command| match command {
+                BmcCommand::SetBootDevice(order) => Some(order.device),
+                _ => None,
+            });
         assert_eq!(last, Some(device), "{network}");
     }
 }

@@ -21,7 +21,7 @@ fn running() -> World {
 impl World {
     fn decide(&mut self, command: CorrectionsCommand) {
         self.commit(Command::Corrections(command));
-        self.tell_record();
+        self.deliver_record();
     }
 
     fn hold(&mut self, until: Option<WallMs>) {
@@ -37,7 +37,7 @@ impl World {
             self.commit(Command::NodeCreate(Box::new(record)));
             let correction = Correction {
                 expected: PowerState::On,
-                limit: self.knobs.safeguards.limit,
+                limit: self.settings.safeguards.limit,
                 is_paced: true,
                 fault: None,
                 notify: false,
@@ -78,14 +78,14 @@ impl World {
     fn status_of(&mut self, request: NodeRequest) -> u16 {
         self.request(1, request);
         self.advance(SECOND * 3);
-        match self.answers.pop().unwrap().1 {
+        match self.responses.pop().unwrap().1 {
             Ok(_) => 202,
             Err(NodeError::Refused(refused)) => refused.status,
             Err(other) => panic!("{other:?}"),
         }
     }
 
-    fn nova_asks(&mut self, request: PowerRequest) -> u16 {
+    fn nova_requests(&mut self, request: PowerRequest) -> u16 {
         self.status_of(NodeRequest::Power {
             request,
             timeout_s: None,
@@ -106,12 +106,12 @@ impl World {
 }
 
 #[test]
-fn up_to_the_limit_a_machine_is_corrected_and_nova_hears_nothing() {
+fn up_to_the_limit_a_machine_is_corrected_without_a_power_event() {
     let mut world = running();
     world.others_were_corrected(0..4);
     for round in 1..=2 {
         world.is_switched_off();
-        assert_eq!(world.acted, vec![ON; round], "one machine counts once");
+        assert_eq!(world.commands, vec![ON; round], "one machine counts once");
         assert_eq!(world.record().target_power_state, None);
         assert!(world.state.outbox_of(INSTANCE).is_none());
         world.interval();
@@ -132,15 +132,15 @@ fn beyond_the_limit_a_machine_stays_off_until_an_operator_resumes() {
     world.rebuild();
     let (index, reads) = (world.index, world.reads);
     world.advance(SECOND * 3600);
-    assert_eq!((world.index, &world.acted), (index, &Vec::new()));
+    assert_eq!((world.index, &world.commands), (index, &Vec::new()));
     assert!(world.reads >= reads + 29, "reading goes on");
-    assert_eq!(world.nova_asks(PowerRequest::On), 409);
-    assert_eq!(world.nova_asks(PowerRequest::Off), 202);
+    assert_eq!(world.nova_requests(PowerRequest::On), 409);
+    assert_eq!(world.nova_requests(PowerRequest::Off), 202);
     assert!(world.state.is_braked(), "time does not release the brake");
 
     world.decide(CorrectionsCommand::Resume(vec![NODE]));
     world.advance(SECOND * 5);
-    assert_eq!(world.acted, vec![ON]);
+    assert_eq!(world.commands, vec![ON]);
     assert_eq!(world.record().held, None);
     let event = world.state.outbox_of(INSTANCE).unwrap();
     assert_eq!(event.state, PowerState::On);
@@ -154,7 +154,7 @@ fn an_engaged_brake_outlasts_its_window_and_old_corrections_do_not() {
         world.others_were_corrected(0..others);
         world.advance(SECOND * 700);
         world.is_switched_off();
-        assert_eq!(world.acted == vec![ON], is_corrected);
+        assert_eq!(world.commands == vec![ON], is_corrected);
     }
 }
 
@@ -162,10 +162,10 @@ fn an_engaged_brake_outlasts_its_window_and_old_corrections_do_not() {
 fn without_the_brake_every_machine_is_corrected_as_in_ironic() {
     let mut world = running();
     world.others_differ(0..9);
-    world.knobs.safeguards.limit = None;
+    world.settings.safeguards.limit = None;
     world.hardware.health = Some(Health::Critical);
     world.is_switched_off();
-    assert_eq!(world.acted, vec![ON]);
+    assert_eq!(world.commands, vec![ON]);
     world.has_an_outage(PowerReading::Off);
     assert_eq!(world.record().held, None);
 }
@@ -185,7 +185,10 @@ fn a_hold_ends_by_accepting_by_a_request_or_when_the_machine_returns() {
         world.decide(CorrectionsCommand::EndHold);
         end(&mut world);
         world.advance(SECOND * 600);
-        assert_eq!((&world.record().held, &world.acted), (&None, &Vec::new()));
+        assert_eq!(
+            (&world.record().held, &world.commands),
+            (&None, &Vec::new())
+        );
     }
 }
 
@@ -199,7 +202,7 @@ fn the_end_of_a_hold_starts_no_held_machine_and_later_ones_are_corrected() {
         }
         world.is_switched_off();
         world.advance(SECOND * 600);
-        assert_eq!(world.acted.is_empty(), is_found_in_time);
+        assert_eq!(world.commands.is_empty(), is_found_in_time);
     }
 }
 
@@ -211,8 +214,8 @@ fn nova_cannot_switch_off_a_machine_that_was_started_during_a_hold() {
     world.hold(None);
     world.bmc = Ok(PowerReading::On);
     world.interval();
-    assert_eq!(world.nova_asks(PowerRequest::Off), 409);
-    assert_eq!(world.acted, vec![OFF]);
+    assert_eq!(world.nova_requests(PowerRequest::Off), 409);
+    assert_eq!(world.commands, vec![OFF]);
 }
 
 #[test]
@@ -228,9 +231,9 @@ fn a_start_waits_one_interval_after_the_one_before_it() {
     assert!(!world.record().is_locked());
     world.act_on(NEIGHBOUR, NodeChange::Queue(None));
     world.advance(Duration::from_millis(499));
-    assert_eq!(world.acted, Vec::new());
+    assert_eq!(world.commands, Vec::new());
     world.advance(Duration::from_millis(60));
-    assert_eq!(world.acted, vec![ON]);
+    assert_eq!(world.commands, vec![ON]);
 }
 
 #[test]
@@ -245,13 +248,13 @@ fn other_racks_power_off_and_single_requests_do_not_wait() {
         let mut world = running();
         world.others_differ(0..3);
         world.edit(NodeEdit::Rack(rack.map(Box::from)));
-        world.knobs.safeguards.paces_requests = paces_requests;
+        world.settings.safeguards.paces_requests = paces_requests;
         if request == PowerRequest::On {
             world.bmc = Ok(PowerReading::Off);
         }
         world.power(1, request);
         world.advance(SECOND * 5);
-        assert_eq!(world.acted.is_empty(), waits, "{rack:?} {request}");
+        assert_eq!(world.commands.is_empty(), waits, "{rack:?} {request}");
     }
 }
 
@@ -278,7 +281,7 @@ fn a_queued_start_is_stopped_by_power_off_maintenance_a_hold_or_a_new_fault() {
         world.advance(SECOND * 600);
         let node = world.record();
         assert_eq!((&node.queued, node.target_power_state), (&None, None));
-        assert_eq!(world.acted, Vec::new());
+        assert_eq!(world.commands, Vec::new());
     }
 }
 
@@ -293,10 +296,10 @@ fn a_machine_with_a_fault_is_started_only_once_the_fault_is_gone_and_an_operator
     assert_eq!(world.held_for(), Some(HoldReason::Fault));
     world.decide(CorrectionsCommand::Resume(vec![NODE]));
     world.advance(SECOND * 600);
-    assert_eq!(world.acted, Vec::new());
+    assert_eq!(world.commands, Vec::new());
     world.decide(CorrectionsCommand::Resume(vec![NODE]));
     world.advance(SECOND * 5);
-    assert_eq!(world.acted, vec![ON]);
+    assert_eq!(world.commands, vec![ON]);
 }
 
 #[test]
@@ -305,16 +308,16 @@ fn a_failed_fan_and_a_logged_leak_are_faults() {
         (|world| world.hardware.fan = Some(Health::Critical), "Fan"),
         (|world| world.hardware.logs("Leak detected", None), "Leak"),
     ];
-    for (occurs, word) in faults {
+    for (occurs, keyword) in faults {
         let mut world = running();
-        world.knobs.sensor_interval = Some(SECOND * 60);
+        world.settings.sensor_interval = Some(SECOND * 60);
         world.interval();
         occurs(&mut world);
         world.advance(SECOND * 240);
         world.is_switched_off();
         let fault = world.record().held.as_ref().unwrap().fault.clone();
-        assert!(fault.unwrap().contains(word));
-        assert_eq!(world.acted, Vec::new());
+        assert!(fault.unwrap().contains(keyword));
+        assert_eq!(world.commands, Vec::new());
     }
 }
 
@@ -329,14 +332,14 @@ fn an_outage_remembers_exactly_the_machines_that_ran_and_came_back_off() {
         if !ran {
             world.power(1, PowerRequest::Off);
             world.advance(SECOND * 5);
-            world.acted.clear();
+            world.commands.clear();
         }
         world.has_an_outage(afterwards);
         assert_eq!(world.held_for(), is_held.then_some(HoldReason::Outage));
-        assert_eq!(world.acted, Vec::new());
+        assert_eq!(world.commands, Vec::new());
         world.decide(CorrectionsCommand::Resume(vec![NODE]));
         world.advance(SECOND * 5);
-        assert_eq!(world.acted == vec![ON], is_held);
+        assert_eq!(world.commands == vec![ON], is_held);
     }
 }
 
@@ -357,7 +360,7 @@ fn no_length_of_an_outage_makes_baton_forget_a_machine() {
 fn an_option_starts_machines_after_outages_of_any_length_but_not_during_a_hold() {
     for (is_long, is_held) in [(true, false), (false, false), (true, true), (false, true)] {
         let mut world = running();
-        world.knobs.safeguards.starts_after_outage = true;
+        world.settings.safeguards.starts_after_outage = true;
         world.others_were_corrected(0..6);
         if is_held {
             world.hold(None);
@@ -369,7 +372,7 @@ fn an_option_starts_machines_after_outages_of_any_length_but_not_during_a_hold()
             world.interval();
             world.is_switched_off();
         }
-        assert_eq!(world.acted.is_empty(), is_held, "long: {is_long}");
+        assert_eq!(world.commands.is_empty(), is_held, "long: {is_long}");
     }
 }
 
@@ -380,7 +383,7 @@ fn a_resumed_start_that_fails_is_not_forgotten() {
     world.obeys = false;
     world.decide(CorrectionsCommand::Resume(vec![NODE]));
     world.advance(SECOND * 600);
-    assert_eq!(world.acted, vec![ON]);
+    assert_eq!(world.commands, vec![ON]);
     assert_eq!(world.held_for(), Some(HoldReason::Outage));
 }
 
@@ -388,7 +391,7 @@ fn a_resumed_start_that_fails_is_not_forgotten() {
 fn a_machine_that_was_not_started_again_is_remembered() {
     let causes: [Event; 2] = [
         |world| world.obeys = false,
-        |world| world.knobs.force = false,
+        |world| world.settings.force = false,
     ];
     for cause in causes {
         let mut world = running();
@@ -404,18 +407,18 @@ fn a_machine_that_was_not_started_again_is_remembered() {
 #[test]
 fn a_machine_whose_power_is_cut_after_a_failed_power_off_is_not_started() {
     let mut world = running();
-    world.knobs.safeguards.starts_after_outage = true;
+    world.settings.safeguards.starts_after_outage = true;
     world.obeys = false;
     world.power(1, PowerRequest::Off);
     world.interval();
     world.has_an_outage(PowerReading::Off);
-    assert_eq!((&world.record().held, &world.acted), (&None, &vec![OFF]));
+    assert_eq!((&world.record().held, &world.commands), (&None, &vec![OFF]));
 }
 
 #[test]
 fn a_read_that_failed_in_another_way_is_no_outage() {
     let mut world = running();
-    world.knobs.safeguards.starts_after_outage = true;
+    world.settings.safeguards.starts_after_outage = true;
     world.others_were_corrected(0..6);
     world.bmc = Err(declined());
     world.interval();
@@ -426,7 +429,7 @@ fn a_read_that_failed_in_another_way_is_no_outage() {
 #[test]
 fn a_trip_that_is_logged_since_the_last_power_read_keeps_the_machine_off() {
     let mut world = running();
-    world.knobs.sensor_interval = Some(SECOND * 30);
+    world.settings.sensor_interval = Some(SECOND * 30);
     world.advance(SECOND * 125);
     world.hardware.logs("CPU thermal trip", None);
     world.is_switched_off();
@@ -437,8 +440,8 @@ fn a_trip_that_is_logged_since_the_last_power_read_keeps_the_machine_off() {
 fn a_takeover_keeps_the_fault_of_a_sensor_and_a_fault_does_not_keep_the_brake() {
     let mut world = running();
     world.hardware.health = Some(Health::Ok);
-    world.knobs.health = false;
-    world.knobs.sensor_interval = Some(SECOND * 60);
+    world.settings.health = false;
+    world.settings.sensor_interval = Some(SECOND * 60);
     world.others_were_corrected(0..5);
     world.is_switched_off();
     assert!(world.state.is_braked());
@@ -470,10 +473,10 @@ fn a_resumed_child_waits_for_its_parent() {
     world.others_differ(0..1);
     world.edit(NodeEdit::ParentNode(Some(NEIGHBOUR)));
     world.advance(SECOND * 10);
-    assert_eq!(world.acted, Vec::new());
+    assert_eq!(world.commands, Vec::new());
     world.act_on(NEIGHBOUR, NodeChange::Queue(None));
     world.advance(SECOND * 5);
-    assert_eq!(world.acted, vec![ON]);
+    assert_eq!(world.commands, vec![ON]);
 }
 
 #[test]
@@ -493,7 +496,7 @@ fn restored(now: PowerReading) -> World {
         node.power_state = Some(PowerState::Off);
     });
     world.commit(Command::RaiseLevel(3));
-    world.knobs.sync_interval = None;
+    world.settings.sync_interval = None;
     world.state = ClusterState::restore(world.state.all_stored().map(|mut record| {
         if let Stored::Node(node) = &mut record {
             leave_backup(Arc::make_mut(node));
@@ -544,7 +547,7 @@ fn a_restored_machine_that_differs_waits_for_an_operator() {
         release(&mut world);
         assert_eq!(world.record().held, None);
         assert!(!world.record().maintenance);
-        assert_eq!(world.acted, Vec::new());
+        assert_eq!(world.commands, Vec::new());
     }
 }
 
@@ -555,11 +558,11 @@ fn reads_keep_their_phase_after_work_and_spread_after_a_takeover() {
     world.power(1, PowerRequest::Off);
     world.advance(SECOND * 5);
     assert_eq!(world.core.due, Mono(121_000));
-    for draw in [7_000, 31_000, 95_000] {
+    for random in [7_000, 31_000, 95_000] {
         let (record, since) = (world.core.record().clone(), world.now);
-        world.core = NodeCore::new(record, world.context(), FirstRead::Soon, draw);
+        world.core = NodeCore::new(record, world.context(), FirstRead::Soon, random);
         world.wake = since;
         world.advance(SECOND);
-        assert_eq!(world.core.due, Mono(since.0 + draw));
+        assert_eq!(world.core.due, Mono(since.0 + random));
     }
 }

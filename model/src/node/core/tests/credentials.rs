@@ -12,8 +12,8 @@ fn refused() -> BmcError {
 }
 
 /// Returns the error of the sync pool while its circuit breaker is open after a refused login.
-fn barred() -> Result<PowerReading, ReadError> {
-    Err(ReadError::Barred {
+fn breaker_open() -> Result<PowerReading, CallError> {
+    Err(CallError::BreakerOpen {
         last: refused(),
         words: "BMC 10.0.0.1:623 refused user `admin`; baton asks no more".into(),
     })
@@ -22,14 +22,14 @@ fn barred() -> Result<PowerReading, ReadError> {
 #[test]
 fn a_refused_login_is_in_the_record_once_and_gone_when_it_works_again() {
     let mut world = World::new(|_| {});
-    world.bmc = Err(ReadError::Bmc(refused()));
+    world.bmc = Err(CallError::Bmc(refused()));
     world.interval();
-    let told = world.record().login_refused.clone().expect("written down");
+    let refusal = world.record().login_refused.clone().expect("written down");
     assert_eq!(
-        (&*told.bmc, &*told.reason),
+        (&*refusal.bmc, &*refusal.reason),
         ("10.0.0.1:623", "RAKP 2 HMAC is invalid")
     );
-    world.bmc = barred();
+    world.bmc = breaker_open();
     for _ in 0..3 {
         world.interval();
     }
@@ -63,7 +63,7 @@ fn a_refusal_that_recovery_meets_first_is_written_down_too() {
         world.interval();
     }
     assert!(world.record().maintenance && world.record().login_refused.is_none());
-    world.bmc = Err(ReadError::Bmc(refused()));
+    world.bmc = Err(CallError::Bmc(refused()));
     world.advance(Duration::from_secs(300));
     assert!(world.record().login_refused.is_some());
     let index = world.index;
@@ -74,7 +74,7 @@ fn a_refusal_that_recovery_meets_first_is_written_down_too() {
 #[test]
 fn new_driver_info_takes_the_refusal_out_of_the_record_at_once() {
     let mut world = World::new(|_| {});
-    world.bmc = Err(ReadError::Bmc(refused()));
+    world.bmc = Err(CallError::Bmc(refused()));
     world.interval();
     assert!(world.record().login_refused.is_some());
     world.bmc = Ok(PowerReading::On);
@@ -87,21 +87,21 @@ fn new_driver_info_takes_the_refusal_out_of_the_record_at_once() {
 /// Runs `act`, and returns 1 if the record has got a new reason to log in, else 0.
 fn reasons(world: &mut World, act: impl FnOnce(&mut World)) -> usize {
     let before = world.record().login_reason;
-    let asked = world.reads;
+    let reads = world.reads;
     act(world);
-    assert!(world.reads > asked, "the BMC is asked at once");
+    assert!(world.reads > reads, "the BMC is asked at once");
     usize::from(world.record().login_reason > before)
 }
 
 #[test]
 fn each_sign_that_somebody_repaired_something_is_a_reason_to_log_in() {
-    let refuses = Err(ReadError::Bmc(refused()));
+    let refuses = Err(CallError::Bmc(refused()));
     let maintenance = |on| NodeEdit::Maintenance { on, reason: None };
     let unset = |world: &mut World| {
         world.edit(maintenance(true));
         world.edit(maintenance(false));
     };
-    let asked = |world: &mut World| {
+    let requested = |world: &mut World| {
         world.power(1, PowerRequest::Off);
         world.advance(Duration::from_secs(5));
     };
@@ -109,7 +109,7 @@ fn each_sign_that_somebody_repaired_something_is_a_reason_to_log_in() {
         let info = format!(r#"{{"ipmi_password":"new {}"}}"#, world.index);
         world.edit(NodeEdit::DriverInfo(Json::parse(&info).expect("valid")));
     };
-    for sign in [&unset as &dyn Fn(&mut World), &asked, &configured] {
+    for sign in [&unset as &dyn Fn(&mut World), &requested, &configured] {
         let mut world = World::new(|_| {});
         world.bmc = refuses.clone();
         world.interval();
@@ -128,27 +128,27 @@ fn each_sign_that_somebody_repaired_something_is_a_reason_to_log_in() {
 #[test]
 fn requests_that_waited_while_the_login_was_refused_are_no_reason_to_try_again() {
     let mut world = World::new(|_| {});
-    world.bmc = Err(ReadError::Bmc(refused()));
+    world.bmc = Err(CallError::Bmc(refused()));
     world.interval();
-    world.takes_its_time = true;
-    for asker in 1..=5 {
-        world.power(asker, PowerRequest::Off);
+    world.delays_reads = true;
+    for caller in 1..=5 {
+        world.power(caller, PowerRequest::Off);
     }
     world.advance(Duration::from_secs(1));
     let reason = world.record().login_reason;
     let ticket = world.unanswered.pop().expect("the first one's read");
-    world.takes_its_time = false;
-    world.bmc = barred();
-    world.read_is(ticket, Err(ReadError::Bmc(refused())));
+    world.delays_reads = false;
+    world.bmc = breaker_open();
+    world.respond_to_read(ticket, Err(CallError::Bmc(refused())));
     world.advance(Duration::from_secs(5));
-    assert_eq!(world.answers.len(), 5);
+    assert_eq!(world.responses.len(), 5);
     let record = world.record();
     assert_eq!(record.login_reason, reason);
     assert!(record.login_refused.is_some() && !record.is_locked());
 }
 
 #[test]
-fn the_maker_is_asked_for_once_and_what_stands_there_is_kept() {
+fn the_vendor_is_looked_up_once_and_an_existing_value_is_kept() {
     let mut world = World::new(|_| {});
     world.vendor = Some("dell inc".into());
     for _ in 0..5 {
@@ -200,7 +200,7 @@ fn a_fake_delay_lies_between_its_bounds_and_is_mostly_short() {
     let (shortest, longest) = (Duration::from_secs(1), Duration::from_secs(5));
     let delay = RandomDelay { shortest, longest };
     let draws: Vec<_> = (0..1000u64)
-        .map(|n| delay.drawn(n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32))
+        .map(|n| delay.sample(n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32))
         .collect();
     assert!(draws.iter().all(|draw| (shortest..=longest).contains(draw)));
     // A triangular distribution with its peak at the minimum has three quarters of its samples in
@@ -214,7 +214,7 @@ fn a_fake_delay_lies_between_its_bounds_and_is_mostly_short() {
         shortest: longest,
         longest,
     };
-    assert_eq!(fixed.drawn(7), longest);
+    assert_eq!(fixed.sample(7), longest);
 }
 
 #[test]
@@ -223,14 +223,14 @@ fn a_machine_whose_firmware_is_written_is_looked_at_and_left_alone() {
     let mut world =
         World::new(|node| node.driver_internal_info = Json::parse(busy).expect("valid"));
     let index = world.index;
-    for says in [Ok(PowerReading::Off), dead(), Ok(PowerReading::Unknown)] {
-        world.bmc = says;
+    for reading in [Ok(PowerReading::Off), dead(), Ok(PowerReading::Unknown)] {
+        world.bmc = reading;
         for _ in 0..5 {
             world.interval();
         }
     }
     assert!((14..=16).contains(&world.reads), "{} reads", world.reads);
-    assert_eq!((world.index, world.acted.len()), (index, 0));
+    assert_eq!((world.index, world.commands.len()), (index, 0));
     assert_eq!(world.core.confirmed_at(), None);
     world.bmc = Ok(PowerReading::On);
     world.interval();
@@ -243,7 +243,7 @@ fn a_machine_whose_firmware_is_written_is_looked_at_and_left_alone() {
 #[test]
 fn a_node_that_was_never_reached_and_is_not_set_up_yet_is_passed_by() {
     let mut world = World::new(|node| node.power_state = None);
-    world.bmc = Err(ReadError::Bmc(BmcError::Misconfigured {
+    world.bmc = Err(CallError::Bmc(BmcError::Misconfigured {
         bmc: "in driver_info".into(),
         reason: "Missing the following IPMI credentials".into(),
     }));
@@ -255,9 +255,9 @@ fn a_node_that_was_never_reached_and_is_not_set_up_yet_is_passed_by() {
 }
 
 #[test]
-fn a_recorded_state_tells_why_it_is_what_it_is_and_who_saw_it() {
+fn a_recorded_state_has_its_cause_and_conductor() {
     let mut world = World::new(|_| {});
-    world.knobs.force = false;
+    world.settings.force = false;
     world.bmc = Ok(PowerReading::Off);
     world.interval();
     let source = world.record().power_source.expect("recorded");

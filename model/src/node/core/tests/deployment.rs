@@ -30,7 +30,7 @@ pub(super) struct Agent {
     /// The networks that the machine was connected to, in order.
     pub(super) connected: Vec<Network>,
     /// Neutron is unreachable until this time.
-    pub(super) away_until: Mono,
+    pub(super) neutron_down_until: Mono,
 }
 
 impl Agent {
@@ -62,41 +62,47 @@ impl Agent {
         }
     }
 
-    pub(super) fn answer(&mut self, now: Mono, call: &AgentCall) -> Result<Answer, ReadError> {
+    pub(super) fn respond(
+        &mut self,
+        now: Mono,
+        call: &AgentCall,
+    ) -> Result<CallResponse, CallError> {
         match call {
             AgentCall::PrepareImage if self.fails == Some("prepare") => {
-                return Err(AgentFailure::never("no such image").into());
+                return Err(AgentFailure::permanent("no such image").into());
             }
             AgentCall::PrepareImage => self.prepared += 1,
             AgentCall::FinishDisk => self.finished += 1,
             AgentCall::Rescue => self.rescued += 1,
-            AgentCall::Connect(_) if now < self.away_until => {
+            AgentCall::Connect(_) if now < self.neutron_down_until => {
                 let text = "Neutron: connection refused".into();
                 let is_final = false;
-                return Err(ReadError::Agent(AgentFailure { text, is_final }));
+                return Err(CallError::Agent(AgentFailure { text, is_final }));
             }
             AgentCall::Connect(network) => self.connected.push(*network),
             AgentCall::FindVif(_) | AgentCall::LockDown => {}
             AgentCall::CallWeb(_) => {
                 self.web_calls += 1;
                 match self.fails {
-                    Some("web") => return Err(AgentFailure::never("HTTP 500").into()),
-                    Some("slow web") => return Ok(Answer::Running("no answer yet".into())),
+                    Some("web") => return Err(AgentFailure::permanent("HTTP 500").into()),
+                    Some("slow web") => return Ok(CallResponse::Running("no answer yet".into())),
                     _ => {}
                 }
             }
-            AgentCall::PrepareFirmware(_) => return Ok(Answer::FirmwareFile(Default::default())),
+            AgentCall::PrepareFirmware(_) => {
+                return Ok(CallResponse::FirmwareFile(Default::default()));
+            }
             AgentCall::ReadInventory => {
-                return Ok(Answer::Inventory(Box::new(Inventory {
+                return Ok(CallResponse::Inventory(Box::new(Inventory {
                     memory_mb: Some(4096),
                     cpu_arch: Some("x86_64".into()),
                     ports: vec!["52:54:00:00:00:01".into()],
                     ..Inventory::default()
                 })));
             }
-            AgentCall::ListSteps(flow) => return Ok(Answer::Steps(self.list(*flow))),
+            AgentCall::ListSteps(flow) => return Ok(CallResponse::Steps(self.list(*flow))),
             AgentCall::RunStep { flow, version, .. } if *version != self.list(*flow).version => {
-                return Ok(Answer::Steps(self.list(*flow)));
+                return Ok(CallResponse::Steps(self.list(*flow)));
             }
             AgentCall::RunStep { number, step, .. } => {
                 let name = crate::node::steps::name_of(step);
@@ -111,20 +117,22 @@ impl Agent {
                     "it asks for another step"
                 );
                 if now < self.ends {
-                    return Ok(Answer::Running("writing".into()));
+                    return Ok(CallResponse::Running("writing".into()));
                 }
                 if self.fails.is_some_and(|fails| name.contains(fails)) {
                     let text = "the disk is broken".into();
                     let is_final = true;
-                    return Err(ReadError::Agent(AgentFailure { text, is_final }));
+                    return Err(CallError::Agent(AgentFailure { text, is_final }));
                 }
                 if name.starts_with("raid.") {
                     let volume = json!({"size_gb": 99, "raid_level": "1", "is_root_volume": true});
-                    return Ok(Answer::Raid(object(json!({"logical_disks": [volume]}))));
+                    return Ok(CallResponse::Raid(object(
+                        json!({"logical_disks": [volume]}),
+                    )));
                 }
             }
         }
-        Ok(Answer::Done)
+        Ok(CallResponse::Done)
     }
 }
 
@@ -154,13 +162,13 @@ impl World {
             edit(node);
         });
         world.bmc = Ok(PowerReading::Off);
-        world.knobs.files_url = Some("http://192.0.2.9:8089".into());
+        world.settings.files_url = Some("http://192.0.2.9:8089".into());
         world
     }
 
-    fn heartbeat(&mut self, asker: Asker, token: &str) -> Result<NodeAnswer, NodeError> {
+    fn heartbeat(&mut self, caller: CallerId, token: &str) -> Result<NodeResponse, NodeError> {
         self.request(
-            asker,
+            caller,
             NodeRequest::Heartbeat(Heartbeat {
                 token: token.into(),
                 url: "https://192.0.2.1:9999".into(),
@@ -168,19 +176,19 @@ impl World {
                 certificate: Some("pem".into()),
             }),
         );
-        let found = self.answers.iter().rfind(|(who, _)| *who == asker);
+        let found = self.responses.iter().rfind(|(who, _)| *who == caller);
         found.map(|(_, answer)| answer.clone()).expect("an answer")
     }
 
     /// Sends the heartbeat of the agent, as after a boot of the ramdisk.
-    pub(super) fn agent_calls(&mut self) {
+    pub(super) fn send_heartbeat(&mut self) {
         let ramdisk = Ramdisk::of(self.record()).expect("it boots a ramdisk");
         let token = ramdisk.token().to_owned();
-        assert_eq!(self.heartbeat(500, &token), Ok(NodeAnswer::Accepted));
+        assert_eq!(self.heartbeat(500, &token), Ok(NodeResponse::Accepted));
     }
 
     pub(super) fn operations(&self) -> Vec<&'static str> {
-        self.acted.iter().map(BmcCommand::operation).collect()
+        self.commands.iter().map(BmcCommand::operation).collect()
     }
 }
 
@@ -189,7 +197,7 @@ fn a_deployment_writes_its_image_once_and_boots_the_disk() {
     let mut world = World::deployable(|_| {});
     assert_eq!(
         world.verb(Verb::Deploy, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
     assert_eq!(world.state(), ProvisionState::WaitCallBack);
@@ -201,17 +209,17 @@ fn a_deployment_writes_its_image_once_and_boots_the_disk() {
     let medium = format!("http://192.0.2.9:8089/{NODE}/{token}/boot.iso");
     assert!(
         world
-            .acted
+            .commands
             .contains(&BmcCommand::InsertMedia(medium.into()))
     );
     // A wrong token is refused, and a repeated heartbeat writes nothing.
     assert!(
         matches!(world.heartbeat(7, "wrong"), Err(NodeError::Refused(refused)) if refused.status == 400)
     );
-    world.agent_calls();
+    world.send_heartbeat();
     assert_eq!(world.state(), ProvisionState::WaitCallBack);
     let index = world.index;
-    world.agent_calls();
+    world.send_heartbeat();
     assert_eq!(world.index, index);
     world.advance(STEP + Duration::from_secs(15));
     assert_eq!(
@@ -236,7 +244,7 @@ fn a_deployment_writes_its_image_once_and_boots_the_disk() {
         ]
     );
     assert!(matches!(
-        world.acted.get(6),
+        world.commands.get(6),
         Some(BmcCommand::SetBootDevice(order)) if order.device == BootDevice::Disk
     ));
     assert_eq!(world.record().power_state, Some(PowerState::On));
@@ -250,14 +258,14 @@ fn a_new_owner_goes_on_wherever_the_former_one_was() {
         let mut world = World::deployable(|_| {});
         assert_eq!(
             world.verb(Verb::Deploy, json!({})),
-            Ok(NodeAnswer::Accepted)
+            Ok(NodeResponse::Accepted)
         );
         world.advance(Duration::from_millis(100 * after));
         if after < 4 {
             world.rebuild();
         }
         world.advance(Duration::from_secs(30));
-        world.agent_calls();
+        world.send_heartbeat();
         world.advance(Duration::from_secs(after));
         world.rebuild();
         world.advance(Duration::from_secs(120));
@@ -277,11 +285,14 @@ fn a_boot_that_takes_longer_than_usual_is_tried_again_soon() {
     world.usual_boot = Some(Duration::from_secs(100));
     assert_eq!(
         world.verb(Verb::Deploy, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     let boots = |world: &World| {
-        let told = world.operations();
-        told.iter().filter(|told| **told == "power on").count()
+        let operations = world.operations();
+        operations
+            .iter()
+            .filter(|told| **told == "power on")
+            .count()
     };
     world.advance(Duration::from_secs(150));
     assert_eq!(boots(&world), 1);
@@ -302,7 +313,7 @@ fn a_machine_whose_agent_never_calls_is_booted_once_more_and_then_given_up_with_
     let mut world = World::deployable(|_| {});
     assert_eq!(
         world.verb(Verb::Deploy, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(60));
     world.request(8, NodeRequest::Seen("fetched boot.iso".into()));
@@ -312,7 +323,7 @@ fn a_machine_whose_agent_never_calls_is_booted_once_more_and_then_given_up_with_
         world
             .operations()
             .iter()
-            .filter(|told| **told == "power on")
+            .filter(|operation| **operation == "power on")
             .count(),
         2
     );
@@ -334,14 +345,14 @@ fn a_machine_whose_agent_never_calls_is_booted_once_more_and_then_given_up_with_
 #[test]
 fn automated_cleaning_runs_what_the_agent_offers_and_switches_the_machine_off() {
     let mut world = World::deployable(|node| node.provision_state = ProvisionState::Manageable);
-    world.knobs.clean_priorities = [("deploy.erase_devices".into(), 0)].into();
+    world.settings.clean_priorities = [("deploy.erase_devices".into(), 0)].into();
     assert_eq!(
         world.verb(Verb::Provide, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
     assert_eq!(world.state(), ProvisionState::CleanWait);
-    world.agent_calls();
+    world.send_heartbeat();
     assert_eq!(
         world.record().clean_step.to_map()["step"],
         "erase_devices_metadata"
@@ -384,10 +395,10 @@ fn a_runbook_cleans_instead_of_what_the_agent_would_do() {
         let steps = json!([{"interface": "deploy", "step": "erase_devices_metadata", "args": {}, "order": 1}]);
         runbook.body = object(json!({ "steps": steps }));
         world.commit(Command::Object(ObjectCommand::Create(Box::new(runbook))));
-        world.knobs.cleaning_runbooks = Some(runbooks.clone());
+        world.settings.cleaning_runbooks = Some(runbooks.clone());
         assert_eq!(
             world.verb(Verb::Provide, json!({})),
-            Ok(NodeAnswer::Accepted)
+            Ok(NodeResponse::Accepted)
         );
         world.advance(Duration::from_secs(5));
         world
@@ -396,7 +407,7 @@ fn a_runbook_cleans_instead_of_what_the_agent_would_do() {
         node.resource_class = Some("gold".into());
         node.traits = vec!["CUSTOM_GENTLE".into()];
     });
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(STEP + Duration::from_secs(15));
     assert_eq!(
         world.state(),
@@ -406,14 +417,18 @@ fn a_runbook_cleans_instead_of_what_the_agent_would_do() {
     );
     assert_eq!(world.agent.done, ["deploy.erase_devices_metadata"]);
 
-    for (class, why) in [
+    for (class, reason) in [
         ("gold", "is not approved"),
         ("iron", "none is set for this node"),
     ] {
         let world = cleaned(&|node| node.resource_class = Some(class.into()));
         assert_eq!(world.state(), ProvisionState::CleanFailed);
-        assert!(world.last_error().contains(why), "{}", world.last_error());
-        assert!(world.acted.is_empty(), "the machine is left alone");
+        assert!(
+            world.last_error().contains(reason),
+            "{}",
+            world.last_error()
+        );
+        assert!(world.commands.is_empty(), "the machine is left alone");
     }
 }
 
@@ -422,11 +437,11 @@ fn a_runbook_cleans_instead_of_what_the_agent_would_do() {
 fn the_agent_that_cleaned_a_machine_deploys_it_too_while_it_calls() {
     for silence in [60, 400] {
         let mut world = World::deployable(|node| node.provision_state = ProvisionState::Manageable);
-        world.knobs.fast_track = Some(Duration::from_secs(300));
+        world.settings.fast_track = Some(Duration::from_secs(300));
         let began = world.verb(Verb::Provide, json!({}));
-        assert_eq!(began, Ok(NodeAnswer::Accepted));
+        assert_eq!(began, Ok(NodeResponse::Accepted));
         world.advance(Duration::from_secs(5));
-        world.agent_calls();
+        world.send_heartbeat();
         world.advance(STEP * 2 + Duration::from_secs(30));
         assert_eq!(
             world.state(),
@@ -435,18 +450,18 @@ fn the_agent_that_cleaned_a_machine_deploys_it_too_while_it_calls() {
             world.last_error()
         );
         assert_eq!(world.record().power_state, Some(PowerState::On));
-        world.agent_calls();
+        world.send_heartbeat();
         assert_eq!(world.state(), ProvisionState::Available);
         world.advance(Duration::from_secs(silence));
-        world.acted.clear();
+        world.commands.clear();
         let began = world.verb(Verb::Deploy, json!({}));
-        assert_eq!(began, Ok(NodeAnswer::Accepted));
+        assert_eq!(began, Ok(NodeResponse::Accepted));
         world.advance(Duration::from_secs(5));
         let boots = world.operations().contains(&"insert virtual media");
         assert_eq!(boots, silence > 300);
         if boots {
             world.agent = Agent::default();
-            world.agent_calls();
+            world.send_heartbeat();
         }
         world.advance(STEP + Duration::from_secs(15));
         assert_eq!(
@@ -465,13 +480,13 @@ fn work_that_was_held_goes_on_with_the_same_agent() {
     let steps = json!({"clean_steps": [
         {"interface": "deploy", "step": "erase_devices"}, {"step": "hold"},
     ]});
-    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeResponse::Accepted));
     world.advance(Duration::from_secs(5));
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(STEP + Duration::from_secs(15));
     assert_eq!(world.state(), ProvisionState::CleanHold);
     let went_on = world.verb(Verb::Unhold, json!({}));
-    assert_eq!(went_on, Ok(NodeAnswer::Accepted));
+    assert_eq!(went_on, Ok(NodeResponse::Accepted));
     world.advance(Duration::from_secs(15));
     assert_eq!(world.state(), ProvisionState::Manageable);
     assert_eq!(world.record().power_state, Some(PowerState::Off));
@@ -485,9 +500,9 @@ fn raid_volumes_that_the_agent_has_made_are_recorded_and_images_go_there() {
         node.interfaces.raid = "agent".into();
     });
     let steps = json!({"clean_steps": [{"interface": "raid", "step": "create_configuration"}]});
-    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeResponse::Accepted));
     world.advance(Duration::from_secs(5));
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(STEP + Duration::from_secs(15));
     assert_eq!(
         world.state(),
@@ -510,10 +525,10 @@ fn a_step_that_fails_in_the_machine_says_why() {
     world.agent.fails = Some("write_image");
     assert_eq!(
         world.verb(Verb::Deploy, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(STEP + Duration::from_secs(15));
     assert_eq!(world.state(), ProvisionState::DeployFailed);
     assert!(
@@ -524,7 +539,7 @@ fn a_step_that_fails_in_the_machine_says_why() {
 }
 
 #[test]
-fn an_agent_tells_what_the_machine_is_made_of_and_the_machine_is_off_afterwards() {
+fn inspection_by_the_agent_stores_the_inventory_and_powers_off() {
     for is_taken_over in [false, true] {
         let mut world = World::deployable(|node| {
             node.provision_state = ProvisionState::Manageable;
@@ -532,7 +547,7 @@ fn an_agent_tells_what_the_machine_is_made_of_and_the_machine_is_off_afterwards(
         });
         assert_eq!(
             world.verb(Verb::Inspect, json!({})),
-            Ok(NodeAnswer::Accepted)
+            Ok(NodeResponse::Accepted)
         );
         world.advance(Duration::from_secs(5));
         assert_eq!(world.state(), ProvisionState::InspectWait);
@@ -540,7 +555,7 @@ fn an_agent_tells_what_the_machine_is_made_of_and_the_machine_is_off_afterwards(
             world.rebuild();
             world.advance(Duration::from_secs(60));
         }
-        world.agent_calls();
+        world.send_heartbeat();
         world.advance(Duration::from_secs(5));
         assert_eq!(
             world.state(),
@@ -561,12 +576,12 @@ fn a_rescued_machine_runs_the_ramdisk_until_it_boots_its_disk_again() {
         node.interfaces.rescue = "agent".into();
     });
     let hash = json!({"hashed_rescue_password": "$6$x"});
-    assert_eq!(world.verb(Verb::Rescue, hash), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(Verb::Rescue, hash), Ok(NodeResponse::Accepted));
     world.advance(Duration::from_secs(5));
     assert_eq!(world.state(), ProvisionState::RescueWait);
     let info = &world.record().instance_info;
     assert!(info.as_str().contains("$6$x"), "the agent is to be told");
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(Duration::from_secs(5));
     assert_eq!(
         world.state(),
@@ -579,10 +594,10 @@ fn a_rescued_machine_runs_the_ramdisk_until_it_boots_its_disk_again() {
     assert!(!info.as_str().contains("rescue"), "nobody needs it now");
     assert_eq!(world.record().power_state, Some(PowerState::On));
 
-    world.acted.clear();
+    world.commands.clear();
     assert_eq!(
         world.verb(Verb::Unrescue, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
     assert_eq!(
@@ -611,15 +626,15 @@ fn an_inspection_survives_a_takeover_at_any_time() {
         });
         assert_eq!(
             world.verb(Verb::Inspect, json!({})),
-            Ok(NodeAnswer::Accepted)
+            Ok(NodeResponse::Accepted)
         );
         world.advance(Duration::from_secs(5));
-        world.agent_calls();
+        world.send_heartbeat();
         world.advance(Duration::from_millis(after));
         world.rebuild();
         world.advance(Duration::from_secs(60));
         if world.state() == ProvisionState::InspectWait {
-            world.agent_calls();
+            world.send_heartbeat();
             world.advance(Duration::from_secs(5));
         }
         assert_eq!(
@@ -640,10 +655,10 @@ fn a_machine_that_a_failure_has_left_off_is_not_switched_on() {
     });
     world.bmc = Ok(PowerReading::On);
     // The BMC accepts the power-off, and declines the medium.
-    world.takes = [Ok(()), Err(declined())].into();
+    world.command_results = [Ok(()), Err(declined())].into();
     assert_eq!(
         world.verb(Verb::Rescue, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(600));
     assert_eq!(world.state(), ProvisionState::RescueFailed);
@@ -665,7 +680,7 @@ fn a_live_medium_is_booted_from_until_the_instance_is_gone() {
     });
     assert_eq!(
         world.verb(Verb::Deploy, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
     assert_eq!(
@@ -675,24 +690,24 @@ fn a_live_medium_is_booted_from_until_the_instance_is_gone() {
         world.last_error()
     );
     let medium = BmcCommand::InsertMedia("http://h/live.iso".into());
-    assert!(world.acted.contains(&medium));
+    assert!(world.commands.contains(&medium));
     assert!(matches!(
-        world.acted.get(2),
+        world.commands.get(2),
         Some(BmcCommand::SetBootDevice(order)) if order.device == BootDevice::Cdrom && order.persistent
     ));
     assert_eq!(world.record().power_state, Some(PowerState::On));
-    world.acted.clear();
+    world.commands.clear();
     assert_eq!(
         world.verb(Verb::Rescue, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(Duration::from_secs(5));
     assert_eq!(world.state(), ProvisionState::Rescue);
     assert_eq!(
         world.verb(Verb::Unrescue, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
     assert_eq!(
@@ -701,11 +716,11 @@ fn a_live_medium_is_booted_from_until_the_instance_is_gone() {
         "{}",
         world.last_error()
     );
-    assert!(world.acted.contains(&medium), "it runs from there again");
-    world.acted.clear();
+    assert!(world.commands.contains(&medium), "it runs from there again");
+    world.commands.clear();
     assert_eq!(
         world.verb(Verb::Delete, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(5));
     assert_eq!(world.state(), ProvisionState::Available);
@@ -726,14 +741,14 @@ fn a_user_can_end_the_wait_at_any_time() {
             let mut world = World::deployable(|_| {});
             assert_eq!(
                 world.verb(Verb::Deploy, json!({})),
-                Ok(NodeAnswer::Accepted)
+                Ok(NodeResponse::Accepted)
             );
             world.advance(Duration::from_secs(5));
             if is_writing {
-                world.agent_calls();
+                world.send_heartbeat();
                 world.advance(Duration::from_secs(5));
             }
-            assert_eq!(world.verb(verb, json!({})), Ok(NodeAnswer::Accepted));
+            assert_eq!(world.verb(verb, json!({})), Ok(NodeResponse::Accepted));
             world.advance(Duration::from_secs(5));
             assert_eq!(world.state(), end, "{}", world.last_error());
         }

@@ -19,34 +19,36 @@ fn with_info(more: Value) -> World {
 
 #[test]
 fn the_operator_decides_which_boot_devices_last() {
-    for (word, expected) in [
+    for (value, expected) in [
         ("Always", [true, true]),
         ("True", [true, true]),
         ("Never", [false, false]),
         ("Default", [false, true]),
         ("False", [false, true]),
     ] {
-        let mut world = with_info(json!({"force_persistent_boot_device": word}));
+        let mut world = with_info(json!({"force_persistent_boot_device": value}));
         deploy(&mut world);
-        let lasts = world.acted.iter().filter_map(|command| match command {
+        let lasts = world.commands.iter().filter_map(|command| match command {
             BmcCommand::SetBootDevice(order) => Some(order.persistent),
             _ => None,
         });
-        assert_eq!(lasts.collect::<Vec<_>>(), expected, "{word}");
+        assert_eq!(lasts.collect::<Vec<_>>(), expected, "{value}");
     }
 }
 
 #[test]
 fn the_disk_must_replace_a_lasting_device_of_the_ramdisk() {
-    for (word, is_active) in [("Always", false), ("Default", true)] {
-        let mut world = with_info(json!({"force_persistent_boot_device": word}));
+    for (value, is_active) in [("Always", false), ("Default", true)] {
+        let mut world = with_info(json!({"force_persistent_boot_device": value}));
         // The seventh command sets the disk as boot device, and the eighth retries that for one
         // boot only.
-        world.takes.extend(vec![Ok(()); 6]);
-        world.takes.extend([Err(declined()), Err(declined())]);
+        world.command_results.extend(vec![Ok(()); 6]);
+        world
+            .command_results
+            .extend([Err(declined()), Err(declined())]);
         world.verb(Verb::Deploy, json!({})).unwrap();
         world.advance(Duration::from_secs(5));
-        world.agent_calls();
+        world.send_heartbeat();
         world.advance(deployment::STEP + Duration::from_secs(15));
         assert_eq!(world.state() == ProvisionState::Active, is_active);
         assert_eq!(world.record().last_error.is_none(), is_active);
@@ -54,26 +56,30 @@ fn the_disk_must_replace_a_lasting_device_of_the_ramdisk() {
 }
 
 #[test]
-fn the_device_of_the_ramdisk_is_not_told_again_for_the_instance() {
+fn the_boot_device_of_the_ramdisk_is_not_set_again_for_the_instance() {
     let mut world = with_info(json!({"force_persistent_boot_device": "Always"}));
-    world.takes.extend([Ok(()), Ok(()), Err(declined())]);
+    world
+        .command_results
+        .extend([Ok(()), Ok(()), Err(declined())]);
     deploy(&mut world);
     assert_eq!(remembered(world.record()), None);
 }
 
 #[test]
-fn http_boot_that_cannot_last_is_told_for_each_boot() {
+fn http_boot_that_cannot_persist_is_set_for_each_boot() {
     let mut world = World::deployable(|node| {
         node.interfaces.boot = "redfish-https".into();
         node.interfaces.deploy = "ramdisk".into();
         node.instance_info = object(json!({"boot_iso": "http://h/live.iso"}));
     });
     world.state.raise_level(2);
-    world.takes.extend([Ok(()), Err(declined())]);
+    world.command_results.extend([Ok(()), Err(declined())]);
     world.verb(Verb::Deploy, json!({})).unwrap();
     world.advance(Duration::from_secs(15));
     assert_eq!(world.state(), ProvisionState::Active);
-    assert!(matches!(&world.acted[2], BmcCommand::SetHttpBoot(wish) if !wish.0.persistent));
+    assert!(
+        matches!(&world.commands[2], BmcCommand::SetHttpBoot(http_boot) if !http_boot.0.persistent)
+    );
     assert_eq!(remembered(world.record()), Some(BootDevice::UefiHttp));
 }
 
@@ -93,14 +99,14 @@ fn a_rescue_prefers_its_own_files() {
         deploy(&mut world);
         assert!(
             world
-                .acted
+                .commands
                 .contains(&BmcCommand::InsertMedia("http://h/deploy".into()))
         );
-        world.acted.clear();
+        world.commands.clear();
         world.verb(Verb::Rescue, json!({})).unwrap();
         world.advance(Duration::from_secs(5));
         let is_it = |command: &BmcCommand| matches!(command, BmcCommand::InsertMedia(url) if url.ends_with(expected));
-        assert!(world.acted.iter().any(is_it), "{:?}", world.acted);
+        assert!(world.commands.iter().any(is_it), "{:?}", world.commands);
     }
     let mut world = with_info(json!({"rescue_iso": "rescue.iso"}));
     deploy(&mut world);
@@ -133,24 +139,26 @@ fn http_boot_needs_uefi_and_upgraded_conductors() {
     let mut world = machine("uefi");
     world.state.raise_level(2);
     deploy(&mut world);
-    assert!(matches!(&world.acted[1], BmcCommand::SetHttpBoot(wish) if is_medium_url(&wish.1)));
+    assert!(
+        matches!(&world.commands[1], BmcCommand::SetHttpBoot(http_boot) if is_medium_url(&http_boot.1))
+    );
     assert!(!world.operations().concat().contains("media"));
 }
 
 #[test]
-fn the_registry_waits_for_upgraded_conductors_and_for_room() {
+fn the_registry_waits_for_upgraded_conductors_and_for_capacity() {
     let mut world = World::deployable(|node| node.interfaces.bios = "redfish".into());
     let (id, body) = (NODE.0, object(json!({"A": ["String"]})));
-    let found = Answer::BiosRegistry(Some(BiosRegistry { id, body }));
+    let found = CallResponse::BiosRegistry(Some(BiosRegistry { id, body }));
     world.findings.bios = Some(object(json!({"A": {"value": "a"}})));
     world.request(1, NodeRequest::Ask(Call::ReadFirmware));
-    for (level, answer, expected) in [
+    for (level, response, expected) in [
         (1, found.clone(), None),
-        (2, Answer::Running("".into()), None),
+        (2, CallResponse::Running("".into()), None),
         (2, found, Some(id)),
     ] {
         world.state.raise_level(level);
-        world.registry = answer;
+        world.registry = response;
         world.advance(Duration::from_secs(200));
         assert_eq!(world.record().bios_registry, expected);
     }
@@ -182,7 +190,7 @@ fn speed_select_is_set_for_each_socket() {
     );
     let sent = ["0x2c 0x41 0x04 0x00 0 0x02", "0x2c 0x41 0x04 0x00 1 0x02"];
     assert_eq!(
-        world.acted,
+        world.commands,
         sent.map(|bytes| BmcCommand::SendRaw(bytes.into()))
     );
 }

@@ -11,8 +11,8 @@ fn orphaned(request: PowerRequest) -> World {
     let mut world = World::new(|_| {});
     world.obeys = false;
     world.power(1, request);
-    assert_eq!(world.acted.len(), 1);
-    world.acted.clear();
+    assert_eq!(world.commands.len(), 1);
+    world.commands.clear();
     world.session = BmcSession::Ipmi(2);
     world.rebuild();
     world
@@ -42,7 +42,7 @@ fn the_session_of_a_former_holder_is_ended_before_its_work_is_resumed() {
     world.obeys = true;
     world.advance(Duration::from_secs(2));
     assert_eq!(world.ended, vec![BmcSession::Ipmi(1)]);
-    assert_eq!(world.acted, vec![OFF]);
+    assert_eq!(world.commands, vec![OFF]);
     assert_eq!(world.record().unfenced, None);
     assert_eq!(world.record().power_state, Some(PowerState::Off));
     assert_eq!(world.record().last_error, None);
@@ -50,21 +50,21 @@ fn the_session_of_a_former_holder_is_ended_before_its_work_is_resumed() {
 
 #[test]
 fn where_the_bmc_refuses_or_is_silent_the_limit_of_the_command_is_waited_out() {
-    for (answer, tries) in [(Err(declined()), 1), (dead().map(drop), 5)] {
+    for (result, tries) in [(Err(declined()), 1), (dead().map(drop), 5)] {
         let mut world = orphaned(PowerRequest::Off);
         world.obeys = true;
-        world.ends = answer;
+        world.end_session_result = result;
         world.advance(OFF.limit());
-        assert_eq!(world.acted, Vec::new());
+        assert_eq!(world.commands, Vec::new());
         assert!(world.record().unfenced.is_some());
         let refused = world
-            .notes
+            .log_events
             .iter()
-            .filter(|note| matches!(note, Note::NotFenced { .. }))
+            .filter(|note| matches!(note, LogEvent::NotFenced { .. }))
             .count();
         assert!(refused >= tries, "{refused} tries");
         world.advance(Duration::from_secs(10));
-        assert_eq!(world.acted, vec![OFF]);
+        assert_eq!(world.commands, vec![OFF]);
         assert_eq!(world.record().power_state, Some(PowerState::Off));
         assert_eq!(world.record().unfenced, None);
     }
@@ -76,16 +76,16 @@ fn without_sessions_a_successor_waits_and_without_an_announcement_it_does_not() 
     world.session = BmcSession::Unbound;
     world.obeys = false;
     world.power(1, PowerRequest::Off);
-    world.acted.clear();
+    world.commands.clear();
     world.rebuild();
     world.advance(OFF.limit());
-    assert_eq!((world.acted.len(), world.ended.len()), (0, 0));
+    assert_eq!((world.commands.len(), world.ended.len()), (0, 0));
     world.advance(Duration::from_secs(10));
-    assert_eq!(world.acted, vec![OFF]);
+    assert_eq!(world.commands, vec![OFF]);
 
     let mut world = World::new(|_| {});
     world.lease_until = Mono(0);
-    world.bmc = Err(ReadError::NoRoom("full".into()));
+    world.bmc = Err(CallError::QueueFull("full".into()));
     world.power(1, PowerRequest::Off);
     world.advance(Duration::from_millis(150));
     let intent = world.record().intent.as_ref().expect("open");
@@ -95,17 +95,17 @@ fn without_sessions_a_successor_waits_and_without_an_announcement_it_does_not() 
     world.rebuild();
     world.advance(Duration::from_secs(2));
     assert_eq!(world.ended, Vec::new(), "nothing had left");
-    assert_eq!(world.acted, vec![OFF]);
+    assert_eq!(world.commands, vec![OFF]);
 }
 
 #[test]
 fn a_command_whose_session_ended_is_announced_anew_and_not_failed() {
     let mut world = World::new(|_| {});
-    world.takes.push_back(Err(over()));
+    world.command_results.push_back(Err(session_over()));
     world.power(1, PowerRequest::Off);
     world.session = BmcSession::Ipmi(9);
     world.advance(Duration::from_secs(3));
-    assert_eq!(world.acted, vec![OFF, OFF]);
+    assert_eq!(world.commands, vec![OFF, OFF]);
     assert_eq!(world.record().power_state, Some(PowerState::Off));
     assert_eq!(world.record().last_error, None);
 }
@@ -115,26 +115,26 @@ fn a_broken_lock_is_free_at_once_and_its_session_ended_before_the_next_write() {
     let mut world = World::new(|_| {});
     world.obeys = false;
     world.power(1, PowerRequest::Off);
-    world.acted.clear();
+    world.commands.clear();
     world.break_lock();
     let record = world.record();
     assert_eq!(record.intent, None);
-    let told = "An administrator broke the lock of one (changing node power state): it hung";
-    assert_eq!(record.last_error.as_deref(), Some(told));
-    let former = record.unfenced.as_ref().map(|write| &write.session);
-    assert_eq!(former, Some(&BmcSession::Ipmi(1)));
+    let expected = "An administrator broke the lock of one (changing node power state): it hung";
+    assert_eq!(record.last_error.as_deref(), Some(expected));
+    let previous = record.unfenced.as_ref().map(|write| &write.session);
+    assert_eq!(previous, Some(&BmcSession::Ipmi(1)));
 
     world.obeys = true;
     world.session = BmcSession::Ipmi(2);
     world.power(2, PowerRequest::Off);
     assert_eq!(
-        world.answers.last(),
-        Some(&(2, Ok(NodeAnswer::Accepted))),
+        world.responses.last(),
+        Some(&(2, Ok(NodeResponse::Accepted))),
         "nobody waits for the holder of a broken lock"
     );
     world.advance(Duration::from_secs(2));
     assert_eq!(world.ended, vec![BmcSession::Ipmi(1)]);
-    assert_eq!(world.acted, vec![OFF]);
+    assert_eq!(world.commands, vec![OFF]);
     assert_eq!(world.record().unfenced, None);
 }
 
@@ -193,7 +193,7 @@ fn an_interrupted_reboot_goes_on_where_the_last_announcement_left_it() {
         (RESET, false, PowerReading::Off, &[ON], false),
         (RESET, false, PowerReading::On, &[], true),
     ];
-    for (action, accepted, found, sent, parked) in ROWS {
+    for (action, accepted, found, sent, fails) in ROWS {
         let mut world = World::new(|node| node.disable_power_off = action == RESET);
         world.obeys = false;
         world.lease_until = Mono(0);
@@ -211,19 +211,19 @@ fn an_interrupted_reboot_goes_on_where_the_last_announcement_left_it() {
         world.bmc = Ok(found);
         world.rebuild();
         world.advance(Duration::from_secs(60));
-        assert_eq!(world.acted, sent, "{action} {accepted} {found:?}");
+        assert_eq!(world.commands, sent, "{action} {accepted} {found:?}");
         assert_eq!(world.record().intent, None);
         assert_eq!(world.record().power_state, Some(PowerState::On));
         let error = world.record().last_error.as_deref().unwrap_or_default();
-        assert_eq!(error.contains("not known"), parked, "{action}: {error}");
-        assert_eq!(error.contains("IPMI session 0x00000001"), parked);
+        assert_eq!(error.contains("not known"), fails, "{action}: {error}");
+        assert_eq!(error.contains("IPMI session 0x00000001"), fails);
     }
 }
 
 /// A machine that reads as off may be in the middle of a restart that the previous holder has
 /// begun.
 #[test]
-fn a_restart_that_was_under_way_does_not_pass_for_off() {
+fn a_machine_in_the_middle_of_a_restart_is_not_taken_as_off() {
     for comes_back in [true, false] {
         let mut world = World::new(|node| {
             node.driver = "redfish".into();
@@ -231,7 +231,7 @@ fn a_restart_that_was_under_way_does_not_pass_for_off() {
             node.disable_power_off = true;
         });
         world.power(1, PowerRequest::SoftReboot);
-        assert_eq!(world.acted, vec![SOFT_RESET]);
+        assert_eq!(world.commands, vec![SOFT_RESET]);
         world.bmc = Ok(PowerReading::Off);
         world.pending = comes_back.then(|| (world.now + Duration::from_secs(6), PowerReading::On));
         world.break_lock();
@@ -240,8 +240,8 @@ fn a_restart_that_was_under_way_does_not_pass_for_off() {
         world.advance(Duration::from_secs(5));
         assert!(world.record().is_locked(), "it may come back");
         world.advance(Duration::from_secs(15));
-        let told: &[BmcCommand] = if comes_back { &[OFF] } else { &[] };
-        assert_eq!(&world.acted[1..], told);
+        let expected: &[BmcCommand] = if comes_back { &[OFF] } else { &[] };
+        assert_eq!(&world.commands[1..], expected);
         assert_eq!(world.machine(), Ok(PowerReading::Off));
         let record = world.record();
         assert_eq!(

@@ -91,7 +91,7 @@ fn power_sync_and_users_leave_the_relative_of_an_update_alone() {
             refused.text.contains("has a firmware update"),
             "{refused:?}"
         );
-        assert_eq!((world.record(), world.acted.len()), (&before, 0));
+        assert_eq!((world.record(), world.commands.len()), (&before, 0));
     }
 }
 
@@ -102,7 +102,10 @@ fn a_queued_start_that_an_update_forbids_leaves_the_queue() {
         cleans_other(&mut world, vec![update()]);
         world.request(1, NodeRequest::PacedPower((PowerRequest::Reboot, None)));
         world.advance(Duration::from_secs(2));
-        assert_eq!((&world.record().queued, &world.acted), (&None, &Vec::new()));
+        assert_eq!(
+            (&world.record().queued, &world.commands),
+            (&None, &Vec::new())
+        );
         let error = world.error().unwrap();
         assert!(error.starts_with(crate::node::power::FAILED) && error.contains("has a firmware"));
     }
@@ -113,9 +116,9 @@ fn a_step_before_the_update_switches_the_children() {
     let [mut world, _] = families();
     let step = json!({"step": "reboot", "execute_on_child_nodes": true});
     cleans_other(&mut world, vec![step, update()]);
-    for (asker, caller) in [(1, Caller::Operator), (2, Caller::Relative)] {
+    for (caller_id, caller) in [(1, Caller::Operator), (2, Caller::Relative)] {
         world.request(
-            asker,
+            caller_id,
             NodeRequest::Power {
                 request: PowerRequest::Reboot,
                 timeout_s: None,
@@ -123,7 +126,7 @@ fn a_step_before_the_update_switches_the_children() {
             },
         );
         world.advance(Duration::from_secs(60));
-        assert_eq!(world.acted.is_empty(), caller == Caller::Operator);
+        assert_eq!(world.commands.is_empty(), caller == Caller::Operator);
     }
 }
 

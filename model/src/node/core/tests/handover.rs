@@ -17,13 +17,13 @@ fn a_holder_that_owns_the_node_no_longer_finishes_its_work_and_begins_nothing() 
     world.is_owner = false;
     wake(&mut world);
     assert_eq!(
-        world.answers.last(),
+        world.responses.last(),
         Some(&(2, Err(NodeError::NotOwner(None)))),
         "it waits at the new owner"
     );
     world.power(3, PowerRequest::On);
     assert_eq!(
-        world.answers.last(),
+        world.responses.last(),
         Some(&(3, Err(NodeError::NotOwner(None))))
     );
     world.bmc = Ok(PowerReading::Off);
@@ -44,7 +44,7 @@ fn an_owner_that_lost_its_node_for_a_moment_goes_on_reading() {
     wake(&mut world);
     world.is_owner = true;
     let reads = world.reads;
-    let interval = world.knobs.sync_interval.expect("power sync is on");
+    let interval = world.settings.sync_interval.expect("power sync is on");
     world.advance(interval + Duration::from_secs(2));
     assert!(world.reads > reads, "the schedule goes on");
 }
@@ -54,27 +54,30 @@ fn the_new_owner_waits_for_a_holder_that_lives_and_takes_over_from_one_that_is_g
     let mut world = World::new(|_| {});
     world.obeys = false;
     world.power(1, PowerRequest::Off);
-    world.acted.clear();
-    world.other_holds = true;
+    world.commands.clear();
+    world.is_locked_by_other = true;
     world.rebuild();
     world.advance(Duration::from_secs(30));
-    assert_eq!(world.acted, Vec::new());
+    assert_eq!(world.commands, Vec::new());
     world.power(2, PowerRequest::On);
-    assert_eq!(world.answers.len(), 1, "it waits for the lock");
-    world.other_holds = false;
+    assert_eq!(world.responses.len(), 1, "it waits for the lock");
+    world.is_locked_by_other = false;
     world.obeys = true;
     wake(&mut world);
     world.advance(Duration::from_secs(3));
-    assert_eq!(world.acted, vec![OFF, ON]);
-    assert_eq!(world.answers.last(), Some(&(2, Ok(NodeAnswer::Accepted))));
+    assert_eq!(world.commands, vec![OFF, ON]);
+    assert_eq!(
+        world.responses.last(),
+        Some(&(2, Ok(NodeResponse::Accepted)))
+    );
 }
 
 #[test]
-fn a_request_that_is_asked_again_is_answered_and_not_done_again() {
+fn a_retried_request_is_acknowledged_and_not_run_again() {
     let mut world = World::new(|_| {});
-    let again = |world: &mut World, asker| {
+    let again = |world: &mut World, caller| {
         world.step(Input::Request {
-            asker,
+            caller,
             id: RequestId("req-same".into()),
             request: NodeRequest::Power {
                 request: PowerRequest::Reboot,
@@ -89,21 +92,25 @@ fn a_request_that_is_asked_again_is_answered_and_not_done_again() {
     world.rebuild();
     again(&mut world, 3);
     world.advance(Duration::from_secs(10));
-    assert_eq!(world.acted, vec![OFF, ON]);
-    let accepted = |(_, answer): &(Asker, _)| *answer == Ok(NodeAnswer::Accepted);
-    assert!(world.answers.iter().all(accepted), "{:?}", world.answers);
-    assert_eq!(world.answers.len(), 3);
+    assert_eq!(world.commands, vec![OFF, ON]);
+    let accepted = |(_, answer): &(CallerId, _)| *answer == Ok(NodeResponse::Accepted);
+    assert!(
+        world.responses.iter().all(accepted),
+        "{:?}",
+        world.responses
+    );
+    assert_eq!(world.responses.len(), 3);
 
     // The record keeps as many request ids as the queue holds requests, and drops them after an
     // idle period.
     let most = crate::node::record::REQUESTS_REMEMBERED;
-    for asker in 10..9 + most as u64 {
-        world.power(asker, PowerRequest::On);
+    for caller in 10..9 + most as u64 {
+        world.power(caller, PowerRequest::On);
     }
     assert_eq!(world.record().requests.len(), most);
     again(&mut world, 4);
     world.advance(Duration::from_secs(10));
-    assert_eq!(world.acted.len(), 2, "it was not done again");
+    assert_eq!(world.commands.len(), 2, "it was not done again");
     world.power(1000, PowerRequest::On);
     assert_eq!(world.record().requests.len(), most);
     world.advance(Duration::from_secs(60));
@@ -113,51 +120,51 @@ fn a_request_that_is_asked_again_is_answered_and_not_done_again() {
 
 /// Checks the log events with which operators trace a lock.
 #[test]
-fn the_log_tells_what_becomes_of_the_lock_and_how_the_node_moves() {
+fn lock_changes_and_state_transitions_are_logged() {
     let mut world = World::new(|node| node.provision_state = ProvisionState::Manageable);
     world.obeys = false;
     world.power(1, PowerRequest::Off);
     world.power(2, PowerRequest::On);
     world.advance(Duration::from_secs(70));
-    let told = |note: &Note| {
-        use Note::{LockRefused, LockReleased, LockTaken, LockWanted};
+    let is_lock_event = |event: &LogEvent| {
+        use LogEvent::{LockRefused, LockReleased, LockRequested, LockTaken};
         matches!(
-            note,
-            LockWanted { .. } | LockTaken { .. } | LockRefused { .. } | LockReleased { .. }
+            event,
+            LockRequested { .. } | LockTaken { .. } | LockRefused { .. } | LockReleased { .. }
         )
     };
     let purpose = "changing node power state";
-    let notes: Vec<Note> = world.notes.drain(..).filter(told).collect();
+    let events: Vec<LogEvent> = world.log_events.drain(..).filter(is_lock_event).collect();
     assert_eq!(
-        notes,
+        events,
         [
-            Note::LockWanted { purpose },
-            Note::LockTaken {
+            LogEvent::LockRequested { purpose },
+            LogEvent::LockTaken {
                 purpose,
                 waited: Duration::ZERO
             },
-            Note::LockWanted { purpose },
-            Note::LockRefused {
+            LogEvent::LockRequested { purpose },
+            LogEvent::LockRefused {
                 purpose,
                 held_for: Some(purpose)
             },
-            Note::LockReleased {
+            LogEvent::LockReleased {
                 purpose,
                 held: Duration::from_secs(60)
             },
         ]
     );
 
-    world.knobs.automated_clean = false;
+    world.settings.automated_clean = false;
     let verb = Verb::Provide;
     let arguments = Json::EMPTY;
     world.request(3, NodeRequest::Provision { verb, arguments });
     world.advance(Duration::from_secs(5));
     let moves: Vec<_> = world
-        .notes
+        .log_events
         .iter()
         .filter_map(|note| match note {
-            Note::Moved { from, event, to } => Some((*from, *event, *to)),
+            LogEvent::Moved { from, event, to } => Some((*from, *event, *to)),
             _ => None,
         })
         .collect();
@@ -228,7 +235,7 @@ fn only_what_another_can_finish_is_handed_over() {
 
 #[test]
 fn a_waiting_state_has_its_time_limit_at_whoever_owns_the_node() {
-    for (state, failed, words) in [
+    for (state, failed, message) in [
         (
             ProvisionState::WaitCallBack,
             ProvisionState::DeployFailed,
@@ -273,10 +280,10 @@ fn a_waiting_state_has_its_time_limit_at_whoever_owns_the_node() {
         world.advance(Duration::from_secs(1801));
         assert_eq!(world.record().provision_state, failed);
         let error = world.record().last_error.as_deref().unwrap_or_default();
-        assert!(error.contains(words), "{error}");
+        assert!(error.contains(message), "{error}");
     }
     let mut world = World::new(|node| node.provision_state = ProvisionState::CleanHold);
-    world.knobs.waits.clean = None;
+    world.settings.waits.clean = None;
     world.advance(Duration::from_secs(100_000));
     assert_eq!(world.record().provision_state, ProvisionState::CleanHold);
 }

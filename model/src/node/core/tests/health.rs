@@ -17,15 +17,15 @@ pub(super) struct Hardware {
     pub(super) health: Option<Health>,
     pub(super) fan: Option<Health>,
     has_no_end: bool,
-    error: Option<ReadError>,
+    error: Option<CallError>,
     calls: usize,
     entries: Vec<LogEntry>,
     pub(super) counts: SensorCounts,
 }
 
 impl Hardware {
-    pub(super) fn log(&self) -> Answer {
-        Answer::LogPart(Box::new(LogPart {
+    pub(super) fn log(&self) -> CallResponse {
+        CallResponse::LogPart(Box::new(LogPart {
             changed: Some((self.entries.len() as u64, LogSource::Summary(0))),
             entries: self.entries.clone(),
             next: None,
@@ -43,7 +43,7 @@ impl Hardware {
         });
     }
 
-    pub(super) fn answer(&mut self, source: &SensorSource) -> Result<Answer, ReadError> {
+    pub(super) fn respond(&mut self, source: &SensorSource) -> Result<CallResponse, CallError> {
         self.calls += 1;
         self.error.clone().map_or(Ok(()), Err)?;
         let mut part = SensorPart::default();
@@ -59,7 +59,7 @@ impl Hardware {
             });
         }
         part.more.push(SensorSource::Record(next));
-        Ok(Answer::SensorPart(part))
+        Ok(CallResponse::SensorPart(part))
     }
 }
 
@@ -69,19 +69,19 @@ fn world() -> World {
     world
 }
 
-fn look(world: &mut World) -> SensorReport {
+fn view_sensors(world: &mut World) -> SensorReport {
     world.request(9, NodeRequest::Ask(Call::ReadSensors(SensorSource::All)));
-    match world.answers.pop() {
-        Some((9, Ok(NodeAnswer::Machine(told)))) => match *told {
-            Answer::Sensors(report) => *report,
+    match world.responses.pop() {
+        Some((9, Ok(NodeResponse::Machine(response)))) => match *response {
+            CallResponse::Sensors(report) => *report,
             other => panic!("{other:?}"),
         },
         other => panic!("{other:?}"),
     }
 }
 
-fn wrong_password() -> ReadError {
-    ReadError::Bmc(BmcError::Refused {
+fn wrong_password() -> CallError {
+    CallError::Bmc(BmcError::Refused {
         bmc: "192.0.2.1:623".into(),
         username: "admin".into(),
         reason: "HTTP 401".into(),
@@ -89,7 +89,7 @@ fn wrong_password() -> ReadError {
 }
 
 #[test]
-fn an_attempt_that_fails_again_does_not_change_since_when_there_is_trouble() {
+fn a_repeated_failure_does_not_change_the_onset_time() {
     for (bmc, minutes) in [
         (dead(), 10),
         (Err(wrong_password()), 1),
@@ -98,11 +98,11 @@ fn an_attempt_that_fails_again_does_not_change_since_when_there_is_trouble() {
         let mut world = world();
         world.bmc = bmc;
         world.advance(MINUTE * minutes);
-        let (began, asked) = (Onsets::of(world.record()), WallMs(world.now.0));
+        let (began, requested_at) = (Onsets::of(world.record()), WallMs(world.now.0));
         assert_ne!(began, Onsets::default());
         world.power(1, PowerRequest::On);
         world.advance(MINUTE * 2);
-        assert!(world.record().updated_at >= Some(asked));
+        assert!(world.record().updated_at >= Some(requested_at));
         assert_eq!(Onsets::of(world.record()), began);
         world.bmc = Ok(PowerReading::On);
         world.advance(MINUTE * 10);
@@ -115,7 +115,7 @@ fn beside_an_older_version_only_what_it_knows_is_stored() {
     let mut world = World::new(|_| {});
     world.hardware.health = Some(Health::Critical);
     world.hardware.logs("DIMM", Some(WallMs(0)));
-    look(&mut world);
+    view_sensors(&mut world);
     world.advance(MINUTE);
     assert_eq!(world.record().log_alarm, None);
     assert_eq!(world.record().health(), Some(Health::Critical));
@@ -135,7 +135,7 @@ fn health_comes_with_power_sync_and_only_its_changes_are_written() {
         );
     }
     assert_eq!((world.history().len(), world.hardware.calls), (2, 0));
-    world.knobs.health = false;
+    world.settings.health = false;
     world.advance(MINUTE * 2);
     assert_eq!(world.record().health(), None);
 }
@@ -144,27 +144,27 @@ fn health_comes_with_power_sync_and_only_its_changes_are_written() {
 fn sensors_are_read_while_somebody_looks_and_forgotten_afterwards() {
     let mut world = world();
     let written = world.index;
-    assert!(look(&mut world).is_reading);
+    assert!(view_sensors(&mut world).is_reading);
     assert_eq!(
-        (look(&mut world).sensors.len(), world.hardware.calls),
+        (view_sensors(&mut world).sensors.len(), world.hardware.calls),
         (1, 2)
     );
     world.advance(MINUTE * 10);
-    look(&mut world);
+    view_sensors(&mut world);
     // The second round goes straight to the fan.
     assert_eq!(
-        (look(&mut world).history.len(), world.hardware.calls),
+        (view_sensors(&mut world).history.len(), world.hardware.calls),
         (2, 3)
     );
     world.advance(MINUTE * 63);
-    assert!(world.core.sensing.is_none());
+    assert!(world.core.sensor_state.is_none());
     assert_eq!(world.index, written);
 }
 
 #[test]
 fn a_bmc_that_was_never_verified_is_left_alone() {
     let mut world = World::new(|node| node.provision_state = ProvisionState::Enroll);
-    assert!(look(&mut world).problem.is_some());
+    assert!(view_sensors(&mut world).problem.is_some());
     assert_eq!(world.hardware.calls, 0);
 }
 
@@ -173,7 +173,7 @@ fn sensors_wait_for_work() {
     let mut world = world();
     world.power(1, PowerRequest::Off);
     assert!(
-        look(&mut world)
+        view_sensors(&mut world)
             .problem
             .is_some_and(|text| text.contains("work"))
     );
@@ -185,7 +185,7 @@ fn sensors_that_cannot_be_read_leave_the_node_alone() {
     // A refused login is retried only after a successful power state read.
     for (error, calls_max) in [(dead().unwrap_err(), 121), (wrong_password(), 11)] {
         let mut world = world();
-        world.knobs.sensor_interval = Some(MINUTE / 6);
+        world.settings.sensor_interval = Some(MINUTE / 6);
         world.hardware.error = Some(error);
         let written = world.index;
         world.advance(MINUTE * 20);
@@ -194,17 +194,17 @@ fn sensors_that_cannot_be_read_leave_the_node_alone() {
             (world.index, world.failures(), world.reads),
             (written, 0, 10)
         );
-        assert!(look(&mut world).problem.is_some());
+        assert!(view_sensors(&mut world).problem.is_some());
     }
 }
 
 #[test]
 fn periodic_reads_give_an_ipmi_node_a_health_that_survives_a_takeover() {
     let mut world = world();
-    world.knobs.sensor_interval = Some(MINUTE);
+    world.settings.sensor_interval = Some(MINUTE);
     world.hardware.fan = Some(Health::Critical);
     world.advance(MINUTE * 200);
-    assert_eq!(look(&mut world).history.len(), HISTORY_MAX);
+    assert_eq!(view_sensors(&mut world).history.len(), HISTORY_MAX);
     world.hardware.error = dead().err();
     world.rebuild();
     world.advance(MINUTE);
@@ -224,8 +224,8 @@ fn periodic_reads_give_an_ipmi_node_a_health_that_survives_a_takeover() {
 fn a_bmc_with_endless_sensors_is_read_up_to_the_limit() {
     let mut world = world();
     world.hardware.has_no_end = true;
-    look(&mut world);
-    let report = look(&mut world);
+    view_sensors(&mut world);
+    let report = view_sensors(&mut world);
     assert_eq!(
         (report.sensors.len(), world.hardware.calls),
         (SENSORS_MAX, SOURCES_MAX)
@@ -239,9 +239,9 @@ fn alarm(world: &World) -> Option<&str> {
 }
 
 #[test]
-fn a_new_critical_entry_is_told_once_and_needs_attention_for_a_day() {
+fn a_new_critical_entry_is_reported_once_and_needs_attention_for_a_day() {
     let mut world = world();
-    world.knobs.sensor_interval = Some(MINUTE * 10);
+    world.settings.sensor_interval = Some(MINUTE * 10);
     let written = world.index;
     world.hardware.logs("no time", None);
     world.hardware.logs("another year", Some(WallMs(1 << 40)));
@@ -265,7 +265,7 @@ fn a_new_critical_entry_is_told_once_and_needs_attention_for_a_day() {
 fn a_chatty_bmc_causes_few_writes_until_its_log_is_cleared() {
     for (texts, writes) in [(1, 1), (1000, 3)] {
         let mut world = world();
-        world.knobs.sensor_interval = Some(MINUTE);
+        world.settings.sensor_interval = Some(MINUTE);
         world.advance(MINUTE * 2);
         let written = world.index;
         for number in 0..170 {
@@ -278,7 +278,7 @@ fn a_chatty_bmc_causes_few_writes_until_its_log_is_cleared() {
             (world.index, world.hardware.counts.entries),
             (written + writes, [0, 0, 170])
         );
-        assert_eq!(look(&mut world).log.entries.len(), 30);
+        assert_eq!(view_sensors(&mut world).log.entries.len(), 30);
         world.hardware.entries.clear();
         world.advance(MINUTE * 90);
         assert_eq!((alarm(&world), world.index), (None, written + writes + 1));
@@ -288,7 +288,7 @@ fn a_chatty_bmc_causes_few_writes_until_its_log_is_cleared() {
 #[test]
 fn a_repeated_entry_hides_no_other() {
     let mut world = world();
-    world.knobs.sensor_interval = Some(MINUTE);
+    world.settings.sensor_interval = Some(MINUTE);
     for text in ["AC lost", "ECC error", "AC lost"] {
         world.hardware.logs(text, Some(WallMs(world.now.0)));
         world.advance(MINUTE * 25);
@@ -302,7 +302,7 @@ fn a_repeated_entry_hides_no_other() {
 #[test]
 fn an_old_entry_that_moves_among_the_newest_is_not_new() {
     let mut world = world();
-    world.knobs.sensor_interval = Some(MINUTE);
+    world.settings.sensor_interval = Some(MINUTE);
     for _ in 0..40 {
         world.hardware.logs("DIMM", None);
     }

@@ -30,8 +30,8 @@ fn inventory() -> Inventory {
 
 impl World {
     fn inspect(&mut self) {
-        let answer = self.verb(Verb::Inspect, json!({}));
-        assert_eq!(answer, Ok(NodeAnswer::Accepted));
+        let response = self.verb(Verb::Inspect, json!({}));
+        assert_eq!(response, Ok(NodeResponse::Accepted));
         self.advance(Duration::from_secs(1));
     }
 
@@ -46,8 +46,8 @@ impl World {
     }
 }
 
-fn refused_login() -> ReadError {
-    ReadError::Bmc(BmcError::Refused {
+fn refused_login() -> CallError {
+    CallError::Bmc(BmcError::Refused {
         bmc: "192.0.2.1:443".into(),
         username: "admin".into(),
         reason: "HTTP 401".into(),
@@ -99,7 +99,7 @@ fn an_inspection_leaves_properties_ports_and_an_inventory() {
 }
 
 #[test]
-fn a_machine_that_tells_too_little_fails_with_the_names_of_what_is_missing() {
+fn an_incomplete_inventory_fails_and_names_the_missing_properties() {
     let mut world = World::new(redfish);
     world.inventory = Inventory {
         memory_mb: None,
@@ -108,8 +108,8 @@ fn a_machine_that_tells_too_little_fails_with_the_names_of_what_is_missing() {
     };
     world.inspect();
     assert_eq!(world.state(), ProvisionState::InspectFailed);
-    let told = world.last_error();
-    assert!(told.contains("properties: memory_mb on node"), "{told}");
+    let error = world.last_error();
+    assert!(error.contains("properties: memory_mb on node"), "{error}");
     assert!(world.addresses().is_empty(), "nothing is half done");
     assert_eq!(world.properties(), json!({}));
 }
@@ -149,7 +149,7 @@ fn a_silent_bmc_fails_the_inspection_and_a_refused_login_is_recorded_with_it() {
     let mut world = World::new(redfish);
     // Power sync, whose reads this BMC accepts, is not due during the inspection.
     world.advance(Duration::from_secs(2));
-    world.silence = Some(refused_login());
+    world.read_error = Some(refused_login());
     world.inspect();
     assert_eq!(world.state(), ProvisionState::InspectFailed);
     assert!(
@@ -170,12 +170,12 @@ fn an_inspection_needs_the_bmc_that_the_power_interface_reaches() {
 }
 
 #[test]
-fn a_login_that_is_refused_to_a_question_is_recorded_at_once() {
+fn a_login_refused_during_a_query_is_recorded_at_once() {
     let mut world = World::new(|node| {
         redfish(node);
         node.provision_state = ProvisionState::Active;
     });
-    world.boots = Err(refused_login());
+    world.boot_state = Err(refused_login());
     let reads = world.reads;
     world.request(1, NodeRequest::Ask(Call::ReadBoot));
     assert!(world.record().login_refused.is_some());
@@ -184,31 +184,34 @@ fn a_login_that_is_refused_to_a_question_is_recorded_at_once() {
 }
 
 #[test]
-fn a_chore_is_announced_carried_out_and_answered() {
+fn a_single_command_is_announced_sent_and_acknowledged() {
     let mut world = World::new(redfish);
     let unsubscribe = BmcCommand::Unsubscribe("7".into());
     world.request(1, NodeRequest::Command(unsubscribe.clone()));
-    assert_eq!(world.answers.last(), Some(&(1, Ok(NodeAnswer::Done))));
-    assert_eq!(world.acted, std::slice::from_ref(&unsubscribe));
+    assert_eq!(world.responses.last(), Some(&(1, Ok(NodeResponse::Done))));
+    assert_eq!(world.commands, std::slice::from_ref(&unsubscribe));
     assert_eq!(world.record().intent, None);
 
     // A declined command counts as the caller's mistake. If the caller does not wait, the error is
     // in `last_error`.
-    let declined = ReadError::Bmc(BmcError::Declined {
+    let declined = CallError::Bmc(BmcError::Declined {
         bmc: "192.0.2.1:443".into(),
         operation: "delete subscription",
         reason: "HTTP 404".into(),
     });
-    world.takes.push_back(Err(declined.clone()));
+    world.command_results.push_back(Err(declined.clone()));
     world.request(2, NodeRequest::Command(unsubscribe));
-    let Some((2, Err(NodeError::Refused(refused)))) = world.answers.last() else {
-        panic!("{:?}", world.answers);
+    let Some((2, Err(NodeError::Refused(refused)))) = world.responses.last() else {
+        panic!("{:?}", world.responses);
     };
     assert_eq!(refused.status, 400);
     assert_eq!(world.record().last_error, None);
-    world.takes.push_back(Err(declined));
+    world.command_results.push_back(Err(declined));
     world.request(3, NodeRequest::Command(BmcCommand::EjectMedia(None)));
-    assert_eq!(world.answers.last(), Some(&(3, Ok(NodeAnswer::Accepted))));
+    assert_eq!(
+        world.responses.last(),
+        Some(&(3, Ok(NodeResponse::Accepted)))
+    );
     assert!(world.last_error().contains("Failed to eject virtual media"));
 
     // A command is refused unless the node has the interface that offers it.
@@ -217,27 +220,27 @@ fn a_chore_is_announced_carried_out_and_answered() {
         NodeRequest::Command(BmcCommand::SendRaw("0x00 0x01".into())),
     );
     assert!(matches!(
-        world.answers.last(),
+        world.responses.last(),
         Some((4, Err(NodeError::Refused(_))))
     ));
 }
 
 #[test]
-fn a_chore_that_must_not_be_repeated_is_left_in_doubt_by_a_takeover() {
+fn a_raw_command_without_a_response_is_not_sent_again() {
     let mut world = World::new(|node| {
         node.interfaces.vendor = "ipmitool".into();
         node.provision_state = ProvisionState::Active;
     });
-    let silent = ReadError::Bmc(BmcError::Silent {
+    let silent = CallError::Bmc(BmcError::Silent {
         bmc: "192.0.2.1:623".into(),
         operation: "raw",
         within: Duration::from_secs(2),
         attempts: 3,
     });
     let raw = NodeRequest::Command(BmcCommand::SendRaw("0x06 0x01".into()));
-    world.takes.push_back(Err(silent));
+    world.command_results.push_back(Err(silent));
     world.request(1, raw);
-    assert_eq!(world.acted.len(), 1, "it is never sent twice");
+    assert_eq!(world.commands.len(), 1, "it is never sent twice");
     assert!(world.last_error().contains("Failed to send raw bytes"));
 }
 
@@ -303,7 +306,7 @@ fn the_first_report_of_the_last_boot_counts() {
     world.advance(Duration::from_secs(60));
     report(&mut world, 3);
     report(&mut world, 4);
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(Duration::from_secs(5));
     let kept = world.stored(Kind::Inventory).expect("an inventory");
     assert_eq!(kept["plugin_data"]["number"], 3);
@@ -325,7 +328,7 @@ fn two_different_reports_fail_an_inspection_and_a_repeated_one_does_not() {
             let sent = deployment::object(json!({"port": port}));
             world.commit(Command::NodeReport((NODE, sent)));
         }
-        world.agent_calls();
+        world.send_heartbeat();
         world.advance(Duration::from_secs(5));
         assert_eq!(world.state(), state, "{}", world.last_error());
         let has_failed = state == ProvisionState::InspectFailed;
@@ -348,11 +351,11 @@ fn a_machine_boots_the_ramdisk_of_the_site_and_stays_on_if_that_is_configured() 
             .text
             .contains("deploy_kernel")
     );
-    world.knobs.inspection.allows_unmanaged = true;
-    world.knobs.inspection.leaves_on = true;
+    world.settings.inspection.allows_unmanaged = true;
+    world.settings.inspection.leaves_on = true;
     world.inspect();
     world.advance(Duration::from_secs(5));
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(Duration::from_secs(5));
     assert_eq!(world.state(), ProvisionState::Manageable);
     assert_eq!(world.record().power_state, Some(PowerState::On));
@@ -421,8 +424,8 @@ fn the_request_of_a_rule_is_never_repeated() {
 fn a_bmc_that_knows_one_card_and_no_address_deletes_no_port() {
     use crate::inspection::options::{AddPorts, KeepPorts};
     let mut world = World::new(redfish);
-    world.knobs.inspection.add_ports = AddPorts::Active;
-    world.knobs.inspection.keep_ports = KeepPorts::Present;
+    world.settings.inspection.add_ports = AddPorts::Active;
+    world.settings.inspection.keep_ports = KeepPorts::Present;
     world.inventory = inventory();
     world.inspect();
     world.inventory.ports.pop();

@@ -42,13 +42,13 @@ impl World {
     pub(super) fn cleans_by(&mut self, step: &Value) {
         assert_eq!(
             self.verb(Verb::Clean, json!({"clean_steps": [step]})),
-            Ok(NodeAnswer::Accepted)
+            Ok(NodeResponse::Accepted)
         );
         self.advance(MINUTE);
     }
 
     /// Advances the clock by six minutes, with a takeover at the start and one in the middle.
-    fn changes_hands(&mut self) {
+    fn take_over_twice(&mut self) {
         for _ in 0..2 {
             self.rebuild();
             self.advance(MINUTE * 3);
@@ -66,10 +66,10 @@ fn nothing_cuts_the_power_while_firmware_is_written() {
     world.refused(Verb::Delete, json!({}));
     world.power(99, PowerRequest::Off);
     world.advance(MINUTE * 60);
-    world.changes_hands();
+    world.take_over_twice();
     assert_eq!(world.operations(), [FLASH]);
     world.task_is(TaskState::Done, false);
-    world.changes_hands();
+    world.take_over_twice();
     assert_eq!(
         world.state(),
         ProvisionState::Cleaning,
@@ -87,7 +87,7 @@ fn a_bmc_that_refuses_to_talk_while_it_writes_does_not_end_the_lock() {
     let mut world = machine();
     world.task_is(TaskState::Running, false);
     world.cleans_by(&update());
-    world.silence = Some(ReadError::Bmc(BmcError::Misconfigured {
+    world.read_error = Some(CallError::Bmc(BmcError::Misconfigured {
         bmc: "bmc".into(),
         reason: "another certificate".into(),
     }));
@@ -98,7 +98,7 @@ fn a_bmc_that_refuses_to_talk_while_it_writes_does_not_end_the_lock() {
 }
 
 #[test]
-fn a_file_that_may_be_a_bios_has_the_time_of_one() {
+fn a_file_without_a_component_waits_as_long_as_a_bios() {
     let mut world = machine();
     world.task_is(TaskState::Done, false);
     let images = json!([{"url": "http://files.example/a.exe", "checksum": "0".repeat(64)}]);
@@ -114,7 +114,7 @@ fn a_task_that_waits_for_a_restart_gets_only_one() {
     let mut world = machine();
     world.task_is(TaskState::Waiting, true);
     world.cleans_by(&update());
-    world.changes_hands();
+    world.take_over_twice();
     world.task_is(TaskState::Failed, false);
     world.advance(MINUTE * 5);
     assert_eq!(world.operations(), [FLASH, "power off", "power on"]);
@@ -131,11 +131,11 @@ fn a_job_whose_answer_is_lost_is_not_sent_again() {
         (keys, "1", true),
     ] {
         let mut world = machine();
-        world.takes.push_back(dead().map(drop));
+        world.command_results.push_back(dead().map(drop));
         world.cleans_by(&step);
         world.has_bios(version);
         world.advance(MINUTE * 125);
-        assert_eq!(world.acted.len(), 1);
+        assert_eq!(world.commands.len(), 1);
         assert_eq!(world.state() == ProvisionState::Manageable, !fails);
         assert_eq!(world.last_error().contains("does not send it twice"), fails);
     }
@@ -149,12 +149,12 @@ fn the_next_conductor_does_not_send_what_the_lock_has_announced() {
         reason: "later".into(),
         retry_after: None,
     };
-    world.takes = vec![Err(ReadError::Bmc(busy)); 100].into();
+    world.command_results = vec![Err(CallError::Bmc(busy)); 100].into();
     world.cleans_by(&update());
-    world.acted.clear();
-    world.changes_hands();
+    world.commands.clear();
+    world.take_over_twice();
     assert_eq!(
-        (world.state(), world.acted),
+        (world.state(), world.commands),
         (ProvisionState::Cleaning, Vec::new())
     );
 }
@@ -173,11 +173,11 @@ fn an_upload_whose_end_is_in_doubt_is_not_begun_anew() {
     let mut world = machine();
     world.task_is(TaskState::Running, false);
     world.cleans_by(&update());
-    world.takes.push_back(dead().map(drop));
+    world.command_results.push_back(dead().map(drop));
     world.task_is(TaskState::Uploaded, false);
     world.advance(MINUTE);
     world.task_is(TaskState::NotReceived, false);
-    world.changes_hands();
+    world.take_over_twice();
     world.advance(MINUTE * 125);
     assert_eq!(world.operations(), [FLASH, "finish firmware upload"]);
     assert!(world.last_error().contains("does not send it twice"));
@@ -219,7 +219,7 @@ fn a_mistyped_argument_clears_no_foreign_disks() {
 
 #[test]
 fn wrong_arguments_are_refused_at_once() {
-    for (key, value, words) in [
+    for (key, value, message) in [
         ("url", json!("ftp://files.example/a"), "begins with"),
         ("component", json!("fan"), "components"),
         ("checksum", json!("abc"), "SHA-256"),
@@ -231,7 +231,7 @@ fn wrong_arguments_are_refused_at_once() {
         let text = machine()
             .refused(Verb::Clean, json!({"clean_steps": [step]}))
             .text;
-        assert!(text.contains(words), "{text}");
+        assert!(text.contains(message), "{text}");
     }
 }
 
@@ -262,7 +262,7 @@ fn only_manual_cleaning_deletes_hardware_raid() {
     let mut world = machine();
     world.storage = vec![controller()];
     assert_eq!(
-        validate(world.record(), Slot::Raid, world.knobs.provided),
+        validate(world.record(), Slot::Raid, world.settings.provided),
         Validation::Good
     );
     assert!(
@@ -273,10 +273,10 @@ fn only_manual_cleaning_deletes_hardware_raid() {
         json!({"logical_disks": [{"raid_level": "1", "size_gb": 100}]}),
     ))]);
     world.agent.offers = vec![step.clone()];
-    world.knobs.automated_clean = true;
+    world.settings.automated_clean = true;
     world.verb(Verb::Provide, json!({})).expect("accepted");
     world.advance(Duration::from_secs(5));
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(MINUTE * 60);
     assert_eq!(world.state(), ProvisionState::Available);
     assert!(!world.operations().contains(&"delete volume"));
@@ -327,7 +327,7 @@ fn volumes_are_made_of_free_disks_only() {
         (vec![], true, "needs 1 to"),
     ] {
         let args = json!({"raid_config": {"logical_disks": disks}, "create_nonroot_volumes": true, "delete_existing": deletes});
-        let wanted = layout::wanted(
+        let wanted = layout::parse_args(
             world.record(),
             &json!({"step": "apply_configuration", "args": args}),
         );
@@ -335,10 +335,10 @@ fn volumes_are_made_of_free_disks_only() {
             Job::CreateVolume(new) => new.drives.concat(),
             other => other.operation().to_owned(),
         };
-        let told = match wanted.and_then(|wanted| wanted.jobs(&[controller()])) {
+        let actual = match wanted.and_then(|wanted| wanted.jobs(&[controller()])) {
             Ok(jobs) => format!("[{}]", jobs.iter().map(short).collect::<Vec<_>>().join(" ")),
-            Err(why) => why,
+            Err(reason) => reason,
         };
-        assert!(told.contains(expected), "{args}: {told}");
+        assert!(actual.contains(expected), "{args}: {actual}");
     }
 }

@@ -14,10 +14,10 @@ fn offer(step: &str, priority: u32, more: Value) -> Value {
 }
 
 /// Returns a node that has started the work of `verb`, and waits for its agent.
-fn asked(verb: Verb, from: ProvisionState, arguments: Value, offers: Vec<Value>) -> World {
+fn started(verb: Verb, from: ProvisionState, arguments: Value, offers: Vec<Value>) -> World {
     let mut world = World::deployable(|node| node.provision_state = from);
     world.agent.offers = offers;
-    assert_eq!(world.verb(verb, arguments), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(verb, arguments), Ok(NodeResponse::Accepted));
     world.advance(Duration::from_secs(5));
     world
 }
@@ -35,19 +35,20 @@ fn a_deployment_has_the_steps_that_the_agent_wants_to_do() {
             json!({"interface": "raid", "step": "apply_configuration", "priority": 95}),
         ]
     };
-    let wish = json!({"interface": "deploy", "step": "inject_files", "args": {}, "priority": 0});
+    let disabled =
+        json!({"interface": "deploy", "step": "inject_files", "args": {}, "priority": 0});
     for (arguments, done) in [
         (
             json!({}),
             &["check_age", "write_image", "inject_files", "say_goodbye"][..],
         ),
         (
-            json!({"deploy_steps": [wish]}),
+            json!({"deploy_steps": [disabled]}),
             &["check_age", "write_image", "say_goodbye"],
         ),
     ] {
-        let mut world = asked(Verb::Deploy, ProvisionState::Available, arguments, offers());
-        world.agent_calls();
+        let mut world = started(Verb::Deploy, ProvisionState::Available, arguments, offers());
+        world.send_heartbeat();
         world.advance(STEP * 4 + Duration::from_secs(60));
         assert_eq!(
             world.state(),
@@ -72,7 +73,7 @@ fn an_abort_waits_for_a_step_that_must_not_be_interrupted() {
         ]})
     };
     let clean = |step| {
-        asked(
+        started(
             Verb::Clean,
             ProvisionState::Manageable,
             steps(step),
@@ -81,13 +82,16 @@ fn an_abort_waits_for_a_step_that_must_not_be_interrupted() {
     };
 
     let mut world = clean("update_firmware");
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(Duration::from_secs(5));
-    assert_eq!(world.verb(Verb::Abort, json!({})), Ok(NodeAnswer::Accepted));
-    world.acted.clear();
+    assert_eq!(
+        world.verb(Verb::Abort, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
+    world.commands.clear();
     world.advance(STEP / 2);
     assert_eq!(world.state(), ProvisionState::CleanWait);
-    assert!(world.acted.is_empty(), "{:?}", world.operations());
+    assert!(world.commands.is_empty(), "{:?}", world.operations());
     world.advance(STEP);
     assert_eq!(world.state(), ProvisionState::CleanFailed);
     assert_eq!(world.agent.done, ["deploy.update_firmware"]);
@@ -101,10 +105,13 @@ fn an_abort_waits_for_a_step_that_must_not_be_interrupted() {
     for (step, has_agent) in [("erase_devices", true), ("update_firmware", false)] {
         let mut world = clean(step);
         if has_agent {
-            world.agent_calls();
+            world.send_heartbeat();
             world.advance(Duration::from_secs(5));
         }
-        assert_eq!(world.verb(Verb::Abort, json!({})), Ok(NodeAnswer::Accepted));
+        assert_eq!(
+            world.verb(Verb::Abort, json!({})),
+            Ok(NodeResponse::Accepted)
+        );
         assert_eq!(world.state(), ProvisionState::CleanFailed, "{step}");
     }
 }
@@ -113,10 +120,13 @@ fn an_abort_waits_for_a_step_that_must_not_be_interrupted() {
 fn a_new_owner_ends_the_flow_after_the_step_too() {
     let firmware = vec![offer("update_firmware", 0, json!({"abortable": false}))];
     let steps = json!({"clean_steps": [{"interface": "deploy", "step": "update_firmware"}]});
-    let mut world = asked(Verb::Clean, ProvisionState::Manageable, steps, firmware);
-    world.agent_calls();
+    let mut world = started(Verb::Clean, ProvisionState::Manageable, steps, firmware);
+    world.send_heartbeat();
     world.advance(Duration::from_secs(5));
-    assert_eq!(world.verb(Verb::Abort, json!({})), Ok(NodeAnswer::Accepted));
+    assert_eq!(
+        world.verb(Verb::Abort, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
     world.rebuild();
     world.advance(STEP * 2);
     assert_eq!(world.state(), ProvisionState::CleanFailed);
@@ -126,7 +136,7 @@ fn a_new_owner_ends_the_flow_after_the_step_too() {
 #[test]
 fn steps_are_listed_again_when_the_agent_has_others() {
     let provide = || {
-        asked(
+        started(
             Verb::Provide,
             ProvisionState::Manageable,
             json!({}),
@@ -134,7 +144,7 @@ fn steps_are_listed_again_when_the_agent_has_others() {
         )
     };
     let mut world = provide();
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(Duration::from_secs(5));
     world.agent.version = 2;
     world.agent.offers = vec![offer("update_firmware", 50, json!({}))];
@@ -152,13 +162,13 @@ fn steps_are_listed_again_when_the_agent_has_others() {
 #[test]
 fn a_machine_is_off_after_cleaning_also_if_its_last_step_wants_a_restart() {
     let last = offer("update_firmware", 5, json!({"reboot_requested": true}));
-    let mut world = asked(
+    let mut world = started(
         Verb::Provide,
         ProvisionState::Manageable,
         json!({}),
         vec![last],
     );
-    world.agent_calls();
+    world.send_heartbeat();
     world.advance(STEP * 3 + Duration::from_secs(60));
     assert_eq!(
         world.state(),

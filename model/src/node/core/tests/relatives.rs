@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::freshness::Watch;
-use crate::node::relatives::{Standing, has_own_supply, standing};
+use crate::node::relatives::{RelativeProgress, has_own_supply, relative_progress};
 use serde_json::json;
 
 const PARENT: NodeId = NodeId(Uuid::from_u128(7));
@@ -15,7 +15,7 @@ fn child() -> World {
     world.power(1, PowerRequest::Off);
     world.advance(Duration::from_secs(2));
     assert_eq!(world.switched, Vec::new(), "a child goes off alone");
-    world.acted.clear();
+    world.commands.clear();
     world
 }
 
@@ -26,7 +26,7 @@ fn a_child_is_on_after_its_parent_and_a_parent_off_after_its_children() {
     world.advance(Duration::from_secs(2));
     assert_eq!(world.switched.len(), 1);
     assert_eq!(world.switched[0].1, PowerRequest::On);
-    assert_eq!(world.acted, vec![ON]);
+    assert_eq!(world.commands, vec![ON]);
     assert_eq!(world.record().power_state, Some(PowerState::On));
 
     let mut world = World::new(|_| {});
@@ -34,7 +34,7 @@ fn a_child_is_on_after_its_parent_and_a_parent_off_after_its_children() {
     world.power(1, PowerRequest::Off);
     world.advance(Duration::from_secs(2));
     assert_eq!(world.switched[0].1, PowerRequest::Off);
-    assert_eq!(world.acted, vec![OFF]);
+    assert_eq!(world.commands, vec![OFF]);
     // A soft power-off or a reboot of the parent does not switch the children, as in Ironic.
     for request in [PowerRequest::SoftOff, PowerRequest::Reboot] {
         let mut world = World::new(|_| {});
@@ -50,7 +50,7 @@ fn child_on(parent: Vec<NodeChange>) -> World {
     let mut world = child();
     world.power(2, PowerRequest::On);
     world.advance(Duration::from_secs(2));
-    world.acted.clear();
+    world.commands.clear();
     world.switched.clear();
     change_parent(&mut world, parent);
     world
@@ -87,13 +87,13 @@ fn power_sync_forces_a_machine_and_never_its_relatives() {
     let mut world = child_on(vec![parent_is(PowerState::On)]);
     world.bmc = Ok(PowerReading::Off);
     world.interval();
-    assert_eq!(world.acted, vec![ON]);
+    assert_eq!(world.commands, vec![ON]);
     assert_eq!(world.switched, Vec::new());
 
     let mut world = World::new(|node| node.power_state = Some(PowerState::Off));
     world.has_children = true;
     world.interval();
-    assert_eq!(world.acted, vec![OFF]);
+    assert_eq!(world.commands, vec![OFF]);
     assert_eq!(world.switched, Vec::new());
 }
 
@@ -107,15 +107,15 @@ fn a_child_whose_parent_is_off_or_in_maintenance_is_only_observed() {
     for parent in parents {
         let mut world = child_on(parent);
         let index = world.index;
-        for says in [Ok(PowerReading::Off), dead(), Ok(PowerReading::Unknown)] {
-            world.bmc = says;
+        for reading in [Ok(PowerReading::Off), dead(), Ok(PowerReading::Unknown)] {
+            world.bmc = reading;
             for _ in 0..5 {
                 world.interval();
             }
         }
         assert!(world.reads >= 14, "{} reads", world.reads);
         assert_eq!((world.index, world.failures()), (index, 0));
-        assert_eq!((world.acted.len(), world.switched.len()), (0, 0));
+        assert_eq!((world.commands.len(), world.switched.len()), (0, 0));
         assert_eq!(world.core.freshness(world.context()).0, Watch::Nobody);
 
         // The record has kept the requested state, which is enforced again once the parent supplies
@@ -130,18 +130,18 @@ fn a_child_whose_parent_is_off_or_in_maintenance_is_only_observed() {
             ],
         );
         world.interval();
-        assert_eq!(world.acted, vec![ON]);
+        assert_eq!(world.commands, vec![ON]);
     }
 }
 
 #[test]
-fn what_power_sync_began_is_not_carried_on_once_somebody_is_at_the_machine() {
+fn a_correction_is_not_resumed_once_the_parent_is_in_maintenance() {
     let mut world = child_on(vec![parent_is(PowerState::On)]);
     world.bmc = Ok(PowerReading::Off);
     world.obeys = false;
     world.advance(Duration::from_secs(125));
     assert!(world.record().is_locked(), "it is being forced");
-    let sent = world.acted.len();
+    let sent = world.commands.len();
     change_parent(&mut world, vec![maintained()]);
     world.rebuild();
     world.advance(Duration::from_secs(10));
@@ -150,7 +150,7 @@ fn what_power_sync_began_is_not_carried_on_once_somebody_is_at_the_machine() {
         (record.is_locked(), record.target_power_state),
         (false, None)
     );
-    assert_eq!((world.acted.len(), world.switched.len()), (sent, 0));
+    assert_eq!((world.commands.len(), world.switched.len()), (sent, 0));
 }
 
 #[test]
@@ -158,11 +158,11 @@ fn a_parent_in_maintenance_is_not_switched_on_for_its_child() {
     let mut world = child();
     change_parent(&mut world, vec![parent_is(PowerState::Off), maintained()]);
     world.power(2, PowerRequest::On);
-    let refused = world.answers.pop().expect("answered").1;
+    let refused = world.responses.pop().expect("answered").1;
     let text = refused.expect_err("refused").to_string();
     assert!(text.contains("is off and in maintenance"), "{text}");
     world.advance(Duration::from_secs(5));
-    assert_eq!((world.acted.len(), world.switched.len()), (0, 0));
+    assert_eq!((world.commands.len(), world.switched.len()), (0, 0));
 
     // The parent's owner checks the request too, in case the child's owner has outdated
     // information.
@@ -173,23 +173,23 @@ fn a_parent_in_maintenance_is_not_switched_on_for_its_child() {
         reason: None,
     };
     parent.edit(maintenance);
-    let asked = |caller| NodeRequest::Power {
+    let power_on = |caller| NodeRequest::Power {
         request: PowerRequest::On,
         timeout_s: None,
         caller,
     };
-    parent.request(1, asked(Caller::Relative));
-    assert!(parent.answers[0].1.is_err());
-    parent.request(2, asked(Caller::Operator));
+    parent.request(1, power_on(Caller::Relative));
+    assert!(parent.responses[0].1.is_err());
+    parent.request(2, power_on(Caller::Operator));
     parent.advance(Duration::from_secs(5));
-    assert_eq!(parent.acted, vec![ON], "by a request for itself");
+    assert_eq!(parent.commands, vec![ON], "by a request for itself");
 
     // A parent that is on and in maintenance supplies power, so it gets no request.
     let mut world = child();
     change_parent(&mut world, vec![parent_is(PowerState::On), maintained()]);
     world.power(2, PowerRequest::On);
     world.advance(Duration::from_secs(5));
-    assert_eq!((&*world.acted, world.switched.len()), (&[ON][..], 0));
+    assert_eq!((&*world.commands, world.switched.len()), (&[ON][..], 0));
 }
 
 #[test]
@@ -202,7 +202,10 @@ fn a_relative_that_can_not_be_switched_fails_the_request_and_nothing_is_sent() {
         world.error(),
         Some("Failed to change power state to 'power on' by 'power on': node 7 is locked")
     );
-    assert_eq!((world.acted.len(), world.record().is_locked()), (0, false));
+    assert_eq!(
+        (world.commands.len(), world.record().is_locked()),
+        (0, false)
+    );
 
     // If the parent never responds, the work fails at its time limit.
     world.relatives = None;
@@ -214,7 +217,7 @@ fn a_relative_that_can_not_be_switched_fails_the_request_and_nothing_is_sent() {
     );
     world.advance(Duration::from_secs(300));
     assert!(!world.record().is_locked());
-    assert_eq!(world.acted, Vec::new());
+    assert_eq!(world.commands, Vec::new());
 }
 
 #[test]
@@ -227,7 +230,7 @@ fn a_successor_asks_the_relatives_under_the_same_id() {
     world.advance(Duration::from_secs(5));
     assert_eq!(world.switched.len(), 2);
     assert_eq!(world.switched[0], world.switched[1]);
-    assert_eq!(world.acted, vec![ON]);
+    assert_eq!(world.commands, vec![ON]);
 }
 
 #[test]
@@ -256,18 +259,29 @@ fn only_a_supply_of_its_own_makes_a_child_independent() {
 #[test]
 fn a_relative_is_there_when_its_request_is_over_and_its_state_is_right() {
     let id = RequestId("req-1".into());
-    let stands = |node: &NodeRecord| standing(node, &id, PowerRequest::Off);
+    let stands = |node: &NodeRecord| relative_progress(node, &id, PowerRequest::Off);
     let mut world = World::new(|_| {});
-    assert_eq!(stands(world.record()), Standing::Waiting, "not taken yet");
+    assert_eq!(
+        stands(world.record()),
+        RelativeProgress::Waiting,
+        "not taken yet"
+    );
     world.obeys = false;
     world.power(1, PowerRequest::Off);
-    assert_eq!(stands(world.record()), Standing::Waiting, "under way");
+    assert_eq!(
+        stands(world.record()),
+        RelativeProgress::Waiting,
+        "under way"
+    );
     world.advance(Duration::from_secs(70));
-    let Standing::Failed(why) = stands(world.record()) else {
+    let RelativeProgress::Failed(reason) = stands(world.record()) else {
         panic!("it did not obey");
     };
-    assert!(why.contains("Failed to set node power state"), "{why}");
+    assert!(
+        reason.contains("Failed to set node power state"),
+        "{reason}"
+    );
     let mut done = world.record().clone();
     done.power_state = Some(PowerState::Off);
-    assert_eq!(stands(&done), Standing::There);
+    assert_eq!(stands(&done), RelativeProgress::Reached);
 }

@@ -29,7 +29,7 @@ fn timed(request: PowerRequest, timeout_s: u32) -> NodeRequest {
 #[test]
 fn each_driver_does_each_request_in_its_own_way() {
     use PowerRequest as R;
-    let (ipmi, fish): (Edit, Edit) = (|_| {}, redfish);
+    let (ipmi, with_redfish): (Edit, Edit) = (|_| {}, redfish);
     let rows: [Row; 18] = [
         (ipmi, false, R::On, PowerReading::Off, &[ON]),
         (ipmi, false, R::On, PowerReading::On, &[]),
@@ -47,20 +47,32 @@ fn each_driver_does_each_request_in_its_own_way() {
         ),
         (ipmi, true, R::Reboot, PowerReading::On, &[RESET]),
         (ipmi, true, R::On, PowerReading::Off, &[ON]),
-        (fish, false, R::Off, PowerReading::On, &[OFF]),
-        (fish, false, R::SoftOff, PowerReading::On, &[SOFT_OFF]),
-        (fish, false, R::Reboot, PowerReading::On, &[OFF, ON]),
-        (fish, false, R::Reboot, PowerReading::Off, &[ON]),
+        (with_redfish, false, R::Off, PowerReading::On, &[OFF]),
         (
-            fish,
+            with_redfish,
+            false,
+            R::SoftOff,
+            PowerReading::On,
+            &[SOFT_OFF],
+        ),
+        (with_redfish, false, R::Reboot, PowerReading::On, &[OFF, ON]),
+        (with_redfish, false, R::Reboot, PowerReading::Off, &[ON]),
+        (
+            with_redfish,
             false,
             R::SoftReboot,
             PowerReading::On,
             &[SOFT_OFF, ON],
         ),
-        (fish, false, R::SoftReboot, PowerReading::Off, &[ON]),
-        (fish, true, R::Reboot, PowerReading::On, &[RESET]),
-        (fish, true, R::SoftReboot, PowerReading::On, &[SOFT_RESET]),
+        (with_redfish, false, R::SoftReboot, PowerReading::Off, &[ON]),
+        (with_redfish, true, R::Reboot, PowerReading::On, &[RESET]),
+        (
+            with_redfish,
+            true,
+            R::SoftReboot,
+            PowerReading::On,
+            &[SOFT_RESET],
+        ),
     ];
     for (driver, keep_on, request, reading, actions) in rows {
         let mut world = World::new(|node| {
@@ -77,7 +89,7 @@ fn each_driver_does_each_request_in_its_own_way() {
             "{name}"
         );
         world.advance(Duration::from_secs(30));
-        assert_eq!(world.acted, actions, "{name}");
+        assert_eq!(world.commands, actions, "{name}");
         let record = world.record();
         assert_eq!(record.power_state, Some(request.target()), "{name}");
         assert_eq!(
@@ -89,14 +101,17 @@ fn each_driver_does_each_request_in_its_own_way() {
 }
 
 #[test]
-fn what_a_driver_or_a_flag_does_not_allow_is_refused_with_ironics_words() {
+fn unsupported_requests_are_refused_with_ironics_message() {
     let refused = |edit: Edit, request| {
         let mut world = World::new(edit);
         world.power(1, request);
         world.advance(Duration::from_secs(5));
-        assert_eq!((world.acted.len(), world.record().is_locked()), (0, false));
+        assert_eq!(
+            (world.commands.len(), world.record().is_locked()),
+            (0, false)
+        );
         assert_eq!(world.record().target_power_state, None);
-        match world.answers.first().expect("answered") {
+        match world.responses.first().expect("answered") {
             (1, Err(NodeError::Refused(refused))) => (refused.status, refused.text.to_string()),
             other => panic!("{other:?}"),
         }
@@ -146,9 +161,9 @@ fn a_flag_that_is_set_while_a_request_waits_refuses_it_and_leaves_no_target() {
     world.bmc = Ok(PowerReading::Off);
     world.obeys = true;
     world.advance(Duration::from_secs(9));
-    let (asker, answer) = world.answers.last().expect("answered").clone();
-    assert_eq!(asker, 2);
-    assert!(matches!(answer, Err(NodeError::Refused(refused)) if refused.status == 409));
+    let (caller, response) = world.responses.last().expect("answered").clone();
+    assert_eq!(caller, 2);
+    assert!(matches!(response, Err(NodeError::Refused(refused)) if refused.status == 409));
     assert_eq!(world.record().target_power_state, None);
     // Power sync continues. Ironic would keep the target state, and never read the node again.
     let reads = world.reads;
@@ -157,7 +172,7 @@ fn a_flag_that_is_set_while_a_request_waits_refuses_it_and_leaves_no_target() {
 }
 
 #[test]
-fn a_soft_request_has_its_own_patience_and_never_becomes_a_hard_one() {
+fn a_soft_request_has_its_own_timeout_and_never_becomes_a_hard_one() {
     let soft = |given: Option<u32>, patience: u64| {
         let mut world = World::new(|_| {});
         world.obeys = false;
@@ -169,7 +184,7 @@ fn a_soft_request_has_its_own_patience_and_never_becomes_a_hard_one() {
         assert!(world.record().is_locked(), "{patience}");
         world.advance(Duration::from_secs(3));
         assert!(!world.record().is_locked(), "{patience}");
-        assert_eq!(world.acted, vec![SOFT_OFF]);
+        assert_eq!(world.commands, vec![SOFT_OFF]);
         assert_eq!(
             world.error(),
             Some(
@@ -187,16 +202,16 @@ fn a_soft_request_has_its_own_patience_and_never_becomes_a_hard_one() {
 }
 
 #[test]
-fn a_hard_request_has_the_options_patience_or_its_own() {
-    for (given, option, patience) in [(None, 10, 10), (Some(30), 10, 30)] {
+fn a_hard_request_has_the_configured_timeout_or_its_own() {
+    for (given, option, timeout_s) in [(None, 10, 10), (Some(30), 10, 30)] {
         let mut world = World::new(|_| {});
-        world.knobs.change_timeout = Duration::from_secs(option);
+        world.settings.change_timeout = Duration::from_secs(option);
         world.obeys = false;
         match given {
             Some(seconds) => world.request(1, timed(PowerRequest::Off, seconds)),
             None => world.power(1, PowerRequest::Off),
         }
-        world.advance(Duration::from_secs(patience - 1));
+        world.advance(Duration::from_secs(timeout_s - 1));
         assert!(world.record().is_locked());
         world.advance(Duration::from_secs(3));
         assert!(!world.record().is_locked());
@@ -206,7 +221,7 @@ fn a_hard_request_has_the_options_patience_or_its_own() {
 #[test]
 fn a_read_that_fails_for_as_long_as_the_request_may_take_fails_it() {
     let silent = dead().map(drop).expect_err("dead").to_string();
-    for (request, told) in [
+    for (request, expected) in [
         (PowerRequest::On, "'power on'"),
         (PowerRequest::Off, "'power off'"),
         (PowerRequest::SoftOff, "'soft power off'"),
@@ -216,39 +231,42 @@ fn a_read_that_fails_for_as_long_as_the_request_may_take_fails_it() {
         world.bmc = dead();
         world.power(1, request);
         world.advance(Duration::from_secs(70));
-        let text = format!("Failed to change power state to {told}: {silent}");
+        let text = format!("Failed to change power state to {expected}: {silent}");
         assert_eq!(world.error(), Some(&*text));
         assert_eq!(world.record().target_power_state, None);
-        assert_eq!((world.acted.len(), world.record().maintenance), (0, false));
+        assert_eq!(
+            (world.commands.len(), world.record().maintenance),
+            (0, false)
+        );
     }
 }
 
 #[test]
-fn a_read_from_before_a_users_action_says_nothing_after_it() {
+fn a_read_from_before_a_power_request_is_ignored_after_it() {
     let mut world = World::new(|_| {});
     // The request reuses the fresh reading, so nothing waits for the next read, which is in flight.
     world.advance(Duration::from_millis(1050));
     assert_eq!(world.reads, 1);
-    world.takes_its_time = true;
+    world.delays_reads = true;
     world.step(Input::Request {
-        asker: 9,
+        caller: 9,
         id: RequestId("poke".into()),
         request: NodeRequest::SyncNow,
     });
     let old = world.unanswered.pop().expect("asked");
-    world.takes_its_time = false;
+    world.delays_reads = false;
     world.power(1, PowerRequest::Off);
     world.advance(Duration::from_secs(2));
-    assert_eq!(world.acted, vec![OFF]);
+    assert_eq!(world.commands, vec![OFF]);
     assert_eq!(world.record().power_state, Some(PowerState::Off));
     let index = world.index;
-    world.read_is(old, Ok(PowerReading::On));
+    world.respond_to_read(old, Ok(PowerReading::On));
     world.advance(Duration::from_millis(100));
-    assert_eq!((world.index, world.acted.len()), (index, 1));
+    assert_eq!((world.index, world.commands.len()), (index, 1));
     // The late response does not replace the initial read of the next request either.
     world.power(2, PowerRequest::On);
     world.advance(Duration::from_secs(2));
-    assert_eq!(world.acted, vec![OFF, ON]);
+    assert_eq!(world.commands, vec![OFF, ON]);
 }
 
 #[test]
@@ -258,11 +276,11 @@ fn a_power_request_works_in_maintenance_and_in_fault_and_ends_neither() {
         node.fault = Some(Fault::Power);
         node.maintenance_reason = Some("gone".into());
     });
-    world.knobs.recovery_interval = None;
+    world.settings.recovery_interval = None;
     world.rebuild();
     world.power(1, PowerRequest::Off);
     world.advance(Duration::from_secs(5));
-    assert_eq!(world.acted, vec![OFF]);
+    assert_eq!(world.commands, vec![OFF]);
     let record = world.record();
     assert_eq!(
         (record.power_state, record.fault, record.maintenance),

@@ -45,19 +45,19 @@ fn only_four_states_and_maintenance_are_passed_over() {
     assert_eq!(world.record().parent_node, Some(parent));
     world.bmc = Ok(PowerReading::Off);
     world.interval();
-    assert_eq!(world.acted, vec![ON]);
+    assert_eq!(world.commands, vec![ON]);
 }
 
 #[test]
 fn an_interval_of_zero_switches_sync_or_recovery_off() {
     let mut world = World::new(|_| {});
-    world.knobs.sync_interval = None;
+    world.settings.sync_interval = None;
     world.rebuild();
     world.advance(Duration::from_secs(3000));
     assert_eq!(world.reads, 0);
 
     let mut world = faulted();
-    world.knobs.recovery_interval = None;
+    world.settings.recovery_interval = None;
     world.bmc = Ok(PowerReading::On);
     world.advance(Duration::from_secs(3000));
     assert_eq!(world.record().fault, Some(Fault::Power));
@@ -67,7 +67,7 @@ fn an_interval_of_zero_switches_sync_or_recovery_off() {
 fn as_many_failures_are_tolerated_as_the_option_says() {
     for max in [0, 1, 5] {
         let mut world = World::new(|_| {});
-        world.knobs.sync_retries_max = max;
+        world.settings.sync_retries_max = max;
         world.bmc = dead();
         for _ in 0..max {
             world.interval();
@@ -80,14 +80,14 @@ fn as_many_failures_are_tolerated_as_the_option_says() {
 }
 
 #[test]
-fn a_machine_that_can_not_be_forced_is_given_up_with_ironics_words() {
+fn failed_corrections_cause_a_fault_with_ironics_message() {
     let mut world = World::new(|node| node.instance_uuid = Some(Uuid::from_u128(5)));
     world.obeys = false;
     world.bmc = Ok(PowerReading::Off);
     for _ in 0..3 {
         world.interval();
     }
-    assert_eq!(world.acted, vec![ON; 3]);
+    assert_eq!(world.commands, vec![ON; 3]);
     assert_eq!(
         world.error(),
         Some(
@@ -108,11 +108,11 @@ fn a_machine_that_can_not_be_forced_is_given_up_with_ironics_words() {
     assert_eq!(record.maintenance_reason.as_deref(), Some(&*text));
     assert_eq!(record.last_error.as_deref(), Some(&*text));
     assert_eq!(world.state.outbox_len(), 1, "compute is told what is so");
-    assert_eq!(world.acted.len(), 3, "nothing more is sent");
+    assert_eq!(world.commands.len(), 3, "nothing more is sent");
 }
 
 #[test]
-fn a_silent_or_ignorant_bmc_is_given_up_with_its_last_words() {
+fn a_bmc_without_a_power_state_causes_a_fault_with_its_last_error() {
     let unknown = "the BMC responds but reports no power state".to_owned();
     let silent = dead().map(drop).expect_err("dead").to_string();
     for (bmc, words) in [(dead(), silent), (Ok(PowerReading::Unknown), unknown)] {
@@ -127,7 +127,11 @@ fn a_silent_or_ignorant_bmc_is_given_up_with_its_last_words() {
         );
         assert_eq!(world.error(), Some(&*text));
         assert_eq!(world.record().power_state, None);
-        assert_eq!(world.acted, Vec::new(), "an unknown state is never forced");
+        assert_eq!(
+            world.commands,
+            Vec::new(),
+            "an unknown state is never forced"
+        );
         assert_eq!(world.history().last(), Some(&("ERROR".to_owned(), text)));
     }
 }
@@ -151,7 +155,7 @@ fn recovery_leaves_the_error_to_the_next_sync_and_is_in_the_history() {
         format!("Node {NODE} is recovered from power failure with actual power state 'power off'.");
     assert_eq!(world.history().last(), Some(&("INFO".to_owned(), row)));
     assert_eq!(
-        world.acted,
+        world.commands,
         Vec::new(),
         "recovery records, it forces nothing"
     );
@@ -160,7 +164,7 @@ fn recovery_leaves_the_error_to_the_next_sync_and_is_in_the_history() {
 }
 
 #[test]
-fn one_blip_after_the_recovery_faults_nobody() {
+fn recovery_resets_the_failure_count() {
     let mut world = faulted();
     world.bmc = Ok(PowerReading::On);
     // Stop right after the recovery, before a matching read could reset the failure count.
@@ -179,7 +183,7 @@ fn one_blip_after_the_recovery_faults_nobody() {
 }
 
 #[test]
-fn a_successor_counts_anew() {
+fn a_new_owner_starts_a_new_failure_count() {
     let mut world = World::new(|_| {});
     world.bmc = dead();
     for _ in 0..3 {
@@ -212,7 +216,7 @@ fn a_failed_read_writes_nothing_and_keeps_no_user_waiting() {
 }
 
 #[test]
-fn without_its_lease_a_conductor_counts_for_nobody() {
+fn failed_reads_do_not_count_without_a_lease() {
     let mut world = World::new(|_| {});
     world.bmc = dead();
     world.lease_until = world.now;
@@ -231,18 +235,21 @@ fn without_its_lease_a_conductor_counts_for_nobody() {
 }
 
 #[test]
-fn a_count_goes_with_the_forcing_that_it_is_about() {
+fn a_correction_counts_only_once_it_is_committed() {
     let mut world = World::new(|_| {});
     world.obeys = false;
     world.bmc = Ok(PowerReading::Off);
     world.log_down = true;
     world.interval();
     world.log_down = false;
-    assert_eq!((world.acted.len(), world.failures()), (0, 0));
+    assert_eq!((world.commands.len(), world.failures()), (0, 0));
     for failures in 1..=3 {
         world.interval();
         assert_eq!(world.failures(), failures);
-        assert_eq!(world.acted.len(), usize::try_from(failures).expect("few"));
+        assert_eq!(
+            world.commands.len(),
+            usize::try_from(failures).expect("few")
+        );
     }
 }
 
@@ -271,7 +278,7 @@ fn maintenance_that_an_operator_takes_over_is_never_left() {
 }
 
 #[test]
-fn maintenance_that_begins_between_two_reads_keeps_hands_off() {
+fn maintenance_that_begins_between_two_reads_prevents_the_correction() {
     let update = NodeChange::InternalInfo(json(FIRMWARE));
     type Begin<'a> = &'a dyn Fn(&mut World);
     let begins: [Begin<'_>; 2] = [&|world| world.edit(maintenance(true)), &|world| {
@@ -285,29 +292,29 @@ fn maintenance_that_begins_between_two_reads_keeps_hands_off() {
         assert_eq!(world.reads, 1);
         begin(&mut world);
         world.advance(Duration::from_secs(600));
-        assert_eq!((world.acted.len(), world.failures()), (0, 0));
+        assert_eq!((world.commands.len(), world.failures()), (0, 0));
         assert_eq!(world.record().power_state, Some(PowerState::On));
 
         // The change comes while either read is in flight, whatever its result.
-        for (under_way, answer) in [
+        for (read_in_flight, response) in [
             (1, Ok(PowerReading::Off)),
             (1, dead()),
             (2, Ok(PowerReading::Off)),
         ] {
             let mut world = World::new(|_| {});
             world.bmc = Ok(PowerReading::Off);
-            if under_way == 2 {
+            if read_in_flight == 2 {
                 world.advance(Duration::from_millis(1100));
             }
-            world.takes_its_time = true;
+            world.delays_reads = true;
             world.advance(Duration::from_secs(2));
-            assert_eq!(world.reads, under_way);
+            assert_eq!(world.reads, read_in_flight);
             let index = world.index;
             begin(&mut world);
             let ticket = world.unanswered.remove(0);
-            world.read_is(ticket, answer);
+            world.respond_to_read(ticket, response);
             world.advance(Duration::from_secs(600));
-            assert_eq!((world.acted.len(), world.index), (0, index + 1));
+            assert_eq!((world.commands.len(), world.index), (0, index + 1));
         }
     }
 }
@@ -315,17 +322,17 @@ fn maintenance_that_begins_between_two_reads_keeps_hands_off() {
 #[test]
 fn maintenance_that_ends_while_recovery_reads_is_a_matter_of_sync() {
     let mut world = faulted();
-    world.takes_its_time = true;
+    world.delays_reads = true;
     let ticket = loop {
         world.advance(Duration::from_secs(1));
         if let Some(ticket) = world.unanswered.pop() {
             break ticket;
         }
     };
-    world.takes_its_time = false;
+    world.delays_reads = false;
     world.edit(maintenance(false));
     world.bmc = Ok(PowerReading::Off);
-    world.read_is(ticket, Ok(PowerReading::On));
+    world.respond_to_read(ticket, Ok(PowerReading::On));
     world.advance(Duration::from_secs(1));
     assert_eq!(world.record().power_state, Some(PowerState::Off));
 }
@@ -338,14 +345,14 @@ fn an_error_stands_for_an_interval_before_agreement_clears_it() {
     world.obeys = false;
     world.power(2, PowerRequest::On);
     world.break_lock();
-    let told = "An administrator broke the lock of one (changing node power state): it hung";
+    let expected = "An administrator broke the lock of one (changing node power state): it hung";
     world.step(Input::Request {
-        asker: 3,
+        caller: 3,
         id: RequestId("poke".into()),
         request: NodeRequest::SyncNow,
     });
     world.advance(Duration::from_secs(119));
-    assert_eq!(world.error(), Some(told), "read, and kept");
+    assert_eq!(world.error(), Some(expected), "read, and kept");
     world.advance(Duration::from_secs(240));
     assert_eq!(world.error(), None);
 }
@@ -361,7 +368,7 @@ fn a_failed_state_keeps_its_reason_through_agreement_and_force() {
     }
     world.bmc = Ok(PowerReading::Off);
     world.interval();
-    assert_eq!(world.acted, vec![ON]);
+    assert_eq!(world.commands, vec![ON]);
     world.interval();
     assert_eq!(world.error(), Some("the image is broken"));
 }
@@ -369,12 +376,12 @@ fn a_failed_state_keeps_its_reason_through_agreement_and_force() {
 #[test]
 fn without_node_history_no_error_is_cleared() {
     let mut world = World::new(|node| node.last_error = Some("old".into()));
-    world.knobs.node_history = false;
+    world.settings.node_history = false;
     for _ in 0..5 {
         world.interval();
     }
     assert_eq!(world.error(), Some("old"));
-    world.knobs.node_history = true;
+    world.settings.node_history = true;
     world.interval();
     assert_eq!(world.error(), None);
 }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::node::detour::Detour;
 
-fn world(peer: Reach) -> World {
+fn world(peer: ProbeResult) -> World {
     let mut world = World::new(|_| {});
     world.commit(Command::RaiseLevel(3));
     world.peer = Some(peer);
@@ -12,7 +12,7 @@ fn world(peer: Reach) -> World {
 
 #[test]
 fn a_conductor_is_avoided_at_the_first_failed_read_if_another_one_succeeds() {
-    let mut world = world(Reach::Read);
+    let mut world = world(ProbeResult::Read);
     world.bmc = dead();
     world.advance(Duration::from_secs(5));
     assert!(world.record().avoids("one") && !world.record().maintenance);
@@ -21,20 +21,20 @@ fn a_conductor_is_avoided_at_the_first_failed_read_if_another_one_succeeds() {
 
 #[test]
 fn a_bmc_that_was_away_for_one_read_moves_nothing() {
-    let mut world = world(Reach::Read);
-    world.takes_its_time = true;
+    let mut world = world(ProbeResult::Read);
+    world.delays_reads = true;
     world.advance(Duration::from_secs(5));
     let (ticket, index) = (world.unanswered.pop().expect("a read"), world.index);
-    world.takes_its_time = false;
-    world.read_is(ticket, dead());
+    world.delays_reads = false;
+    world.respond_to_read(ticket, dead());
     world.interval();
     assert_eq!((world.probes, world.index), (1, index));
 }
 
 #[test]
 fn a_refused_login_is_no_broken_route() {
-    let mut world = world(Reach::Read);
-    world.bmc = Err(ReadError::Bmc(BmcError::Refused {
+    let mut world = world(ProbeResult::Read);
+    world.bmc = Err(CallError::Bmc(BmcError::Refused {
         bmc: "192.0.2.1:623".into(),
         username: "admin".into(),
         reason: "HTTP 401".into(),
@@ -45,7 +45,7 @@ fn a_refused_login_is_no_broken_route() {
 
 #[test]
 fn a_dead_bmc_gets_its_fault_on_time_and_a_quarter_more_calls() {
-    let mut world = world(Reach::Failed);
+    let mut world = world(ProbeResult::Failed);
     world.bmc = dead();
     world.advance(Duration::from_secs(365));
     assert_eq!(world.record().fault, Some(Fault::Power));
@@ -58,14 +58,14 @@ fn a_dead_bmc_gets_its_fault_on_time_and_a_quarter_more_calls() {
 #[test]
 fn nobody_is_asked_below_the_feature_level() {
     let mut world = World::new(|_| {});
-    (world.peer, world.bmc) = (Some(Reach::Read), dead());
+    (world.peer, world.bmc) = (Some(ProbeResult::Read), dead());
     world.advance(Duration::from_secs(365));
     assert_eq!((world.probes, world.record().maintenance), (0, true));
 }
 
 #[test]
 fn a_node_returns_after_two_good_probes_and_later_after_each_further_move() {
-    let mut world = world(Reach::Read);
+    let mut world = world(ProbeResult::Read);
     let mut detour = Detour::default();
     for minutes in [10, 20, 40, 80, 160, 160] {
         detour = detour.after_move("two", "one", WallMs(world.now.0));
@@ -79,12 +79,12 @@ fn a_node_returns_after_two_good_probes_and_later_after_each_further_move() {
 
 #[test]
 fn a_route_that_works_at_every_other_probe_gets_no_node_back() {
-    let mut world = world(Reach::Read);
+    let mut world = world(ProbeResult::Read);
     let detour = Detour::default().after_move("two", "one", WallMs(0));
     world.act(vec![NodeChange::Detour(Box::new(detour))]);
     world.advance(Duration::from_secs(1));
     for _ in 0..10 {
-        for reach in [Reach::Read, Reach::Failed] {
+        for reach in [ProbeResult::Read, ProbeResult::Failed] {
             world.peer = Some(reach);
             world.advance(Duration::from_secs(300));
         }
@@ -94,7 +94,7 @@ fn a_route_that_works_at_every_other_probe_gets_no_node_back() {
 
 #[test]
 fn a_power_request_is_left_to_the_next_conductor() {
-    let mut world = world(Reach::Read);
+    let mut world = world(ProbeResult::Read);
     world.bmc = dead();
     world.power(1, PowerRequest::Off);
     let holder = world

@@ -23,11 +23,11 @@ fn fake(node: &mut NodeRecord) {
 }
 
 impl World {
-    pub(super) fn verb(&mut self, verb: Verb, arguments: Value) -> Result<NodeAnswer, NodeError> {
+    pub(super) fn verb(&mut self, verb: Verb, arguments: Value) -> Result<NodeResponse, NodeError> {
         let arguments = Json::from_map(arguments.as_object().expect("an object"));
-        let asker = 1000 + u64::from(self.requests);
-        self.request(asker, NodeRequest::Provision { verb, arguments });
-        let found = self.answers.iter().find(|(who, _)| *who == asker);
+        let caller = 1000 + u64::from(self.requests);
+        self.request(caller, NodeRequest::Provision { verb, arguments });
+        let found = self.responses.iter().find(|(who, _)| *who == caller);
         found.map(|(_, answer)| answer.clone()).expect("an answer")
     }
 
@@ -69,7 +69,7 @@ fn manual_cleaning_runs_its_steps_in_order_and_returns_to_manageable() {
         {"step": "wait", "args": {"seconds": 7}},
         {"step": "reboot"},
     ]});
-    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeResponse::Accepted));
     assert_eq!(world.state(), ProvisionState::Cleaning);
     let manual = Some(ProvisionState::Manageable);
     assert_eq!(world.record().target_provision_state, manual);
@@ -89,7 +89,7 @@ fn manual_cleaning_runs_its_steps_in_order_and_returns_to_manageable() {
 fn a_hold_keeps_the_node_until_it_is_let_go_and_goes_on_after_it() {
     let mut world = World::new(fake);
     let steps = json!({"clean_steps": [{"step": "hold"}, {"step": "power_on"}]});
-    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeResponse::Accepted));
     assert_eq!(world.state(), ProvisionState::CleanHold);
     assert_eq!(world.record().intent, None);
     world.advance(Duration::from_secs(7200));
@@ -97,7 +97,7 @@ fn a_hold_keeps_the_node_until_it_is_let_go_and_goes_on_after_it() {
     world.rebuild();
     assert_eq!(
         world.verb(Verb::Unhold, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(1));
     assert_eq!(world.state(), ProvisionState::Manageable);
@@ -108,16 +108,16 @@ fn a_hold_keeps_the_node_until_it_is_let_go_and_goes_on_after_it() {
 fn steps_that_were_broken_off_never_run_again() {
     let cleaning = || {
         let mut world = World::new(fake);
-        world.knobs.automated_clean = false;
+        world.settings.automated_clean = false;
         let steps = json!({"clean_steps": [{"step": "wait", "args": {"seconds": 20}}, {"step": "power_on"}]});
-        assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeAnswer::Accepted));
+        assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeResponse::Accepted));
         world
     };
     let mut world = cleaning();
     world.break_lock();
     assert_eq!(world.state(), ProvisionState::CleanFailed);
     for verb in [Verb::Manage, Verb::Provide] {
-        assert_eq!(world.verb(verb, json!({})), Ok(NodeAnswer::Accepted));
+        assert_eq!(world.verb(verb, json!({})), Ok(NodeResponse::Accepted));
         world.advance(Duration::from_secs(60));
     }
     assert_eq!(world.state(), ProvisionState::Available);
@@ -135,9 +135,9 @@ fn steps_that_were_broken_off_never_run_again() {
 fn steps_pause_while_the_node_is_in_maintenance_or_fail() {
     for pauses in [true, false] {
         let mut world = World::new(fake);
-        world.knobs.pauses = pauses;
+        world.settings.pauses = pauses;
         let steps = json!({"clean_steps": [{"step": "wait", "args": {"seconds": 20}}, {"step": "power_on"}]});
-        assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeAnswer::Accepted));
+        assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeResponse::Accepted));
         let maintenance = |on| NodeEdit::Maintenance { on, reason: None };
         world.edit(maintenance(true));
         world.advance(Duration::from_secs(24 * 3600));
@@ -159,10 +159,10 @@ fn steps_pause_while_the_node_is_in_maintenance_or_fail() {
 #[test]
 fn cleaning_that_has_nothing_to_do_ends_after_the_maintenance() {
     let mut world = World::new(fake);
-    world.knobs.automated_clean = false;
+    world.settings.automated_clean = false;
     let maintenance = |on| NodeEdit::Maintenance { on, reason: None };
     world.edit(maintenance(true));
-    let accepted = Ok(NodeAnswer::Accepted);
+    let accepted = Ok(NodeResponse::Accepted);
     assert_eq!(world.verb(Verb::Provide, json!({})), accepted);
     world.advance(Duration::from_secs(60));
     assert_eq!(world.state(), ProvisionState::Cleaning);
@@ -178,9 +178,12 @@ fn a_held_flow_can_be_aborted() {
     let hold = json!([{"step": "hold"}]);
     assert_eq!(
         world.verb(Verb::Clean, json!({"clean_steps": hold})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
-    assert_eq!(world.verb(Verb::Abort, json!({})), Ok(NodeAnswer::Accepted));
+    assert_eq!(
+        world.verb(Verb::Abort, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
     assert_eq!(world.state(), ProvisionState::CleanFailed);
     assert!(world.last_error().contains("clean operation was aborted"));
     assert!(!world.record().maintenance);
@@ -190,10 +193,13 @@ fn a_held_flow_can_be_aborted() {
     });
     assert_eq!(
         world.verb(Verb::Service, json!({"service_steps": hold})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     assert_eq!(world.state(), ProvisionState::ServiceHold);
-    assert_eq!(world.verb(Verb::Abort, json!({})), Ok(NodeAnswer::Accepted));
+    assert_eq!(
+        world.verb(Verb::Abort, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
     assert_eq!(world.state(), ProvisionState::Active);
 }
 
@@ -204,7 +210,7 @@ fn an_asynchronous_step_waits_and_its_silence_faults_the_node() {
         node.provision_state = ProvisionState::Active;
     });
     let steps = json!({"service_steps": [{"interface": "vendor", "step": "trigger_servicewait"}]});
-    assert_eq!(world.verb(Verb::Service, steps), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(Verb::Service, steps), Ok(NodeResponse::Accepted));
     assert_eq!(world.state(), ProvisionState::ServiceWait);
     assert_eq!(world.record().intent, None);
     world.advance(Duration::from_secs(1790));
@@ -223,7 +229,10 @@ fn an_asynchronous_step_waits_and_its_silence_faults_the_node() {
         on: false,
         reason: None,
     });
-    assert_eq!(world.verb(Verb::Abort, json!({})), Ok(NodeAnswer::Accepted));
+    assert_eq!(
+        world.verb(Verb::Abort, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
     assert_eq!(world.state(), ProvisionState::Active);
 }
 
@@ -232,7 +241,7 @@ fn a_step_that_fails_on_the_machine_sets_maintenance_and_fault() {
     let mut world = World::new(|node| node.provision_state = ProvisionState::Manageable);
     world.obeys = false;
     let steps = json!({"clean_steps": [{"step": "power_off"}]});
-    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeResponse::Accepted));
     world.advance(Duration::from_secs(120));
     assert_eq!(world.state(), ProvisionState::CleanFailed);
     assert_eq!(world.record().fault, Some(Fault::Clean));
@@ -241,14 +250,14 @@ fn a_step_that_fails_on_the_machine_sets_maintenance_and_fault() {
         "{}",
         world.last_error()
     );
-    assert_eq!(world.acted, [OFF]);
+    assert_eq!(world.commands, [OFF]);
 }
 
 #[test]
 fn a_new_owner_repeats_a_wait_and_does_not_repeat_a_reboot() {
     let mut world = World::new(fake);
     let steps = json!({"clean_steps": [{"step": "wait", "args": {"seconds": 20}}]});
-    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeResponse::Accepted));
     assert_eq!(world.running(), "wait");
     world.rebuild();
     world.advance(Duration::from_secs(30));
@@ -261,7 +270,7 @@ fn a_new_owner_repeats_a_wait_and_does_not_repeat_a_reboot() {
 
     let mut world = World::new(|node| node.provision_state = ProvisionState::Manageable);
     let steps = json!({"clean_steps": [{"step": "reboot"}]});
-    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeAnswer::Accepted));
+    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeResponse::Accepted));
     assert_eq!(world.running(), "reboot");
     world.rebuild();
     world.advance(Duration::from_secs(30));
@@ -279,12 +288,15 @@ fn a_deployment_runs_its_steps_and_undeploy_cleans() {
         fake(node);
         node.provision_state = ProvisionState::Available;
     });
-    let wish = json!({
+    let arguments = json!({
         "configdrive": "aGVsbG8=",
         "deploy_steps": [{"interface": "bios", "step": "factory_reset", "args": {}, "priority": 200}],
         "lessee": "p1",
     });
-    assert_eq!(world.verb(Verb::Deploy, wish), Ok(NodeAnswer::Accepted));
+    assert_eq!(
+        world.verb(Verb::Deploy, arguments),
+        Ok(NodeResponse::Accepted)
+    );
     world.advance(Duration::from_secs(1));
     assert_eq!(world.state(), ProvisionState::Active);
     assert_eq!(world.record().lessee.as_deref(), Some("p1"));
@@ -297,17 +309,17 @@ fn a_deployment_runs_its_steps_and_undeploy_cleans() {
     );
     assert_eq!(
         world.verb(Verb::Rescue, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     assert_eq!(world.state(), ProvisionState::Rescue);
     assert_eq!(
         world.verb(Verb::Unrescue, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     assert_eq!(world.state(), ProvisionState::Active);
     assert_eq!(
         world.verb(Verb::Delete, json!({})),
-        Ok(NodeAnswer::Accepted)
+        Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(1));
     assert_eq!(world.state(), ProvisionState::Available);
@@ -335,7 +347,7 @@ fn steps_that_the_node_does_not_have_are_refused_before_anything_happens() {
 #[test]
 fn more_than_the_limit_is_refused_in_the_log_itself() {
     let mut world = World::new(fake);
-    world.knobs.limits.concurrent_clean = 0;
+    world.settings.limits.concurrent_clean = 0;
     let steps = json!({"clean_steps": [{"step": "power_on"}]});
     let refused = world.refused(Verb::Clean, steps);
     assert_eq!(refused.status, 503);
@@ -374,7 +386,7 @@ fn an_abort_that_had_to_wait_stops_the_flow_after_the_step() {
         let steps = json!([{"step": "wait", "args": {"seconds": 5}}, {"step": "power_on"}]);
         assert_eq!(
             world.verb(verb, json!({ key: steps })),
-            Ok(NodeAnswer::Accepted)
+            Ok(NodeResponse::Accepted)
         );
         let step = Json::parse(r#"{"step": "wait", "args": {"seconds": 5}, "abort_after": true}"#);
         let changes = vec![NodeChange::Step {
@@ -388,7 +400,7 @@ fn an_abort_that_had_to_wait_stops_the_flow_after_the_step() {
             expect: None,
             changes,
         }));
-        world.tell_record();
+        world.deliver_record();
         world.advance(Duration::from_secs(10));
         assert_eq!(world.state(), end);
         assert_eq!(

@@ -1,7 +1,7 @@
 //! Property tests with generated controllers and layouts: no job touches a disk or a volume that
 //! the step did not allow.
 
-use super::{LEVELS, wanted};
+use super::{LEVELS, parse_args};
 use crate::ids::{NodeId, WallMs};
 use crate::machine::{Controller, Drive, Job, NewVolume, Volume};
 use crate::node::record::NodeRecord;
@@ -70,9 +70,9 @@ fn any_controller(number: usize) -> impl Strategy<Value = Controller> {
 fn logical_disk() -> impl Strategy<Value = Value> {
     let level = select(vec!["JBOD", "0", "0", "0", "1", "1", "5", "6", "1+0"]);
     let size = prop_oneof![Just(json!("MAX")), (1..250).prop_map(Value::from)];
-    let place = weighted(0.4, ("c[01]", vec("d[0-4]", 0..3)));
+    let placement = weighted(0.4, ("c[01]", vec("d[0-4]", 0..3)));
     let limits = (weighted(0.2, "hdd|ssd"), weighted(0.2, 1..5_usize));
-    (level, size, place, limits, any::<bool>()).prop_map(
+    (level, size, placement, limits, any::<bool>()).prop_map(
         |(level, size, place, (media, count), shares)| {
             let (controller, named) = place.unzip();
             json!({
@@ -94,7 +94,7 @@ fn plan(disks: &[Value], deletes: bool, controllers: &[Controller]) -> Result<Ve
         "raid_config": {"logical_disks": disks}, "create_nonroot_volumes": true, "delete_existing": deletes,
     }});
     let node = NodeRecord::new(NodeId(uuid::Uuid::nil()), "redfish".into(), WallMs(0));
-    wanted(&node, &step)?.jobs(controllers)
+    parse_args(&node, &step)?.jobs(controllers)
 }
 
 /// Returns Redfish's name of a RAID level, and how many of `count` disks hold data if the level
@@ -171,16 +171,16 @@ proptest! {
             let Job::CreateVolume(new) = job else { panic!("{job:?}") };
             let index: usize = new.name.as_deref().unwrap().parse().unwrap();
             let controller = controllers.iter().find(|one| one.collection == new.collection);
-            let mut room = check_volume(new, &disks[index], deletes, controller.unwrap());
+            let mut capacity = check_volume(new, &disks[index], deletes, controller.unwrap());
             for (other, (earlier, left)) in &made {
                 if earlier.drives.iter().any(|path| new.drives.contains(path)) {
                     prop_assert_eq!((&earlier.drives, &earlier.raid_type), (&new.drives, &new.raid_type));
                     prop_assert!([index, *other].iter().all(|at| disks[*at]["share_physical_disks"] == true));
-                    room = room.min(*left);
+                    capacity = capacity.min(*left);
                 }
             }
-            prop_assert!(room >= disks[index]["size_gb"].as_u64().map_or(1, |gib| gib * GIB));
-            let left = room - new.bytes.unwrap_or(room);
+            prop_assert!(capacity >= disks[index]["size_gb"].as_u64().map_or(1, |gib| gib * GIB));
+            let left = capacity - new.bytes.unwrap_or(capacity);
             prop_assert!(made.insert(index, (new, left)).is_none());
         }
     }

@@ -1,34 +1,34 @@
 //! The state machine that runs every kind of work, from fencing to the entry that releases the
 //! lock.
 //!
-//! [`Work::go`] takes an event and returns what the node core has to do next ([`Turn`]). A command
-//! is sent only after it has been announced, that is, committed to the Raft log.
+//! [`Work::handle`] takes an event and returns what the node core has to do next ([`Transition`]).
+//! A command is sent only after it has been announced, that is, committed to the Raft log.
 
-mod ask;
+mod call;
 mod end;
 mod fence;
 mod retry;
 mod send;
 
-use super::{Contact, Next, NodeView, Step, WorkKind, by, lost, of_intent};
+use super::{Action, Contact, Next, NodeView, WorkKind, by, cannot_resume_message, of_intent};
 use crate::command::NodeChange;
 use crate::env::Mono;
 use crate::ids::{IntentId, RequestId, Ticket};
-use crate::machine::{Answer, Call};
+use crate::machine::{Call, CallResponse};
 use crate::node::early_end::Cause;
 use crate::node::intent::IntentKind;
-use crate::node::interface::{Asker, Context, Effect, Note, ReadError};
+use crate::node::interface::{CallError, CallerId, Context, Effect, LogEvent};
 use crate::node::power::PowerState;
 use crate::node::provision::{Takeover, Verb};
 use crate::node::record::{Fault, NodeRecord};
 use crate::node::steps::{Flow, Resume, after_takeover};
 use crate::node::timeline::NodeTimeline;
 use crate::pool::Priority;
-use crate::port::node::{NodeAnswer, NodeError};
-use ask::{POLL_FIRST, Poll};
+use crate::port::node::{NodeError, NodeResponse};
+use call::{POLL_FIRST, Poll};
 use fence::Fencing;
-use retry::Trouble;
-use send::Errand;
+use retry::RetryWindow;
+use send::PendingCommand;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +49,7 @@ fn must_pause(node: &NodeRecord, kind: &IntentKind) -> bool {
 }
 
 /// How often paused work checks whether the maintenance has ended.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const MAINTENANCE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Whether another conductor could continue the node's running work without loss. A draining
 /// conductor hands such work over. It first finishes work that a takeover would fail or leave with
@@ -64,7 +64,7 @@ pub fn can_be_handed_over(node: &NodeRecord) -> bool {
     let state = node.provision_state;
     let is_resumed = !matches!(intent.kind, IntentKind::Provision { .. })
         || state.at_takeover() != Takeover::Fail
-        || Flow::of(state).is_some_and(|flow| after_takeover(node, flow) == Resume::GoOn);
+        || Flow::of(state).is_some_and(|flow| after_takeover(node, flow) == Resume::Continue);
     is_certain && is_resumed
 }
 
@@ -76,58 +76,64 @@ pub(in crate::node) enum WorkEvent {
     /// The timer may have expired.
     Wake,
     /// The result of a call or a command of this work.
-    Answer(Result<Answer, ReadError>),
+    Response(Result<CallResponse, CallError>),
     /// The parent or child nodes have reached the requested power state, or one of them has failed.
     Relatives(Result<(), Box<str>>),
     /// The changes of `Transition::Save` were committed.
-    Noted,
+    Saved,
     /// A heartbeat of the deploy agent has brought new data, which these changes store.
-    Called(Vec<NodeChange>),
+    AgentHeartbeat(Vec<NodeChange>),
     /// The deploy agent or the network service has called baton, as they do when they have finished
     /// something. The work should poll now.
-    Nudged,
+    PollNow,
 }
 
 /// The result of handling a `WorkEvent`: the next action of the node core.
 #[derive(Debug)]
-pub(in crate::node) enum Turn {
+pub(in crate::node) enum Transition {
     /// Wait for a response or for the timer.
     Wait,
     /// Propose these changes, and send `WorkEvent::Saved` once they are committed.
-    Note(Vec<NodeChange>),
+    Save(Vec<NodeChange>),
     /// Propose these changes, which end the work and release the lock.
     Close(Vec<NodeChange>),
 }
 
 /// The current state of a piece of work.
 #[derive(Clone, Debug)]
-enum Doing {
+enum WorkState {
     /// Ending the BMC session that a command of a previous holder may still use.
     Fencing(Fencing),
     /// Repeating a call until the `WorkKind` accepts the response.
-    Asking {
+    Calling {
         call: Call,
-        patient: bool,
+        retries_errors: bool,
         poll: Poll,
-        why: Box<str>,
+        reason: Box<str>,
     },
     /// Polling for a power state.
-    Awaiting { state: PowerState, poll: Poll },
+    AwaitingPower { state: PowerState, poll: Poll },
     /// The next command is sent at `at`, once it has been announced for an open BMC session.
-    Sending { at: Mono, errand: Errand },
+    Sending { at: Mono, pending: PendingCommand },
     /// Reading the power state in order to open a BMC session for a command.
-    Warming { ticket: Ticket, errand: Errand },
+    OpeningSession {
+        ticket: Ticket,
+        pending: PendingCommand,
+    },
     /// A command is in flight.
-    Sent { ticket: Ticket, errand: Errand },
+    Sent {
+        ticket: Ticket,
+        pending: PendingCommand,
+    },
     /// Saving that the BMC has accepted a command that must not be repeated.
-    Accepted,
+    SavingAcceptance,
     /// Waiting for the parent or child nodes to be switched.
-    Relatives(Ticket),
+    AwaitingRelatives(Ticket),
     /// Waiting for the first heartbeat of the deploy agent. `usual` is the longest recent boot time
     /// of similar machines.
-    Expecting {
+    AwaitingAgent {
         since: Mono,
-        until: Mono,
+        deadline: Mono,
         usual: Option<Duration>,
     },
     /// Sleeping until this time.
@@ -136,12 +142,12 @@ enum Doing {
     Paused(Mono),
     /// The changes are proposed, and the updated record decides what comes next. A failed proposal
     /// is retried at `at`.
-    Noting { at: Mono, changes: Vec<NodeChange> },
+    Saving { at: Mono, changes: Vec<NodeChange> },
     /// The work has failed. Reading the power state, at most until `deadline`, before `changes` end
     /// the work.
-    Parting {
+    FinalPowerRead {
         ticket: Ticket,
-        until: Mono,
+        deadline: Mono,
         changes: Vec<NodeChange>,
     },
     /// The last entry is proposed. A failed proposal is retried at `at`.
@@ -154,24 +160,24 @@ pub(in crate::node) struct Work {
     pub(in crate::node) intent: IntentId,
     kind: Option<Arc<dyn WorkKind>>,
     taken_over: bool,
-    steps: VecDeque<Step>,
-    doing: Doing,
+    actions: VecDeque<Action>,
+    state: WorkState,
     deadline: Mono,
     /// Consecutive attempts to open a BMC session for the current command.
-    sessions: u8,
+    session_attempts: u8,
     /// Set while the current action is retried after a transient error.
-    trouble: Option<Trouble>,
+    retry: Option<RetryWindow>,
     /// The last response to a call or to a job command.
-    told: Option<Answer>,
+    last_response: Option<CallResponse>,
     /// The HTTP status for the caller if the work fails.
     status: u16,
     /// The caller that waits for the end of the work, and then gets `outcome`.
-    pub(in crate::node) asker: Option<Asker>,
-    pub(in crate::node) outcome: Result<NodeAnswer, NodeError>,
+    pub(in crate::node) caller: Option<CallerId>,
+    pub(in crate::node) outcome: Result<NodeResponse, NodeError>,
 }
 
 /// The parts of the node core that the engine uses while it handles one event.
-pub(in crate::node) struct Hands<'a> {
+pub(in crate::node) struct WorkContext<'a> {
     pub(in crate::node) node: &'a NodeRecord,
     pub(in crate::node) context: Context<'a>,
     pub(in crate::node) contact: &'a mut Contact,
@@ -179,14 +185,14 @@ pub(in crate::node) struct Hands<'a> {
     pub(in crate::node) timeline: &'a NodeTimeline,
 }
 
-impl Hands<'_> {
+impl WorkContext<'_> {
     /// Returns the read-only inputs for the decisions of a `WorkKind`.
     fn view(&self, taken_over: bool) -> NodeView<'_> {
         NodeView {
             node: self.node,
             context: self.context,
-            seen: self.contact.reading(self.context.now),
-            called: self.contact.called,
+            reading: self.contact.reading(self.context.now),
+            last_heartbeat: self.contact.last_heartbeat,
             taken_over,
         }
     }
@@ -195,8 +201,8 @@ impl Hands<'_> {
         self.context.now
     }
 
-    fn note(&mut self, note: Note) {
-        self.out.push(Effect::Note(note));
+    fn log(&mut self, note: LogEvent) {
+        self.out.push(Effect::Log(note));
     }
 
     fn call(&mut self, call: Call) -> Ticket {
@@ -207,7 +213,7 @@ impl Hands<'_> {
     fn has_lease(&mut self) -> bool {
         let has = self.context.now < self.context.lease_until;
         if !has {
-            self.note(Note::LeaseLost);
+            self.log(LogEvent::LeaseLost);
         }
         has
     }
@@ -216,151 +222,176 @@ impl Hands<'_> {
 impl Work {
     /// Creates the work for the record's open intent, which this conductor holds. `caller` waits
     /// for the end of the work.
-    pub(in crate::node) fn new(intent: IntentId, taken_over: bool, asker: Option<Asker>) -> Self {
+    pub(in crate::node) fn new(
+        intent: IntentId,
+        taken_over: bool,
+        caller: Option<CallerId>,
+    ) -> Self {
         Self {
             intent,
             kind: None,
             taken_over,
-            steps: VecDeque::new(),
-            doing: Doing::Settling(Mono(0)),
+            actions: VecDeque::new(),
+            state: WorkState::Settling(Mono(0)),
             deadline: Mono(u64::MAX),
-            sessions: 0,
-            trouble: None,
-            told: None,
+            session_attempts: 0,
+            retry: None,
+            last_response: None,
             status: 500,
-            asker,
-            outcome: Ok(NodeAnswer::Done),
+            caller,
+            outcome: Ok(NodeResponse::Done),
         }
     }
 
     /// Handles one event.
-    pub(in crate::node) fn go(&mut self, event: WorkEvent, hands: &mut Hands<'_>) -> Turn {
+    pub(in crate::node) fn handle(
+        &mut self,
+        event: WorkEvent,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
         match event {
-            WorkEvent::Begin if hands.contact.must_fence(hands.node) => self.fence_first(hands),
-            WorkEvent::Begin => self.start(hands),
-            WorkEvent::Wake => self.wake(hands),
-            WorkEvent::Answer(result) => self.answered(result, hands),
-            WorkEvent::Relatives(Ok(())) => self.advance(hands),
-            WorkEvent::Relatives(Err(why)) => self.fail(&why, false, hands),
-            WorkEvent::Noted => self.noted(hands),
-            WorkEvent::Called(mut changes) => {
-                if let Doing::Expecting { since, .. } = self.doing {
-                    let took = hands.now().since(since);
-                    hands.note(Note::Booted { took });
+            WorkEvent::Begin if ctx.contact.must_fence(ctx.node) => self.start_fencing(ctx),
+            WorkEvent::Begin => self.start(ctx),
+            WorkEvent::Wake => self.wake(ctx),
+            WorkEvent::Response(result) => self.on_response(result, ctx),
+            WorkEvent::Relatives(Ok(())) => self.advance(ctx),
+            WorkEvent::Relatives(Err(reason)) => self.fail(&reason, false, ctx),
+            WorkEvent::Saved => self.on_saved(ctx),
+            WorkEvent::AgentHeartbeat(mut changes) => {
+                if let WorkState::AwaitingAgent { since, .. } = self.state {
+                    let took = ctx.now().since(since);
+                    ctx.log(LogEvent::Booted { took });
                 }
-                if hands.node.provision_state.is_waiting() {
+                if ctx.node.provision_state.is_waiting() {
                     changes.push(by(Verb::Resume));
                 }
-                self.follow(Next::Note(changes), hands)
+                self.apply_next(Next::Save(changes), ctx)
             }
-            WorkEvent::Nudged => match &self.doing {
-                Doing::Asking { poll, .. } if !poll.is_under_way() => self.ask(hands),
-                _ => Turn::Wait,
+            WorkEvent::PollNow => match &self.state {
+                WorkState::Calling { poll, .. } if !poll.is_in_flight() => self.make_call(ctx),
+                _ => Transition::Wait,
             },
         }
     }
 
     /// Whether the outcome is decided and only has to be stored.
     pub(in crate::node) const fn is_ending(&self) -> bool {
-        matches!(self.doing, Doing::Parting { .. } | Doing::Closing { .. })
+        matches!(
+            self.state,
+            WorkState::FinalPowerRead { .. } | WorkState::Closing { .. }
+        )
     }
 
     /// Whether another conductor can take the work over right now: it only waits for the BMC, no
     /// command is in flight, and no caller waits for the outcome.
     pub(in crate::node) const fn can_be_interrupted(&self) -> bool {
-        let waits_for_bmc = match &self.doing {
-            Doing::Asking { call, .. } => !matches!(call, Call::Agent(_)),
-            Doing::Fencing(_) | Doing::Awaiting { .. } => true,
-            Doing::Sending { .. } | Doing::Warming { .. } => true,
+        let waits_for_bmc = match &self.state {
+            WorkState::Calling { call, .. } => !matches!(call, Call::Agent(_)),
+            WorkState::Fencing(_) | WorkState::AwaitingPower { .. } => true,
+            WorkState::Sending { .. } | WorkState::OpeningSession { .. } => true,
             _ => false,
         };
-        waits_for_bmc && self.asker.is_none()
+        waits_for_bmc && self.caller.is_none()
     }
 
     /// Whether the work accepts the first heartbeat of a deploy agent now. While the work restarts
     /// the machine, a heartbeat comes from an agent that is about to be stopped.
     pub(in crate::node) fn accepts_agent(&self, node: &NodeRecord) -> bool {
-        match self.doing {
-            Doing::Fencing(_) | Doing::Parting { .. } | Doing::Closing { .. } => false,
-            Doing::Awaiting { .. } => self.steps.is_empty(),
+        match self.state {
+            WorkState::Fencing(_)
+            | WorkState::FinalPowerRead { .. }
+            | WorkState::Closing { .. } => false,
+            WorkState::AwaitingPower { .. } => self.actions.is_empty(),
             _ => node.provision_state.is_waiting(),
         }
     }
 
     /// Whether the work waits for the response with this ticket.
     pub(in crate::node) fn awaits(&self, ticket: Ticket) -> bool {
-        match &self.doing {
-            Doing::Fencing(Fencing::Asked { ticket: asked, .. })
-            | Doing::Warming { ticket: asked, .. }
-            | Doing::Sent { ticket: asked, .. }
-            | Doing::Parting { ticket: asked, .. }
-            | Doing::Relatives(asked) => *asked == ticket,
-            Doing::Asking { poll, .. } | Doing::Awaiting { poll, .. } => poll.is_asked(ticket),
-            Doing::Fencing(_)
-            | Doing::Sending { .. }
-            | Doing::Accepted
-            | Doing::Expecting { .. }
-            | Doing::Settling(_)
-            | Doing::Paused(_)
-            | Doing::Noting { .. }
-            | Doing::Closing { .. } => false,
+        match &self.state {
+            WorkState::Fencing(Fencing::InFlight { ticket: asked, .. })
+            | WorkState::OpeningSession { ticket: asked, .. }
+            | WorkState::Sent { ticket: asked, .. }
+            | WorkState::FinalPowerRead { ticket: asked, .. }
+            | WorkState::AwaitingRelatives(asked) => *asked == ticket,
+            WorkState::Calling { poll, .. } | WorkState::AwaitingPower { poll, .. } => {
+                poll.awaits(ticket)
+            }
+            WorkState::Fencing(_)
+            | WorkState::Sending { .. }
+            | WorkState::SavingAcceptance
+            | WorkState::AwaitingAgent { .. }
+            | WorkState::Settling(_)
+            | WorkState::Paused(_)
+            | WorkState::Saving { .. }
+            | WorkState::Closing { .. } => false,
         }
     }
 
     /// Schedules the retry of a failed proposal.
     pub(in crate::node) fn try_again_at(&mut self, later: Mono) {
-        match &mut self.doing {
-            Doing::Sending { at, .. } | Doing::Noting { at, .. } | Doing::Closing { at, .. } => {
-                *at = later
-            }
+        match &mut self.state {
+            WorkState::Sending { at, .. }
+            | WorkState::Saving { at, .. }
+            | WorkState::Closing { at, .. } => *at = later,
             // Do not retry: without this entry, a later takeover is only less certain whether the
             // command was executed.
-            Doing::Accepted => self.doing = Doing::Settling(later),
+            WorkState::SavingAcceptance => self.state = WorkState::Settling(later),
             _ => {}
         }
     }
 
     /// Returns the response for the waiting caller, if any, to be sent once the last entry is
     /// committed.
-    pub(in crate::node) fn answer(&self) -> Option<Effect> {
-        let answer = self.outcome.clone();
-        self.asker.map(|asker| Effect::Answer { asker, answer })
+    pub(in crate::node) fn response_effect(&self) -> Option<Effect> {
+        let response = self.outcome.clone();
+        self.caller.map(|asker| Effect::Respond {
+            caller: asker,
+            response,
+        })
     }
 
     /// Describes what the work is waiting for, for operators.
     pub(in crate::node) fn waiting_for(&self, now: Mono) -> Box<str> {
-        let what = self.waits_for();
-        match &self.trouble {
-            Some(trouble) => format!("{what}{}", trouble.told(now)).into(),
-            None => what,
+        let description = self.describe_state();
+        match &self.retry {
+            Some(retry) => format!("{description}{}", retry.describe(now)).into(),
+            None => description,
         }
     }
 
-    fn waits_for(&self) -> Box<str> {
-        let text = match &self.doing {
-            Doing::Fencing(Fencing::Waiting { .. }) => {
+    fn describe_state(&self) -> Box<str> {
+        let text = match &self.state {
+            WorkState::Fencing(Fencing::Waiting { .. }) => {
                 "the timeout of a command of the former conductor"
             }
-            Doing::Fencing(_) => "the BMC to close the session of the former conductor",
-            Doing::Asking { why, .. } if !why.is_empty() => return why.clone(),
-            Doing::Asking {
+            WorkState::Fencing(_) => "the BMC to close the session of the former conductor",
+            WorkState::Calling { reason, .. } if !reason.is_empty() => return reason.clone(),
+            WorkState::Calling {
                 call: Call::Agent(call),
                 ..
             } => return format!("`{}` to finish", call.operation()).into(),
-            Doing::Asking { call, .. } => {
+            WorkState::Calling { call, .. } => {
                 return format!("the response of the BMC to `{}`", call.operation()).into();
             }
-            Doing::Warming { .. } => "the response of the BMC to a power state read",
-            Doing::Sending { errand, .. } | Doing::Sent { errand, .. } => {
+            WorkState::OpeningSession { .. } => "the response of the BMC to a power state read",
+            WorkState::Sending {
+                pending: errand, ..
+            }
+            | WorkState::Sent {
+                pending: errand, ..
+            } => {
                 return format!("the BMC to accept `{}`", errand.command).into();
             }
-            Doing::Parting { .. } => "the response of the BMC to a last power state read",
-            Doing::Accepted => "the commit of the BMC's response to a command",
-            Doing::Awaiting { state, .. } => {
+            WorkState::FinalPowerRead { .. } => {
+                "the response of the BMC to a last power state read"
+            }
+            WorkState::SavingAcceptance => "the commit of the BMC's response to a command",
+            WorkState::AwaitingPower { state, .. } => {
                 return format!("the machine to be in state `{state}`").into();
             }
-            Doing::Relatives(_) => "its parent node or child nodes to be switched",
-            Doing::Expecting { usual, .. } => {
+            WorkState::AwaitingRelatives(_) => "its parent node or child nodes to be switched",
+            WorkState::AwaitingAgent { usual, .. } => {
                 let usual = usual.map(|usual| usual.as_secs());
                 let usual = usual.map(|usual| format!("; such machines took up to {usual} s"));
                 let usual = usual.unwrap_or_default();
@@ -369,10 +400,10 @@ impl Work {
                 )
                 .into();
             }
-            Doing::Settling(_) => "the machine to settle",
-            Doing::Paused(_) => "the end of the maintenance",
-            Doing::Noting { .. } => "the commit of the next step",
-            Doing::Closing { .. } => "the commit of the outcome",
+            WorkState::Settling(_) => "the machine to settle",
+            WorkState::Paused(_) => "the end of the maintenance",
+            WorkState::Saving { .. } => "the commit of the next step",
+            WorkState::Closing { .. } => "the commit of the outcome",
         };
         text.into()
     }
@@ -382,85 +413,99 @@ impl Work {
 
     /// Returns when the timer must fire next.
     pub(in crate::node) fn wake_at(&self, now: Mono) -> Mono {
-        let at = match &self.doing {
-            Doing::Fencing(fencing) => fencing.wake_at(),
-            Doing::Asking { poll, .. } | Doing::Awaiting { poll, .. } => poll.wake_at(),
-            Doing::Sending { at, .. }
-            | Doing::Expecting { until: at, .. }
-            | Doing::Settling(at)
-            | Doing::Paused(at)
-            | Doing::Noting { at, .. } => *at,
-            // The work has already failed, so its overall deadline no longer applies.
-            Doing::Parting { until, .. } => return (*until).max(now),
-            // The work has ended, so its overall deadline no longer applies.
-            Doing::Closing { at, .. } => return (*at).max(now),
-            Doing::Warming { .. } | Doing::Sent { .. } | Doing::Accepted | Doing::Relatives(_) => {
-                self.deadline
+        let at = match &self.state {
+            WorkState::Fencing(fencing) => fencing.wake_at(),
+            WorkState::Calling { poll, .. } | WorkState::AwaitingPower { poll, .. } => {
+                poll.wake_at()
             }
+            WorkState::Sending { at, .. }
+            | WorkState::AwaitingAgent { deadline: at, .. }
+            | WorkState::Settling(at)
+            | WorkState::Paused(at)
+            | WorkState::Saving { at, .. } => *at,
+            // The work has already failed, so its overall deadline no longer applies.
+            WorkState::FinalPowerRead {
+                deadline: until, ..
+            } => return (*until).max(now),
+            // The work has ended, so its overall deadline no longer applies.
+            WorkState::Closing { at, .. } => return (*at).max(now),
+            WorkState::OpeningSession { .. }
+            | WorkState::Sent { .. }
+            | WorkState::SavingAcceptance
+            | WorkState::AwaitingRelatives(_) => self.deadline,
         };
         at.min(self.deadline).max(now)
     }
 
-    fn wake(&mut self, hands: &mut Hands<'_>) -> Turn {
-        let now = hands.now();
-        if let Doing::Closing { at, changes } = &self.doing {
+    fn wake(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        let now = ctx.now();
+        if let WorkState::Closing { at, changes } = &self.state {
             return if *at <= now {
-                Turn::Close(changes.clone())
+                Transition::Close(changes.clone())
             } else {
-                Turn::Wait
+                Transition::Wait
             };
         }
-        if let Doing::Parting { until, changes, .. } = &self.doing {
+        if let WorkState::FinalPowerRead {
+            deadline: until,
+            changes,
+            ..
+        } = &self.state
+        {
             return if *until <= now {
                 let changes = changes.clone();
-                self.part(None, changes, hands)
+                self.close_after_final_read(None, changes, ctx)
             } else {
-                Turn::Wait
+                Transition::Wait
             };
         }
         if now >= self.deadline {
-            let error = match &self.trouble {
-                Some(trouble) => trouble.error.to_string(),
+            let error = match &self.retry {
+                Some(retry) => retry.error.to_string(),
                 None => "the operation exceeded its deadline".to_owned(),
             };
-            return self.fail(&error, false, hands);
+            return self.fail(&error, false, ctx);
         }
-        match &self.doing {
-            Doing::Fencing(fencing) => self.fence(*fencing, hands),
-            Doing::Awaiting { state, poll } if poll.is_over(now) => {
+        match &self.state {
+            WorkState::Fencing(fencing) => self.fence(*fencing, ctx),
+            WorkState::AwaitingPower { state, poll } if poll.is_expired(now) => {
                 let mut error = format!("Failed to set node power state to {state}.");
-                if let Some(trouble) = &self.trouble {
-                    error = format!("{error} {}", trouble.error);
+                if let Some(retry) = &self.retry {
+                    error = format!("{error} {}", retry.error);
                 }
-                self.fail(&error, false, hands)
+                self.fail(&error, false, ctx)
             }
-            Doing::Asking {
-                call, poll, why, ..
-            } if poll.is_over(now) => {
-                let error = if why.is_empty() {
+            WorkState::Calling {
+                call, poll, reason, ..
+            } if poll.is_expired(now) => {
+                let error = if reason.is_empty() {
                     let (operation, limit) = (call.operation(), poll.limit().as_secs());
                     format!("`{operation}` was not finished within its limit of {limit} s")
                 } else {
                     let minutes = poll.limit().as_secs() / 60;
-                    format!("{why} (after {minutes} minutes)")
+                    format!("{reason} (after {minutes} minutes)")
                 };
-                self.fail(&error, false, hands)
+                self.fail(&error, false, ctx)
             }
-            Doing::Asking { poll, .. } | Doing::Awaiting { poll, .. } if poll.is_due(now) => {
-                self.ask(hands)
+            WorkState::Calling { poll, .. } | WorkState::AwaitingPower { poll, .. }
+                if poll.is_due(now) =>
+            {
+                self.make_call(ctx)
             }
-            Doing::Sending { at, .. } if *at <= now => self.send(hands),
-            Doing::Expecting { until, .. } if *until <= now => {
-                let seen = hands.timeline.last(hands.context.wall);
-                let next = self.kind.clone().map_or(Next::GoOn, |kind| {
-                    kind.silent(hands.view(self.taken_over), &seen)
+            WorkState::Sending { at, .. } if *at <= now => self.send(ctx),
+            WorkState::AwaitingAgent {
+                deadline: until, ..
+            } if *until <= now => {
+                let last_activity = ctx.timeline.last(ctx.context.wall);
+                let next = self.kind.clone().map_or(Next::Continue, |kind| {
+                    kind.on_agent_timeout(ctx.view(self.taken_over), &last_activity)
                 });
-                self.follow(next, hands)
+                self.apply_next(next, ctx)
             }
-            Doing::Settling(at) if *at <= now => self.advance(hands),
-            Doing::Paused(at) if *at <= now => self.start(hands),
-            Doing::Noting { at, changes } if *at <= now => Turn::Note(changes.clone()),
-            _ => Turn::Wait,
+            WorkState::Settling(at) if *at <= now => self.advance(ctx),
+            WorkState::Paused(at) if *at <= now => self.start(ctx),
+            WorkState::Saving { at, changes } if *at <= now => Transition::Save(changes.clone()),
+            _ => Transition::Wait,
         }
     }
 
@@ -469,124 +514,124 @@ impl Work {
 
     /// Plans the next actions from the record. Called after fencing, and each time the work has
     /// saved its progress.
-    fn start(&mut self, hands: &mut Hands<'_>) -> Turn {
-        let Some(intent) = &hands.node.intent else {
-            return Turn::Wait;
+    fn start(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        let Some(intent) = &ctx.node.intent else {
+            return Transition::Wait;
         };
         if self.kind.is_none() {
-            self.deadline = hands.now() + Duration::from_secs(u64::from(intent.limit_s));
+            self.deadline = ctx.now() + Duration::from_secs(u64::from(intent.limit_s));
         }
-        let Some(kind) = of_intent(&intent.kind, hands.node.provision_state) else {
-            return self.close(Vec::new(), hands);
+        let Some(kind) = of_intent(&intent.kind, ctx.node.provision_state) else {
+            return self.close(Vec::new(), ctx);
         };
         self.kind = Some(kind.clone());
         if self.taken_over
             && matches!(intent.kind, IntentKind::Provision { .. })
-            && hands.node.provision_state.at_takeover() == Takeover::Fail
-            && let Some(why) = kind.lost(hands.node)
+            && ctx.node.provision_state.at_takeover() == Takeover::Fail
+            && let Some(reason) = kind.resume_error(ctx.node)
         {
-            let error = lost(hands.node, hands.context.host, &why);
-            return self.fail_with(Cause::Takeover, &error, hands);
+            let error = cannot_resume_message(ctx.node, ctx.context.host, &reason);
+            return self.fail_with_message(Cause::Takeover, &error, ctx);
         }
-        if must_pause(hands.node, &intent.kind) {
-            return self.pause(hands);
+        if must_pause(ctx.node, &intent.kind) {
+            return self.pause(ctx);
         }
-        let next = kind.begin(hands.view(self.taken_over));
-        self.follow(next, hands)
+        let next = kind.begin(ctx.view(self.taken_over));
+        self.apply_next(next, ctx)
     }
 
     /// Pauses the work during maintenance, or fails it if pausing is disabled.
-    fn pause(&mut self, hands: &mut Hands<'_>) -> Turn {
-        if !hands.context.knobs.pauses {
-            return self.fail("the node was set to maintenance", false, hands);
+    fn pause(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        if !ctx.context.settings.pauses {
+            return self.fail("the node was set to maintenance", false, ctx);
         }
         // Clearing `kind` makes `start` set a new deadline after the pause.
         self.kind = None;
         self.deadline = Mono(u64::MAX);
-        self.doing = Doing::Paused(hands.now() + LOOK_EVERY);
-        Turn::Wait
+        self.state = WorkState::Paused(ctx.now() + MAINTENANCE_CHECK_INTERVAL);
+        Transition::Wait
     }
 
-    fn follow(&mut self, next: Next, hands: &mut Hands<'_>) -> Turn {
+    fn apply_next(&mut self, next: Next, ctx: &mut WorkContext<'_>) -> Transition {
         match next {
-            Next::GoOn => self.advance(hands),
-            Next::Do(steps) => {
-                self.steps = steps.into();
-                self.advance(hands)
+            Next::Continue => self.advance(ctx),
+            Next::Run(actions) => {
+                self.actions = actions.into();
+                self.advance(ctx)
             }
-            Next::Note(changes) => {
-                self.doing = Doing::Noting {
+            Next::Save(changes) => {
+                self.state = WorkState::Saving {
                     at: Mono(u64::MAX),
                     changes: changes.clone(),
                 };
-                Turn::Note(changes)
+                Transition::Save(changes)
             }
-            Next::Done(changes) => self.close(changes, hands),
-            Next::Fail(error) => self.fail_by(Cause::Failure, &error, false, hands),
+            Next::Done(changes) => self.close(changes, ctx),
+            Next::Fail(error) => self.fail_with_cause(Cause::Failure, &error, false, ctx),
         }
     }
 
     /// Starts the next action, or calls `WorkKind::end` if none is left.
-    fn advance(&mut self, hands: &mut Hands<'_>) -> Turn {
-        let now = hands.now();
-        self.trouble = None;
-        match self.steps.pop_front() {
-            Some(step @ (Step::Send(_) | Step::Try(_))) => {
-                let is_optional = matches!(step, Step::Try(_));
-                if let Step::Send(command) | Step::Try(command) = step {
-                    let errand = Errand::new(command, is_optional);
-                    self.doing = Doing::Sending { at: now, errand };
+    fn advance(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        let now = ctx.now();
+        self.retry = None;
+        match self.actions.pop_front() {
+            Some(action @ (Action::Send(_) | Action::TrySend(_))) => {
+                let is_optional = matches!(action, Action::TrySend(_));
+                if let Action::Send(command) | Action::TrySend(command) = action {
+                    let pending = PendingCommand::new(command, is_optional);
+                    self.state = WorkState::Sending { at: now, pending };
                 }
-                return self.send(hands);
+                return self.send(ctx);
             }
-            Some(Step::Ask {
+            Some(Action::Call {
                 call,
                 limit,
-                patient,
+                retries_errors,
             }) => {
-                self.doing = Doing::Asking {
+                self.state = WorkState::Calling {
                     call,
-                    patient,
+                    retries_errors,
                     poll: Poll::new(now, Duration::ZERO, limit),
-                    why: Box::default(),
+                    reason: Box::default(),
                 };
-                return self.ask_first(hands);
+                return self.start_call(ctx);
             }
-            Some(branch @ Step::IfPower { .. }) => {
+            Some(branch @ Action::IfPower { .. }) => {
                 // The branch stays at the front of the queue until the response selects its
                 // actions.
-                self.steps.push_front(branch);
-                self.steps.push_front(Step::ask(Call::ReadPower));
-                return self.advance(hands);
+                self.actions.push_front(branch);
+                self.actions.push_front(Action::call(Call::ReadPower));
+                return self.advance(ctx);
             }
-            Some(Step::Then(next)) => return self.follow(next, hands),
-            Some(Step::Settle(span)) if span.is_zero() => return self.advance(hands),
-            Some(Step::Expect(span)) => {
-                self.doing = Doing::Expecting {
+            Some(Action::Then(next)) => return self.apply_next(next, ctx),
+            Some(Action::Settle(span)) if span.is_zero() => return self.advance(ctx),
+            Some(Action::AwaitAgent(span)) => {
+                self.state = WorkState::AwaitingAgent {
                     since: now,
-                    until: now + span,
-                    usual: hands.context.usual_boot,
+                    deadline: now + span,
+                    usual: ctx.context.usual_boot,
                 };
             }
-            Some(Step::Settle(span)) => self.doing = Doing::Settling(now + span),
-            Some(Step::Await { state, limit }) => {
+            Some(Action::Settle(span)) => self.state = WorkState::Settling(now + span),
+            Some(Action::AwaitPower { state, limit }) => {
                 let poll = Poll::new(now, POLL_FIRST, limit);
-                self.doing = Doing::Awaiting { state, poll };
+                self.state = WorkState::AwaitingPower { state, poll };
             }
-            Some(Step::Relatives {
-                whom,
+            Some(Action::SwitchRelatives {
+                targets,
                 request,
                 limit,
                 number,
             }) => {
-                let ticket = hands.contact.ticket();
-                self.doing = Doing::Relatives(ticket);
+                let ticket = ctx.contact.ticket();
+                self.state = WorkState::AwaitingRelatives(ticket);
                 // A conductor that resumes this work derives the same request id, so no machine is
                 // switched twice.
-                let id = format!("req-{}-{}-{number}", hands.node.id, self.intent).into();
-                hands.out.push(Effect::SwitchRelatives {
+                let id = format!("req-{}-{}-{number}", ctx.node.id, self.intent).into();
+                ctx.out.push(Effect::SwitchRelatives {
                     ticket,
-                    whom,
+                    targets,
                     id: RequestId(id),
                     request,
                     limit,
@@ -594,30 +639,30 @@ impl Work {
             }
             None => {
                 let Some(kind) = self.kind.clone() else {
-                    return self.close(Vec::new(), hands);
+                    return self.close(Vec::new(), ctx);
                 };
-                let next = kind.end(hands.view(self.taken_over), self.told.take());
-                return self.follow(next, hands);
+                let next = kind.end(ctx.view(self.taken_over), self.last_response.take());
+                return self.apply_next(next, ctx);
             }
         }
-        Turn::Wait
+        Transition::Wait
     }
 
     // ---
     // Proposals --------------------------------------------------------------------------------
 
     /// Continues after the proposed changes were committed.
-    fn noted(&mut self, hands: &mut Hands<'_>) -> Turn {
-        match self.doing {
-            Doing::Sending { .. } => self.send(hands),
-            Doing::Accepted => self.advance(hands),
-            Doing::Noting { .. } => {
+    fn on_saved(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        match self.state {
+            WorkState::Sending { .. } => self.send(ctx),
+            WorkState::SavingAcceptance => self.advance(ctx),
+            WorkState::Saving { .. } => {
                 // The record now reflects this conductor's own progress, not that of a previous
                 // holder.
                 self.taken_over = false;
-                self.start(hands)
+                self.start(ctx)
             }
-            _ => Turn::Wait,
+            _ => Transition::Wait,
         }
     }
 }

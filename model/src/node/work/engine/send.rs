@@ -1,16 +1,16 @@
 //! Sends commands. A command is only sent in the BMC session that its announcement in the Raft log
 //! names.
 
-use super::{Doing, Hands, RETRY_AFTER, Turn, Work};
+use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState};
 use crate::command::NodeChange;
 use crate::machine::{BmcCommand, BmcError, Call};
 use crate::node::boot;
 use crate::node::early_end::Cause;
 use crate::node::intent::BmcWrite;
-use crate::node::interface::{Note, ReadError};
+use crate::node::interface::{CallError, LogEvent};
 use crate::node::ramdisk::Ramdisk;
 use crate::node::safety;
-use crate::node::work::{NotTaken, Remedy};
+use crate::node::work::{CommandFailure, Remedy};
 use std::time::Duration;
 
 /// The maximum number of consecutive attempts to open a BMC session for one command. One lost
@@ -20,7 +20,7 @@ const SESSIONS_MAX: u8 = 3;
 
 /// A command that the BMC has not accepted yet.
 #[derive(Clone, Debug)]
-pub(super) struct Errand {
+pub(super) struct PendingCommand {
     pub(super) command: BmcCommand,
     /// Whether the work continues if the BMC declines the command.
     is_optional: bool,
@@ -28,16 +28,16 @@ pub(super) struct Errand {
     tries: u32,
     /// Whether this one-time boot device replaces a persistent one that the BMC has declined. baton
     /// then sets it again before each start.
-    is_kept_by_us: bool,
+    emulates_persistence: bool,
 }
 
-impl Errand {
+impl PendingCommand {
     pub(super) const fn new(command: BmcCommand, is_optional: bool) -> Self {
         Self {
             command,
             is_optional,
             tries: 0,
-            is_kept_by_us: false,
+            emulates_persistence: false,
         }
     }
 }
@@ -45,187 +45,199 @@ impl Errand {
 impl Work {
     /// Sends the pending command once it passes the safety check, the lease is valid, a BMC session
     /// is open, and the command and the session are in the Raft log.
-    pub(super) fn send(&mut self, hands: &mut Hands<'_>) -> Turn {
-        let Doing::Sending { errand, .. } = &self.doing else {
-            return Turn::Wait;
+    pub(super) fn send(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        let WorkState::Sending { pending, .. } = &self.state else {
+            return Transition::Wait;
         };
-        let relative_flashes = hands.context.relative_flashes;
-        if let Err(refused) = safety::check_command(hands.node, relative_flashes, &errand.command) {
+        let relative_flashes = ctx.context.relative_flashes;
+        if let Err(refused) = safety::check_command(ctx.node, relative_flashes, &pending.command) {
             self.status = refused.status;
-            return self.fail(refused.text.trim_end_matches('.'), false, hands);
+            return self.fail(refused.text.trim_end_matches('.'), false, ctx);
         }
-        if !hands.has_lease() {
-            return self.send_later(RETRY_AFTER, hands);
+        if !ctx.has_lease() {
+            return self.send_later(RETRY_AFTER, ctx);
         }
-        let Some(session) = hands.contact.session(hands.now()) else {
-            return self.find_session(hands);
+        let Some(session) = ctx.contact.session(ctx.now()) else {
+            return self.open_session(ctx);
         };
-        let command = errand.command.clone();
+        let command = pending.command.clone();
         let write = BmcWrite {
             session: session.clone(),
             command: command.clone(),
             accepted: false,
         };
-        let intent = hands.node.intent.as_ref();
+        let intent = ctx.node.intent.as_ref();
         // A BMC may reuse the id of the session that was just ended, so the log must also show that
         // fencing is complete.
-        let is_announced = hands.node.unfenced.is_none()
+        let is_announced = ctx.node.unfenced.is_none()
             && intent.is_some_and(|intent| intent.write.as_ref() == Some(&write));
         if !is_announced {
             let mut changes: Vec<NodeChange> =
-                hands.contact.fenced(hands.node).into_iter().collect();
+                ctx.contact.fenced_change(ctx.node).into_iter().collect();
             // Do not store the boot device of a ramdisk: it would be set again when the instance
             // starts.
-            if errand.is_kept_by_us
-                && Ramdisk::of(hands.node).is_none_or(|ramdisk| ramdisk.url.is_some())
+            if pending.emulates_persistence
+                && Ramdisk::of(ctx.node).is_none_or(|ramdisk| ramdisk.url.is_some())
                 && let Some(order) = write.command.boot_order()
             {
-                let info = boot::after_setting(hands.node, order, true);
+                let info = boot::after_setting(ctx.node, order, true);
                 changes.extend(info.map(NodeChange::InternalInfo));
             }
             let intent = self.intent;
             changes.push(NodeChange::AnnounceWrite { intent, write });
-            return Turn::Note(changes);
+            return Transition::Save(changes);
         }
-        hands.contact.outdate();
-        let errand = errand.clone();
-        let ticket = hands.call(Call::Send { command, session });
-        self.doing = Doing::Sent { ticket, errand };
-        Turn::Wait
+        ctx.contact.invalidate();
+        let pending = pending.clone();
+        let ticket = ctx.call(Call::Send { command, session });
+        self.state = WorkState::Sent { ticket, pending };
+        Transition::Wait
     }
 
-    fn send_later(&mut self, pause: Duration, hands: &Hands<'_>) -> Turn {
-        if let Doing::Sending { errand, .. }
-        | Doing::Warming { errand, .. }
-        | Doing::Sent { errand, .. } = &self.doing
+    fn send_later(&mut self, pause: Duration, ctx: &WorkContext<'_>) -> Transition {
+        if let WorkState::Sending { pending, .. }
+        | WorkState::OpeningSession { pending, .. }
+        | WorkState::Sent { pending, .. } = &self.state
         {
-            let at = hands.now() + pause;
-            let errand = errand.clone();
-            self.doing = Doing::Sending { at, errand };
+            let at = ctx.now() + pause;
+            let pending = pending.clone();
+            self.state = WorkState::Sending { at, pending };
         }
-        Turn::Wait
+        Transition::Wait
     }
 
     /// Reads the power state, which opens a BMC session and returns its id.
-    fn find_session(&mut self, hands: &mut Hands<'_>) -> Turn {
-        self.sessions = self.sessions.saturating_add(1);
-        if self.sessions > SESSIONS_MAX {
+    fn open_session(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        self.session_attempts = self.session_attempts.saturating_add(1);
+        if self.session_attempts > SESSIONS_MAX {
             let error = "the BMC closed each session before a command could be sent";
-            return self.fail(error, false, hands);
+            return self.fail(error, false, ctx);
         }
-        if let Doing::Sending { errand, .. } = &self.doing {
-            let errand = errand.clone();
-            let ticket = hands.call(Call::ReadPower);
-            self.doing = Doing::Warming { ticket, errand };
+        if let WorkState::Sending { pending, .. } = &self.state {
+            let pending = pending.clone();
+            let ticket = ctx.call(Call::ReadPower);
+            self.state = WorkState::OpeningSession { ticket, pending };
         }
-        Turn::Wait
+        Transition::Wait
     }
 
     /// Handles the result of the read that was to open a BMC session.
-    pub(super) fn warmed(&mut self, result: Result<(), ReadError>, hands: &mut Hands<'_>) -> Turn {
+    pub(super) fn on_open_session_result(
+        &mut self,
+        result: Result<(), CallError>,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
         let Err(error) = result else {
-            self.send_later(Duration::ZERO, hands);
-            return self.send(hands);
+            self.send_later(Duration::ZERO, ctx);
+            return self.send(ctx);
         };
         // A failed read does not count as a closed session.
-        self.sessions = self.sessions.saturating_sub(1);
-        if matches!(error, ReadError::NoRoom(_)) {
-            return self.send_later(RETRY_AFTER, hands);
+        self.session_attempts = self.session_attempts.saturating_sub(1);
+        if matches!(error, CallError::QueueFull(_)) {
+            return self.send_later(RETRY_AFTER, ctx);
         }
-        let pause = error.may_pass().then(|| self.bear(&error, hands)).flatten();
+        let pause = error
+            .is_transient()
+            .then(|| self.retry_delay(&error, ctx))
+            .flatten();
         match pause {
-            Some(pause) => self.send_later(pause, hands),
-            None => self.fail(&error.to_string(), true, hands),
+            Some(pause) => self.send_later(pause, ctx),
+            None => self.fail(&error.to_string(), true, ctx),
         }
     }
 
     /// Handles the response of the BMC to a command.
-    pub(super) fn sent(
+    pub(super) fn on_command_result(
         &mut self,
-        errand: Errand,
-        result: Result<(), ReadError>,
-        hands: &mut Hands<'_>,
-    ) -> Turn {
+        pending: PendingCommand,
+        result: Result<(), CallError>,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
         let error = match result {
-            Ok(()) if errand.command.is_repeatable() || self.steps.is_empty() => {
-                self.sessions = 0;
-                return self.advance(hands);
+            Ok(()) if pending.command.is_repeatable() || self.actions.is_empty() => {
+                self.session_attempts = 0;
+                return self.advance(ctx);
             }
             // Save the acceptance, so that a conductor that takes over knows that the command was
             // executed.
             Ok(()) => {
-                self.sessions = 0;
-                self.doing = Doing::Accepted;
-                return Turn::Note(vec![NodeChange::WriteAccepted(self.intent)]);
+                self.session_attempts = 0;
+                self.state = WorkState::SavingAcceptance;
+                return Transition::Save(vec![NodeChange::WriteAccepted(self.intent)]);
             }
             Err(error) => error,
         };
         match &error {
-            ReadError::NoRoom(_) => self.send_later(RETRY_AFTER, hands),
+            CallError::QueueFull(_) => self.send_later(RETRY_AFTER, ctx),
             // The command had no effect, so send it again in a new session.
-            ReadError::Bmc(BmcError::SessionOver { .. }) => {
-                hands.contact.forget();
-                self.send_later(Duration::ZERO, hands);
-                self.send(hands)
+            CallError::Bmc(BmcError::SessionOver { .. }) => {
+                ctx.contact.forget();
+                self.send_later(Duration::ZERO, ctx);
+                self.send(ctx)
             }
             _ => {
-                self.sessions = 0;
-                self.not_taken(errand, &error, hands)
+                self.session_attempts = 0;
+                self.on_command_failure(pending, &error, ctx)
             }
         }
     }
 
-    fn not_taken(&mut self, mut errand: Errand, error: &ReadError, hands: &mut Hands<'_>) -> Turn {
-        errand.tries = errand.tries.saturating_add(1);
+    fn on_command_failure(
+        &mut self,
+        mut pending: PendingCommand,
+        error: &CallError,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        pending.tries = pending.tries.saturating_add(1);
         let Some(kind) = self.kind.clone() else {
-            return self.fail(&error.to_string(), false, hands);
+            return self.fail(&error.to_string(), false, ctx);
         };
-        let refusal = NotTaken {
-            command: &errand.command,
+        let refusal = CommandFailure {
+            command: &pending.command,
             error,
-            tries: errand.tries,
+            tries: pending.tries,
         };
-        let is_free = error.had_no_effect();
-        if error.may_pass() && (is_free || errand.command.is_repeatable()) {
-            let wish = kind.pause(hands.view(self.taken_over), refusal);
-            let pause = wish.and_then(|wish| Some(wish.max(self.bear(error, hands)?)));
+        let had_no_effect = error.had_no_effect();
+        if error.is_transient() && (had_no_effect || pending.command.is_repeatable()) {
+            let min_delay = kind.min_retry_delay(ctx.view(self.taken_over), refusal);
+            let pause = min_delay.and_then(|wish| Some(wish.max(self.retry_delay(error, ctx)?)));
             if let Some(pause) = pause {
-                if !is_free {
+                if !had_no_effect {
                     // A BMC that has restarted has lost the session, and ignores packets in it.
-                    hands.contact.forget();
+                    ctx.contact.forget();
                 }
-                let at = hands.now() + pause;
-                self.doing = Doing::Sending { at, errand };
-                return Turn::Wait;
+                let at = ctx.now() + pause;
+                self.state = WorkState::Sending { at, pending };
+                return Transition::Wait;
             }
         }
-        match kind.refused(hands.view(self.taken_over), refusal) {
+        match kind.on_command_failure(ctx.view(self.taken_over), refusal) {
             Remedy::Instead(command) => {
-                let errand = Errand {
-                    is_kept_by_us: true,
-                    ..Errand::new(command, errand.is_optional)
+                let pending = PendingCommand {
+                    emulates_persistence: true,
+                    ..PendingCommand::new(command, pending.is_optional)
                 };
-                let at = hands.now();
-                self.doing = Doing::Sending { at, errand };
-                self.send(hands)
+                let at = ctx.now();
+                self.state = WorkState::Sending { at, pending };
+                self.send(ctx)
             }
-            Remedy::Look => {
+            Remedy::Recheck => {
                 // The result is as uncertain as after a takeover, so continue in the same way.
                 self.taken_over = true;
-                let next = kind.begin(hands.view(true));
-                self.follow(next, hands)
+                let next = kind.begin(ctx.view(true));
+                self.apply_next(next, ctx)
             }
-            Remedy::GoOn => self.advance(hands),
-            Remedy::None if errand.is_optional => {
-                let (command, error) = (errand.command.operation(), error.to_string().into());
-                hands.note(Note::GoneWithout { command, error });
-                self.advance(hands)
+            Remedy::Continue => self.advance(ctx),
+            Remedy::None if pending.is_optional => {
+                let (command, error) = (pending.command.operation(), error.to_string().into());
+                ctx.log(LogEvent::CommandSkipped { command, error });
+                self.advance(ctx)
             }
             Remedy::None => {
                 self.status = kind.status(error);
                 let mut text = error.to_string();
-                if let Some(order) = errand.command.boot_order()
-                    && !self.steps.is_empty()
+                if let Some(order) = pending.command.boot_order()
+                    && !self.actions.is_empty()
                 {
                     text = format!(
                         "the machine was not started, because its boot device cannot be set to {}: {text}",
@@ -234,11 +246,11 @@ impl Work {
                 }
                 // A job that the BMC has refused is not running. After a refused power command, a
                 // job may still be running.
-                let cause = match errand.command {
+                let cause = match pending.command {
                     BmcCommand::Job(_) => Cause::Failure,
                     _ => Cause::Timeout,
                 };
-                self.fail_by(cause, &text, false, hands)
+                self.fail_with_cause(cause, &text, false, ctx)
             }
         }
     }

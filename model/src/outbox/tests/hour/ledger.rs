@@ -5,7 +5,7 @@ use crate::command::EventDone;
 
 /// One event that the service took.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Said {
+pub(super) struct AcceptedEvent {
     pub(super) at: u64,
     pub(super) seq: u64,
     pub(super) state: PowerState,
@@ -14,7 +14,7 @@ pub(super) struct Said {
 
 #[derive(Default)]
 pub(super) struct Ledger {
-    heard: BTreeMap<Uuid, Vec<Said>>,
+    accepted: BTreeMap<Uuid, Vec<AcceptedEvent>>,
     /// The requests whose response reached a live sender with access to the log.
     answered: BTreeMap<u64, (u64, u64)>,
     /// The events that the log marked as done.
@@ -23,8 +23,8 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    pub(super) fn hear(&mut self, instance: Uuid, said: Said) {
-        self.heard.entry(instance).or_default().push(said);
+    pub(super) fn record(&mut self, instance: Uuid, event: AcceptedEvent) {
+        self.accepted.entry(instance).or_default().push(event);
     }
 
     pub(super) fn answered(&mut self, flight: u64, sender: (u64, u64)) {
@@ -34,13 +34,13 @@ impl Ledger {
     /// Records that these events are about to be marked as done in the log.
     pub(super) fn done(&mut self, truth: &ClusterState, done: &[EventDone]) {
         for one in done {
-            let heard = self.heard.get(&one.instance).map_or(0, Vec::len);
+            let accepted = self.accepted.get(&one.instance).map_or(0, Vec::len);
             if truth
                 .outbox_of(one.instance)
                 .is_some_and(|event| event.seq == one.seq)
             {
                 self.done.insert((one.instance, one.seq));
-                self.ended.insert((one.instance, one.seq), heard);
+                self.ended.insert((one.instance, one.seq), accepted);
             }
         }
     }
@@ -51,14 +51,14 @@ impl Ledger {
         let (mut events, mut repeats) = (0, 0);
         for node in truth.nodes() {
             let instance = node.instance_uuid.expect("each has one");
-            let Some(heard) = self.heard.get(&instance) else {
+            let Some(accepted) = self.accepted.get(&instance) else {
                 if node.power_state.is_some() {
                     return Err(format!("{instance} changed and was never told"));
                 }
                 continue;
             };
-            events += heard.len();
-            for (at, pair) in heard.windows(2).enumerate() {
+            events += accepted.len();
+            for (at, pair) in accepted.windows(2).enumerate() {
                 let [first, second] = pair else { continue };
                 if first.seq > second.seq || first.at > second.at {
                     return Err(format!("{instance} out of order: {first:?}, {second:?}"));
@@ -68,7 +68,7 @@ impl Ledger {
                     self.check_repeat(instance, at, *first, *second)?;
                 }
             }
-            let last = heard.last().expect("not empty");
+            let last = accepted.last().expect("not empty");
             if Some(last.state) != node.power_state {
                 return Err(format!("{instance}: {last:?} is not its machine's state"));
             }
@@ -81,12 +81,12 @@ impl Ledger {
         &self,
         instance: Uuid,
         at: usize,
-        first: Said,
-        second: Said,
+        first: AcceptedEvent,
+        second: AcceptedEvent,
     ) -> Result<(), String> {
         assert_eq!(first.state, second.state);
         let ended = self.ended.get(&(instance, first.seq));
-        if ended.is_some_and(|heard| *heard <= at + 1) {
+        if ended.is_some_and(|accepted| *accepted <= at + 1) {
             return Err(format!(
                 "{instance} was told again after the log had called event {} done",
                 first.seq

@@ -4,16 +4,18 @@
 //! accepted every event, otherwise 207 with a code for each; 400 for a body that violates the
 //! schema, 413 for one that is too large, 403 for a caller that the policy does not allow.
 
-use crate::http::HttpAnswer;
+use crate::http::HttpResponse;
 use baton_model::node::power::PowerState;
-use baton_model::port::compute::{ComputeError, ItemResult, PowerUpdate, ServerPower, Trouble};
+use baton_model::port::compute::{
+    ComputeError, ItemResult, PowerUpdate, ServerPower, UnavailableCause,
+};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use uuid::Uuid;
 
 /// Maximum number of characters of a service's message that are quoted in an error.
-const WORDS_MAX: usize = 200;
+const MESSAGE_MAX: usize = 200;
 /// `OS-EXT-STS:power_state` of Nova (`nova/compute/power_state.py`).
 const NOVA_RUNNING: u64 = 1;
 const NOVA_SHUTDOWN: u64 = 4;
@@ -32,17 +34,17 @@ struct Event {
 /// Returns the result of each event, in the order of `batch`.
 pub(crate) fn events(
     batch: &[PowerUpdate],
-    answer: &HttpAnswer,
+    response: &HttpResponse,
 ) -> Result<Vec<ItemResult>, ComputeError> {
-    if !matches!(answer.status, 200..=299) {
-        return Err(failure(answer));
+    if !matches!(response.status, 200..=299) {
+        return Err(failure(response));
     }
     let garbled = |reason: String| ComputeError::Unavailable {
-        trouble: Trouble::Garbled,
-        reason: format!("HTTP {} with {reason}", answer.status).into(),
+        cause: UnavailableCause::Garbled,
+        reason: format!("HTTP {} with {reason}", response.status).into(),
         retry_after: None,
     };
-    let parsed: Events = serde_json::from_slice(&answer.body)
+    let parsed: Events = serde_json::from_slice(&response.body)
         .map_err(|error| garbled(format!("a body that is no list of events: {error}")))?;
     // A batch contains each server once, so results can be matched by server in any order.
     let codes: BTreeMap<Uuid, u16> = parsed
@@ -58,7 +60,7 @@ pub(crate) fn events(
 }
 
 #[derive(Deserialize)]
-struct Shown {
+struct ServerBody {
     server: Server,
 }
 
@@ -73,15 +75,15 @@ struct Server {
 }
 
 /// Parses the response to `GET /servers/{id}`.
-pub(crate) fn server(answer: &HttpAnswer) -> Result<ServerPower, ComputeError> {
-    match answer.status {
+pub(crate) fn server(response: &HttpResponse) -> Result<ServerPower, ComputeError> {
+    match response.status {
         404 => return Ok(ServerPower::Gone),
         200..=299 => {}
-        _ => return Err(failure(answer)),
+        _ => return Err(failure(response)),
     }
-    let shown: Shown =
-        serde_json::from_slice(&answer.body).map_err(|error| ComputeError::Unavailable {
-            trouble: Trouble::Garbled,
+    let shown: ServerBody =
+        serde_json::from_slice(&response.body).map_err(|error| ComputeError::Unavailable {
+            cause: UnavailableCause::Garbled,
             reason: format!("a body that is no server: {error}").into(),
             retry_after: None,
         })?;
@@ -99,16 +101,16 @@ pub(crate) fn server(answer: &HttpAnswer) -> Result<ServerPower, ComputeError> {
 }
 
 /// Classifies an error status as an error of the whole request.
-pub(crate) fn failure(answer: &HttpAnswer) -> ComputeError {
-    let code = answer.status;
-    let reason = format!("HTTP {code} {}", words(&answer.body)).into();
+pub(crate) fn failure(response: &HttpResponse) -> ComputeError {
+    let code = response.status;
+    let reason = format!("HTTP {code} {}", error_message(&response.body)).into();
     match code {
         // One of the events may be the cause.
         400 | 404 | 413 | 500 => ComputeError::Batch { code, reason },
         408 | 409 | 425 | 429 | 501..=599 => ComputeError::Unavailable {
-            trouble: Trouble::Status(code),
+            cause: UnavailableCause::Status(code),
             reason,
-            retry_after: answer
+            retry_after: response
                 .headers
                 .get("retry-after")
                 .and_then(|value| value.to_str().ok()?.trim().parse().ok())
@@ -119,7 +121,7 @@ pub(crate) fn failure(answer: &HttpAnswer) -> ComputeError {
 }
 
 /// Returns the message in an error body, or else the beginning of the body.
-pub(crate) fn words(body: &[u8]) -> String {
+pub(crate) fn error_message(body: &[u8]) -> String {
     let message = serde_json::from_slice::<serde_json::Value>(body)
         .ok()
         .and_then(|value| {
@@ -131,7 +133,7 @@ pub(crate) fn words(body: &[u8]) -> String {
     let clean: String = text
         .chars()
         .map(|c| if c.is_control() { ' ' } else { c })
-        .take(WORDS_MAX)
+        .take(MESSAGE_MAX)
         .collect();
     clean.trim().to_owned()
 }
@@ -141,10 +143,10 @@ mod tests {
     use super::*;
     use hyper::HeaderMap;
 
-    fn answer(status: u16, body: &str) -> HttpAnswer {
+    fn response(status: u16, body: &str) -> HttpResponse {
         let mut headers = HeaderMap::new();
         headers.insert("retry-after", "7".parse().unwrap());
-        HttpAnswer {
+        HttpResponse {
             status,
             headers,
             body: body.to_owned().into(),
@@ -165,7 +167,7 @@ mod tests {
              "server_uuid": "00000000-0000-0000-0000-000000000002"},
             {"name": "power-update", "status": "completed", "code": 200, "tag": "POWER_ON",
              "server_uuid": "00000000-0000-0000-0000-000000000001"}]}"#;
-        let results = events(&batch(), &answer(207, body)).unwrap();
+        let results = events(&batch(), &response(207, body)).unwrap();
         assert_eq!(results, [ItemResult(200), ItemResult(404)]);
     }
 
@@ -186,10 +188,10 @@ mod tests {
             (503, "Unavailable"),
             (504, "Unavailable"),
         ] {
-            let error = events(&batch(), &answer(code, "{}")).unwrap_err();
+            let error = events(&batch(), &response(code, "{}")).unwrap_err();
             assert!(format!("{error:?}").starts_with(label), "{code}: {error:?}");
         }
-        let busy = events(&batch(), &answer(429, "")).unwrap_err();
+        let busy = events(&batch(), &response(429, "")).unwrap_err();
         assert!(
             format!("{busy:?}").contains("retry_after: Some(7s)"),
             "{busy:?}"
@@ -197,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_to_another_question_are_garbled() {
+    fn unexpected_bodies_are_garbled() {
         for body in [
             "",
             "[]",
@@ -205,14 +207,14 @@ mod tests {
             r#"{"events": []}"#,
             r#"{"events": [{"code": 200}]}"#,
         ] {
-            let error = events(&batch(), &answer(200, body)).unwrap_err();
+            let error = events(&batch(), &response(200, body)).unwrap_err();
             assert_eq!(error.label(), "garbled", "{body}");
         }
     }
 
     #[test]
     fn a_servers_state_and_task_are_read() {
-        let shown = |body| server(&answer(200, body)).unwrap();
+        let shown = |body| server(&response(200, body)).unwrap();
         let known = |state, busy| ServerPower::Known { state, busy };
         let on = r#"{"server": {"OS-EXT-STS:power_state": 1, "OS-EXT-STS:task_state": null}}"#;
         assert_eq!(shown(on), known(Some(PowerState::On), false));
@@ -223,13 +225,13 @@ mod tests {
             r#"{"server": {"OS-EXT-STS:power_state": 1, "OS-EXT-STS:vm_state": "stopped"}}"#;
         assert_eq!(shown(missed), known(Some(PowerState::Off), false));
         assert_eq!(shown(r#"{"server": {}}"#), known(None, false));
-        assert_eq!(server(&answer(404, "")).unwrap(), ServerPower::Gone);
+        assert_eq!(server(&response(404, "")).unwrap(), ServerPower::Gone);
     }
 
     #[test]
-    fn words_are_short_and_clean() {
+    fn error_messages_are_short_and_clean() {
         let body = br#"{"error": {"code": 401, "message": "The request\nneeds authentication."}}"#;
-        assert_eq!(words(body), "The request needs authentication.");
-        assert_eq!(words(&[b'x'; 9999]).len(), WORDS_MAX);
+        assert_eq!(error_message(body), "The request needs authentication.");
+        assert_eq!(error_message(&[b'x'; 9999]).len(), MESSAGE_MAX);
     }
 }

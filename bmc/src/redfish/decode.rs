@@ -55,7 +55,7 @@ pub(super) fn power_and_health(body: &[u8]) -> Result<(PowerReading, Option<Heal
 
 /// The health in a `Status`.
 pub(super) fn health(status: &Value) -> Option<Health> {
-    Health::from_word(status.get("Health")?.as_str()?)
+    Health::from_name(status.get("Health")?.as_str()?)
 }
 
 /// A `PowerState` of any JSON type.
@@ -246,16 +246,16 @@ pub(super) fn text(resource: &Value, key: &str) -> Option<Box<str>> {
 /// Returns the text of an error response: code, message and the extended messages. Empty if the
 /// body is not a Redfish error.
 #[must_use]
-pub(super) fn error_words(body: &[u8]) -> String {
-    let Ok(answer) = resource(body) else {
+pub(super) fn error_message(body: &[u8]) -> String {
+    let Ok(response) = resource(body) else {
         return String::new();
     };
     // DSP0266 wraps the error in an `error` object; some BMCs omit the wrapper.
-    let error = answer.get("error").unwrap_or(&answer);
-    let mut words = Vec::new();
+    let error = response.get("error").unwrap_or(&response);
+    let mut parts = Vec::new();
     for key in ["code", "message"] {
         if let Some(text) = error.get(key).and_then(Value::as_str) {
-            words.push(text);
+            parts.push(text);
         }
     }
     // Some iDRACs send one message in place of a list (sushy release note
@@ -268,13 +268,13 @@ pub(super) fn error_words(body: &[u8]) -> String {
     for message in extended.iter().take(MESSAGES_MAX) {
         for key in ["MessageId", "Message"] {
             if let Some(text) = message.get(key).and_then(Value::as_str)
-                && !words.contains(&text)
+                && !parts.contains(&text)
             {
-                words.push(text);
+                parts.push(text);
             }
         }
     }
-    words.join(": ")
+    parts.join(": ")
 }
 
 /// Sanitises untrusted text: one line, without control characters, truncated to [`TEXT_CHARS_MAX`].

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// The options of the node core; see `[conductor]` in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Knobs {
+pub struct NodeSettings {
     /// `sync_power_state_interval`; `None` switches power sync off.
     pub sync_interval: Option<Duration>,
     /// `power_state_sync_max_retries`
@@ -107,10 +107,10 @@ pub struct RandomDelay {
 impl RandomDelay {
     /// Maps a uniformly random number to a delay.
     #[must_use]
-    pub fn drawn(self, draw: u64) -> Duration {
+    pub fn sample(self, random: u64) -> Duration {
         /// Two million steps are finer than any clock here.
         const STEPS: u32 = 1 << 21;
-        let step = u32::try_from(draw % u64::from(STEPS)).unwrap_or(0);
+        let step = u32::try_from(random % u64::from(STEPS)).unwrap_or(0);
         let left = f64::from(STEPS - step) / f64::from(STEPS);
         let width = self.longest.saturating_sub(self.shortest);
         self.longest - width.mul_f64(left.sqrt())
@@ -196,7 +196,7 @@ impl Default for WaitLimits {
     }
 }
 
-impl Default for Knobs {
+impl Default for NodeSettings {
     fn default() -> Self {
         Self {
             sync_interval: Some(Duration::from_secs(120)),

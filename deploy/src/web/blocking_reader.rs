@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 const PIECES: usize = 8;
 
 /// The blocking reader of a download.
-pub(crate) struct Poured {
+pub(crate) struct DownloadReader {
     /// `None` marks the end of the file. If the channel closes before that, the transfer has
     /// failed.
     pieces: mpsc::Receiver<Option<Bytes>>,
@@ -21,21 +21,21 @@ pub(crate) struct Poured {
 impl Download {
     /// Runs `work` on its own thread with a reader of the file. An error of the transfer takes
     /// precedence over the result of `work`.
-    pub(crate) async fn pour<T, E>(
+    pub(crate) async fn read_blocking<T, E>(
         mut self,
-        work: impl FnOnce(Poured) -> Result<T, E> + Send + 'static,
+        work: impl FnOnce(DownloadReader) -> Result<T, E> + Send + 'static,
     ) -> Result<T, E>
     where
         T: Send + 'static,
         E: From<WebError> + Send + 'static,
     {
         let (sender, pieces) = mpsc::channel(PIECES);
-        let poured = Poured {
+        let reader = DownloadReader {
             pieces,
             piece: Bytes::new(),
             is_over: false,
         };
-        let worker = background::run(move || work(poured));
+        let worker = background::run(move || work(reader));
         let feeding = async {
             // Move the sender into this block, so that the channel closes when the block ends.
             let sender = sender;
@@ -54,7 +54,7 @@ impl Download {
     }
 }
 
-impl Read for Poured {
+impl Read for DownloadReader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while self.piece.is_empty() && !self.is_over {
             match self.pieces.blocking_recv() {

@@ -11,7 +11,7 @@ impl<T> SyncPool<T> {
     #[must_use]
     pub fn stats(&self, now: Mono) -> PoolStats {
         let mut stats = PoolStats {
-            limit: self.knee.limit(),
+            limit: self.concurrency.limit(),
             in_flight: self.in_flight[0],
             suspects_in_flight: self.in_flight[1],
             waiting: self.waiting,

@@ -18,12 +18,12 @@ pub(super) const RAKP4_CHECK: &str =
 
 /// Makes [`BmcError`]s for one target.
 #[derive(Clone, Copy)]
-pub(crate) struct Refusal<'a> {
+pub(crate) struct ErrorBuilder<'a> {
     pub(crate) target: &'a IpmiTarget,
     pub(crate) operation: &'static str,
 }
 
-impl<'a> Refusal<'a> {
+impl<'a> ErrorBuilder<'a> {
     pub(crate) const fn new(target: &'a IpmiTarget, job: Job) -> Self {
         Self {
             target,

@@ -10,7 +10,7 @@ pub(super) const MACHINES_MAX: u32 = 1_000_000;
 
 /// The bound addresses of the machines of one protocol.
 #[derive(Clone, Debug)]
-pub(super) enum Place {
+pub(super) enum BoundEndpoints {
     Nowhere,
     Addresses { first: Ipv4Addr, port: u16 },
     Ports { address: IpAddr, ports: Box<[u16]> },
@@ -20,13 +20,13 @@ pub(super) enum Place {
 /// The number of machines of each kind. Maps machine numbers to ordinals, which are indexes among
 /// the machines of one protocol.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Census {
+pub(super) struct MachineCounts {
     ipmi: u32,
     redfish: u32,
     both: u32,
 }
 
-impl Census {
+impl MachineCounts {
     pub(super) fn of(config: &FarmConfig) -> Result<Self, FarmError> {
         let census = Self {
             ipmi: config.ipmi,
@@ -95,7 +95,7 @@ impl Census {
     }
 }
 
-impl Place {
+impl BoundEndpoints {
     /// Returns the address of the machine with this ordinal.
     pub(super) fn of(&self, ordinal: u32) -> Option<SocketAddr> {
         match self {
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn numbers_and_ordinals_agree() {
-        let census = Census {
+        let census = MachineCounts {
             ipmi: 3,
             redfish: 2,
             both: 4,

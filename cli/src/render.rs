@@ -1,7 +1,7 @@
 //! Renders the responses of a conductor as text for the terminal.
 
 use super::list;
-use super::status::word;
+use super::status::display_text;
 use serde_json::Value;
 
 /// Maximum number of names in one line. The rest are only counted.
@@ -27,12 +27,12 @@ fn span(ms: &Value) -> String {
 
 /// Formats the first few of `names`, and how many of the total `all` are not shown.
 pub(super) fn names(names: &[Value], all: u64) -> String {
-    let mut told: Vec<String> = names.iter().take(NAMES_MAX).map(word).collect();
-    let others = all.saturating_sub(u64::try_from(told.len()).unwrap_or(u64::MAX));
-    if others > 0 && !told.is_empty() {
-        told.push(format!("and {others} more"));
+    let mut shown: Vec<String> = names.iter().take(NAMES_MAX).map(display_text).collect();
+    let others = all.saturating_sub(u64::try_from(shown.len()).unwrap_or(u64::MAX));
+    if others > 0 && !shown.is_empty() {
+        shown.push(format!("and {others} more"));
     }
-    told.join(", ")
+    shown.join(", ")
 }
 
 /// `3 on, 2 off`
@@ -64,7 +64,7 @@ pub(super) fn fleet(summary: &Value, members: &Value, attention: &Value) -> Stri
     });
     for problem in problems {
         let count = problem["count"].as_u64().unwrap_or(0);
-        let mut line = format!("{count:>6} {}", word(&problem["what"]));
+        let mut line = format!("{count:>6} {}", display_text(&problem["what"]));
         if let Some(since) = problem["since"].as_str() {
             line.push_str(&format!(", since {since}"));
         }
@@ -73,14 +73,17 @@ pub(super) fn fleet(summary: &Value, members: &Value, attention: &Value) -> Stri
         lines.extend((!names.is_empty()).then(|| format!("       {names}")));
         let select = problem["select"].as_str();
         lines.extend(select.map(|select| format!("       selector: '{select}'")));
-        lines.push(format!("       {}", word(&problem["help"])));
+        lines.push(format!("       {}", display_text(&problem["help"])));
     }
     lines.join("\n")
 }
 
 /// The operation that holds a lock: `node deployment (active, step deploy.write_image)`.
 fn operation(lock: &Value) -> String {
-    let (purpose, action) = (word(&lock["purpose"]), word(&lock["action"]));
+    let (purpose, action) = (
+        display_text(&lock["purpose"]),
+        display_text(&lock["action"]),
+    );
     match lock["step"].as_str() {
         Some(step) => format!("{purpose} ({action}, step {step})"),
         None => format!("{purpose} ({action})"),
@@ -90,18 +93,22 @@ fn operation(lock: &Value) -> String {
 /// Formats the state, running operation and recent events of a node.
 pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
     let live = &node["live"];
-    let mut lines = vec![format!("{} ({})", word(&node["name"]), word(&node["uuid"]))];
+    let mut lines = vec![format!(
+        "{} ({})",
+        display_text(&node["name"]),
+        display_text(&node["uuid"])
+    )];
     // Indent continuation lines, so that a line feed in a value cannot fake another field.
     let mut line = |name: &str, text: String| {
         let text = text.replace('\n', &format!("\n{:14}", ""));
         lines.push(format!("  {name:<12}{text}"));
     };
     let from = &node["power_state_from"];
-    let mut power = word(&node["power_state"]);
+    let mut power = display_text(&node["power_state"]);
     if let Some(cause) = from["cause"].as_str() {
-        power = format!("{power}, since {} by {cause}", word(&from["at"]));
+        power = format!("{power}, since {} by {cause}", display_text(&from["at"]));
     }
-    line("state", word(&node["provision_state"]));
+    line("state", display_text(&node["provision_state"]));
     line("power", power);
     let held = &node["held"];
     if let (Some(expected), Some(why)) = (held["expected"].as_str(), held["explanation"].as_str()) {
@@ -115,17 +122,17 @@ pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
     if let Some(request) = node["queued"].as_str() {
         line("queued", format!("{request}, until its turn in the rack"));
     }
-    line("rack", word(&node["rack"]));
+    line("rack", display_text(&node["rack"]));
     if let Some(health) = node["health"].as_str() {
         line("health", health.to_owned());
     }
     if node["maintenance"] == true {
         line(
             "maintenance",
-            format!("yes, fault: {}", word(&node["fault"])),
+            format!("yes, fault: {}", display_text(&node["fault"])),
         );
     }
-    line("conductor", word(&node["conductor"]));
+    line("conductor", display_text(&node["conductor"]));
     let lock = &node["lock"];
     if lock.is_object() {
         line(
@@ -134,7 +141,7 @@ pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
                 "{} for {}, request {}",
                 operation(lock),
                 span(&lock["age_ms"]),
-                word(&lock["request_id"])
+                display_text(&lock["request_id"])
             ),
         );
     }
@@ -181,8 +188,8 @@ pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
     for event in list(&live["timeline"]) {
         lines.push(format!(
             "  {}  {}",
-            word(&event["at"]),
-            word(&event["what"])
+            display_text(&event["at"]),
+            display_text(&event["what"])
         ));
     }
     lines.join("\n")
@@ -207,13 +214,13 @@ pub(super) fn locks(locks: &Value) -> String {
         };
         format!(
             "{}  {} by {} for {}{late}{job}",
-            word(if lock["name"].is_null() {
+            display_text(if lock["name"].is_null() {
                 &lock["node"]
             } else {
                 &lock["name"]
             }),
             operation(lock),
-            word(&lock["holder"]),
+            display_text(&lock["holder"]),
             span(&lock["age_ms"]),
         )
     };

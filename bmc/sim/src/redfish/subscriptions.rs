@@ -1,7 +1,7 @@
 //! The event subscriptions of a simulated BMC.
 
 use super::ROOT;
-use super::message::{Answer, Request};
+use super::message::{RedfishResponse, Request};
 use super::resource::only_get;
 use hyper::Method;
 use serde_json::{Map, Value, json};
@@ -11,18 +11,18 @@ const SUBSCRIPTIONS_MAX: usize = 8;
 
 /// The event subscriptions of one BMC.
 #[derive(Clone, Debug, Default)]
-pub struct Extras {
+pub struct EventSubscriptions {
     subscriptions: Vec<(u32, Map<String, Value>)>,
     last: u32,
 }
 
-impl Extras {
+impl EventSubscriptions {
     /// Handles `EventService` and its subresources.
     pub(super) fn events(
         &mut self,
         request: &Request<'_>,
         below: (Option<&str>, Option<&str>),
-    ) -> Answer {
+    ) -> RedfishResponse {
         let base = format!("{}{ROOT}/EventService", request.prefix);
         match below {
             (None, None) => only_get(request, || {
@@ -50,21 +50,25 @@ impl Extras {
                 })
             }),
             (Some("Subscriptions"), Some(id)) => self.subscription(request, id),
-            _nowhere => Answer::not_found(request.path),
+            _nowhere => RedfishResponse::not_found(request.path),
         }
     }
 
-    fn subscribe(&mut self, base: &str, body: &[u8]) -> Answer {
+    fn subscribe(&mut self, base: &str, body: &[u8]) -> RedfishResponse {
         let Ok(Value::Object(mut body)) = serde_json::from_slice(body) else {
-            return Answer::complain(400, "Base.1.8.MalformedJSON", "The body is no JSON object.");
+            return RedfishResponse::error(
+                400,
+                "Base.1.8.MalformedJSON",
+                "The body is no JSON object.",
+            );
         };
         if !body.get("Destination").is_some_and(Value::is_string) {
             let text = "The property Destination is a required property.";
-            return Answer::complain(400, "Base.1.8.PropertyMissing", text);
+            return RedfishResponse::error(400, "Base.1.8.PropertyMissing", text);
         }
         if self.subscriptions.len() >= SUBSCRIPTIONS_MAX {
             let text = "The resource cannot be created: the limit is reached.";
-            return Answer::complain(400, "Base.1.8.ResourceExhaustion", text);
+            return RedfishResponse::error(400, "Base.1.8.ResourceExhaustion", text);
         }
         self.last += 1;
         let id = self.last;
@@ -72,24 +76,24 @@ impl Extras {
         body.insert("Name".to_owned(), "Subscription".into());
         let shown = Value::Object(body.clone()).to_string();
         self.subscriptions.push((id, body));
-        Answer {
+        RedfishResponse {
             status: 201,
             location: Some(format!("{base}/Subscriptions/{id}")),
             body: shown.into_bytes(),
-            ..Answer::default()
+            ..RedfishResponse::default()
         }
     }
 
-    fn subscription(&mut self, request: &Request<'_>, id: &str) -> Answer {
+    fn subscription(&mut self, request: &Request<'_>, id: &str) -> RedfishResponse {
         let found = self
             .subscriptions
             .iter()
             .position(|(known, _)| known.to_string() == id);
         match (found, request.method) {
-            (None, _) => Answer::not_found(request.path),
+            (None, _) => RedfishResponse::not_found(request.path),
             (Some(at), &Method::DELETE) => {
                 self.subscriptions.remove(at);
-                Answer::empty(204)
+                RedfishResponse::empty(204)
             }
             (Some(at), _) => only_get(request, || {
                 let found = self.subscriptions.get(at);

@@ -2,23 +2,23 @@
 
 use crate::codec::blob::Blob;
 use crate::codec::peer::{
-    Founder, NotDone, PeerQuestion, Purpose, Request, Response, Standing, Transferred, Voted,
-    decode_message, encode_message,
+    ClusterInfo, Founder, LeaderError, PeerCall, Purpose, Request, Response, TransferResult,
+    VoteResult, decode_message, encode_message,
 };
 use crate::codec::state::{decode_proposals, encode_replies_of};
 use crate::identity::Retired;
 use crate::lease::LeaderLease;
 use crate::membership;
 use crate::peer::Local;
-use crate::peer::incarnations::Lives;
+use crate::peer::incarnations::PeerProcesses;
 use crate::peer::server::Caller;
-use crate::raft::core::{Raft, address_of, hand_over, is_member, read_index};
+use crate::raft::core::{Raft, address_of, is_member, read_index, transfer_leadership};
 use crate::raft::network::Peers;
 use crate::raft::types::{LogId, RaftId};
 use crate::sessions::SessionBook;
 use crate::snapshot_receiver::SnapshotReceiver;
 use crate::storage::Retirement;
-use baton_model::port::peer::PeerAnswers;
+use baton_model::port::peer::PeerHandler;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::AppendEntriesRequest;
@@ -32,23 +32,23 @@ use uuid::Uuid;
 const ADMIT_LIMIT: Duration = Duration::from_secs(10);
 
 /// The server side of a member: handles Raft RPCs and other peer requests.
-pub(crate) struct Answers {
+pub(crate) struct PeerService {
     pub(crate) local: Local,
     pub(crate) host: String,
     pub(crate) founders: BTreeMap<RaftId, Founder>,
     pub(crate) raft: OnceLock<Raft>,
     pub(crate) peers: Peers,
-    pub(crate) handler: OnceLock<Arc<dyn PeerAnswers>>,
+    pub(crate) handler: OnceLock<Arc<dyn PeerHandler>>,
     pub(crate) sessions: Arc<SessionBook>,
     lease: Arc<LeaderLease>,
     /// Snapshots that are being received.
     pub(crate) snapshots: SnapshotReceiver,
     /// Tracks the current process of each peer.
-    pub(crate) lives: Arc<Lives>,
-    confirmed: Confirmed,
+    pub(crate) processes: Arc<PeerProcesses>,
+    confirmed: AppliedGuard,
     /// The cluster id and host name of the last caller from another cluster, and the time of its
     /// call.
-    pub(crate) intruder: Mutex<Option<(Uuid, String, Instant)>>,
+    pub(crate) foreign_caller: Mutex<Option<(Uuid, String, Instant)>>,
     /// Serializes membership changes, so that each admission sees the id of the previous admission.
     changing: tokio::sync::Mutex<()>,
 }
@@ -56,13 +56,13 @@ pub(crate) struct Answers {
 /// Detects a leader whose log conflicts with entries that this member has applied, and so may have
 /// acknowledged to a client. openraft trusts any leader and would treat the conflicting entries as
 /// the applied ones.
-pub(crate) struct Confirmed {
+pub(crate) struct AppliedGuard {
     /// The last entry applied when this process started.
     pub(crate) before: Option<LogId>,
     pub(crate) retirement: Retirement,
 }
 
-impl Confirmed {
+impl AppliedGuard {
     /// Retires this member if the leader has different entries at indexes that this member has
     /// applied.
     fn check(&self, raft: &Raft, theirs: impl IntoIterator<Item = LogId>) -> Result<(), String> {
@@ -86,23 +86,23 @@ impl Confirmed {
     }
 }
 
-fn under_way() -> NotDone {
-    NotDone::Wait("another change of the members is under way".to_owned())
+fn change_in_progress() -> LeaderError {
+    LeaderError::Wait("another change of the members is under way".to_owned())
 }
 
 fn failed(error: impl ToString) -> Response {
     Response::Failed(error.to_string())
 }
 
-impl Answers {
+impl PeerService {
     pub(crate) fn new(
         (local, host): (Local, String),
         founders: BTreeMap<RaftId, Founder>,
         peers: Peers,
         sessions: Arc<SessionBook>,
         lease: Arc<LeaderLease>,
-        lives: Arc<Lives>,
-        confirmed: Confirmed,
+        processes: Arc<PeerProcesses>,
+        confirmed: AppliedGuard,
     ) -> Self {
         Self {
             local,
@@ -114,19 +114,19 @@ impl Answers {
             sessions,
             lease,
             snapshots: SnapshotReceiver::default(),
-            lives,
+            processes,
             confirmed,
-            intruder: Mutex::default(),
+            foreign_caller: Mutex::default(),
             changing: tokio::sync::Mutex::default(),
         }
     }
 
     /// Handles a request from this member itself, for the case that it is the leader.
-    pub(crate) async fn answer_self(&self, request: Request) -> Response {
+    pub(crate) async fn handle_local(&self, request: Request) -> Response {
         let caller = Caller {
             id: self.local.id,
             purpose: Purpose::Call,
-            life: self.local.process.life,
+            nonce: self.local.process.nonce,
         };
         self.respond(caller, request).await
     }
@@ -155,7 +155,7 @@ impl Answers {
             return failed("the caller is not a member and can only join");
         }
         if caller.purpose != Purpose::Join && caller.id != self.local.id {
-            if !self.lives.heard(caller.id, caller.life) {
+            if !self.processes.record_contact(caller.id, caller.nonce) {
                 return failed("a newer process of this conductor is running");
             }
             if caller.purpose == Purpose::Call && !is_member(raft, caller.id) {
@@ -179,26 +179,28 @@ impl Answers {
                 }
                 Err(error) => failed(error),
             },
-            Request::Vote(ask) => {
-                if ask.waives_lease() {
+            Request::Vote(vote_request) => {
+                if vote_request.waives_lease() {
                     self.lease.waive();
                 }
                 let kept = self.lease.kept();
-                raft.vote(ask.into()).await.map_or_else(failed, |voted| {
-                    Response::Vote(Voted::new(voted, kept && self.lease.kept()))
-                })
+                raft.vote(vote_request.into())
+                    .await
+                    .map_or_else(failed, |voted| {
+                        Response::Vote(VoteResult::new(voted, kept && self.lease.kept()))
+                    })
             }
-            Request::PreVote(ask) => raft
-                .pre_vote(ask.into())
+            Request::PreVote(vote_request) => raft
+                .pre_vote(vote_request.into())
                 .await
                 .map_or_else(failed, |voted| {
-                    Response::Vote(Voted::new(voted, self.lease.kept()))
+                    Response::Vote(VoteResult::new(voted, self.lease.kept()))
                 }),
             // In openraft, a transfer to another member only makes this voter drop the leader
             // lease. That is unnecessary, because the candidate's vote requests are marked as a
             // leadership transfer.
             Request::Transfer(transfer) if transfer.to != self.local.id => {
-                Response::Transfer(Transferred::Accepted)
+                Response::Transfer(TransferResult::Accepted)
             }
             Request::Transfer(transfer) => raft
                 .handle_transfer_leader(transfer.into())
@@ -230,23 +232,23 @@ impl Answers {
                 Err(not_done) => Response::NotDone(not_done),
             },
             Request::Call(body) => match self.handler.get() {
-                Some(answers) => called(&**answers, caller.id, &body.0).await,
+                Some(answers) => handle_call(&**answers, caller.id, &body.0).await,
                 None => failed("this conductor is starting"),
             },
             // Do not wait for the lock: the change could otherwise be made after the caller has
             // given up.
             Request::Membership(change) => match self.changing.try_lock() {
                 Ok(_one_at_a_time) => changed(membership::change(raft, change).await),
-                Err(_) => Response::NotDone(under_way()),
+                Err(_) => Response::NotDone(change_in_progress()),
             },
-            Request::HandOver(to) => changed(hand_over(raft, to).await),
+            Request::HandOver(to) => changed(transfer_leadership(raft, to).await),
             Request::Renew(session) => self.sessions.renew(raft, session).await,
             Request::Join { id, member } => {
                 let request = Request::Join { id, member };
                 self.admit(raft, caller, request).await
             }
             Request::Reserve(member) => self.admit(raft, caller, Request::Reserve(member)).await,
-            Request::Look(_) => Response::Standing(self.standing(raft)),
+            Request::Look(_) => Response::Standing(self.cluster_info(raft)),
         }
     }
 
@@ -274,10 +276,10 @@ impl Answers {
 
     /// On the leader, completes a membership change that was left in joint consensus. Fails if
     /// another change is in progress.
-    pub(crate) async fn finish_change(&self, raft: &Raft) -> Result<(), NotDone> {
+    pub(crate) async fn finish_change(&self, raft: &Raft) -> Result<(), LeaderError> {
         match self.changing.try_lock() {
             Ok(_one_at_a_time) => membership::finish(raft).await,
-            Err(_) => Err(under_way()),
+            Err(_) => Err(change_in_progress()),
         }
     }
 
@@ -296,15 +298,15 @@ impl Answers {
                 id,
             },
             // Forward at most once: a request that came from a member gets `NotLeader` instead.
-            Err(NotDone::NotLeader(Some(leader)))
+            Err(LeaderError::NotLeader(Some(leader)))
                 if caller.purpose == Purpose::Join && leader != self.local.id =>
             {
                 let Some(address) = address_of(raft, leader) else {
-                    return Response::NotDone(NotDone::NotLeader(Some(leader)));
+                    return Response::NotDone(LeaderError::NotLeader(Some(leader)));
                 };
                 self.peers
                     .link(leader, &address, Purpose::Call)
-                    .ask(&request, ADMIT_LIMIT)
+                    .request(&request, ADMIT_LIMIT)
                     .await
                     .unwrap_or_else(failed)
             }
@@ -312,14 +314,14 @@ impl Answers {
         }
     }
 
-    fn standing(&self, raft: &Raft) -> Standing {
+    fn cluster_info(&self, raft: &Raft) -> ClusterInfo {
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
         let nodes = metrics.membership_config.membership().nodes();
-        Standing {
+        ClusterInfo {
             cluster: self.local.cluster,
             conductor: self.local.id,
-            life: self.local.process.life,
+            life: self.local.process.nonce,
             founders: self.founders.clone(),
             members: nodes.map(|(id, member)| (*id, member.clone())).collect(),
             leads: metrics.state == ServerState::Leader,
@@ -327,7 +329,7 @@ impl Answers {
     }
 }
 
-fn changed(done: Result<u64, NotDone>) -> Response {
+fn changed(done: Result<u64, LeaderError>) -> Response {
     match done {
         Ok(index) => Response::Changed(index),
         Err(not_done) => Response::NotDone(not_done),
@@ -338,7 +340,7 @@ async fn propose(raft: &Raft, bytes: Blob) -> Response {
     // Every member must apply a committed entry, so a proposal that cannot be decoded must not
     // enter the log.
     if let Err(error) = decode_proposals(&bytes.0) {
-        return Response::NotDone(NotDone::Refused(error.to_string()));
+        return Response::NotDone(LeaderError::Refused(error.to_string()));
     }
     match raft.client_write(bytes).await {
         Ok(written) => match encode_replies_of(&written.data) {
@@ -348,15 +350,15 @@ async fn propose(raft: &Raft, bytes: Blob) -> Response {
             },
             Err(error) => failed(error),
         },
-        Err(error) => Response::NotDone(membership::not_done(error)),
+        Err(error) => Response::NotDone(membership::leader_error(error)),
     }
 }
 
 /// Decodes the body of a `Request::Call` and passes it to the conductor's handler.
-async fn called(answers: &dyn PeerAnswers, from: RaftId, question: &[u8]) -> Response {
-    let answer = match decode_message(question) {
-        Ok(PeerQuestion::Node(request)) => encode_message(&answers.forwarded(request).await),
-        Ok(PeerQuestion::Power { worst }) => encode_message(&answers.power_report(worst).await),
+async fn handle_call(handler: &dyn PeerHandler, from: RaftId, body: &[u8]) -> Response {
+    let encoded = match decode_message(body) {
+        Ok(PeerCall::Node(request)) => encode_message(&handler.forwarded(request).await),
+        Ok(PeerCall::Power { worst }) => encode_message(&handler.power_report(worst).await),
         Err(error) => {
             tracing::warn!(conductor = from, %error, "a request of another conductor could not be read");
             return Response::Failed(
@@ -366,5 +368,5 @@ async fn called(answers: &dyn PeerAnswers, from: RaftId, question: &[u8]) -> Res
     };
     // If encoding fails, send an empty body. The caller cannot decode it, and so treats the outcome
     // as unknown.
-    Response::Called(answer.unwrap_or_default().into())
+    Response::Called(encoded.unwrap_or_default().into())
 }

@@ -2,7 +2,7 @@
 //! alive by renewals, and ends with a drain or when the renewals stop.
 
 use super::ConductorActor;
-use super::drain::TOLD_WITHIN;
+use super::drain::COMMIT_TIMEOUT;
 use crate::shared::Shared;
 use actix::{
     ActorFutureExt, AsyncContext, Context, Handler, Message, ResponseActFuture, WrapFuture,
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 /// Retry delay while the cluster cannot start a session. An election takes about a second.
-const BEGIN_AGAIN: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The conductor actor counts as stuck if it has not run for this long. For comparison, it
 /// reconciles 100,000 nodes in about a second.
@@ -25,10 +25,10 @@ const STUCK_AFTER: Duration = Duration::from_secs(30);
 impl ConductorActor {
     /// Starts a session: allocates an incarnation number, proposes `ConductorUp`, and then keeps
     /// renewing the session.
-    pub(super) fn begin_life(&mut self, ctx: &mut Context<Self>) {
+    pub(super) fn begin_session(&mut self, ctx: &mut Context<Self>) {
         let sessions = self.shared.sessions.clone();
-        let drawn = async move { sessions.next_incarnation().await };
-        let begun = drawn
+        let allocated = async move { sessions.next_incarnation().await };
+        let begun = allocated
             .into_actor(self)
             .map(|incarnation, actor, ctx| match incarnation {
                 Ok(incarnation) => {
@@ -40,7 +40,7 @@ impl ConductorActor {
                 }
                 Err(error) => {
                     tracing::warn!(%error, "could not get an incarnation number; retrying");
-                    ctx.run_later(BEGIN_AGAIN, |actor, ctx| actor.begin_life(ctx));
+                    ctx.run_later(RETRY_DELAY, |actor, ctx| actor.begin_session(ctx));
                 }
             });
         ctx.spawn(begun);
@@ -48,7 +48,7 @@ impl ConductorActor {
 
     fn announce(&mut self, ctx: &mut Context<Self>) {
         let proposer = self.shared.proposer.clone();
-        let command = self.up();
+        let command = self.conductor_up();
         let proposed = async move { proposer.propose(command).await };
         let announced = proposed.into_actor(self).map(|result, actor, ctx| match result {
             Ok(Reply::Done { .. }) => {
@@ -62,14 +62,14 @@ impl ConductorActor {
                     host = &*actor.profile.host,
                     "a running conductor already has this host name; set a different one in [DEFAULT] host"
                 );
-                ctx.run_later(BEGIN_AGAIN, |actor, ctx| actor.announce(ctx));
+                ctx.run_later(RETRY_DELAY, |actor, ctx| actor.announce(ctx));
             }
             Ok(Reply::Refused(_)) => {
-                ctx.run_later(BEGIN_AGAIN, |actor, ctx| actor.begin_life(ctx));
+                ctx.run_later(RETRY_DELAY, |actor, ctx| actor.begin_session(ctx));
             }
             Err(error) => {
                 tracing::debug!(%error, "could not start the conductor session; retrying");
-                ctx.run_later(BEGIN_AGAIN, |actor, ctx| actor.announce(ctx));
+                ctx.run_later(RETRY_DELAY, |actor, ctx| actor.announce(ctx));
             }
         });
         ctx.spawn(announced);
@@ -83,9 +83,9 @@ impl ConductorActor {
             return;
         }
         let proposer = self.shared.proposer.clone();
-        let command = self.up();
+        let command = self.conductor_up();
         let proposed = async move { proposer.propose(command).await };
-        let told = proposed
+        let announced = proposed
             .into_actor(self)
             .map(|result, _, ctx| match result {
                 Ok(Reply::Done { .. }) => {}
@@ -94,10 +94,10 @@ impl ConductorActor {
                 }
                 Err(error) => {
                     tracing::warn!(%error, "could not store the new conductor group; retrying");
-                    ctx.run_later(BEGIN_AGAIN, |actor, ctx| actor.announce_again(ctx));
+                    ctx.run_later(RETRY_DELAY, |actor, ctx| actor.announce_again(ctx));
                 }
             });
-        ctx.spawn(told);
+        ctx.spawn(announced);
     }
 
     /// Renews the current session until it ends, and then starts a new session.
@@ -106,13 +106,13 @@ impl ConductorActor {
             shared: self.shared.clone(),
             periods: self.periods,
             session: self.shared.lease.session(),
-            unseen: self.unseen.clone(),
+            watchdog: self.watchdog.clone(),
         };
         let renewed = self.runtime.spawn(renewal.run());
         self.renewing = Some(renewed.abort_handle());
         let over = renewed.into_actor(self).map(|ended, actor, ctx| {
             match ended {
-                Ok(()) => actor.begin_life(ctx),
+                Ok(()) => actor.begin_session(ctx),
                 Err(error) if error.is_cancelled() => {}
                 // Only the renewal task keeps the session alive, so its panic is propagated to this
                 // actor.
@@ -130,9 +130,9 @@ impl ConductorActor {
 
     /// Resets the watchdog counter once a second, which shows the renewal task that this actor is
     /// not stuck.
-    pub(super) fn mark_turn(&mut self, ctx: &mut Context<Self>) {
-        self.unseen.store(0, Ordering::Relaxed);
-        ctx.run_later(Duration::from_secs(1), Self::mark_turn);
+    pub(super) fn reset_watchdog(&mut self, ctx: &mut Context<Self>) {
+        self.watchdog.store(0, Ordering::Relaxed);
+        ctx.run_later(Duration::from_secs(1), Self::reset_watchdog);
     }
 }
 
@@ -142,7 +142,7 @@ struct Renewal {
     shared: Arc<Shared>,
     periods: SessionPeriods,
     session: Session,
-    unseen: Arc<AtomicU32>,
+    watchdog: Arc<AtomicU32>,
 }
 
 impl Renewal {
@@ -153,12 +153,12 @@ impl Renewal {
             shared,
             periods,
             session,
-            unseen,
+            watchdog: unseen,
         } = self;
         let every = periods.renew_every();
         // Counted in renewals and not in time, so that a paused process is not taken for a stuck
         // actor.
-        let unseen_max = STUCK_AFTER.as_millis() / every.as_millis().max(1);
+        let watchdog_max = STUCK_AFTER.as_millis() / every.as_millis().max(1);
         loop {
             let sent = shared.env.clock.now();
             match shared.sessions.renew(session).await {
@@ -172,7 +172,7 @@ impl Renewal {
                     tracing::debug!(reason = &*reason, "could not renew the conductor session");
                 }
             }
-            if u128::from(unseen.fetch_add(1, Ordering::Relaxed)) >= unseen_max {
+            if u128::from(unseen.fetch_add(1, Ordering::Relaxed)) >= watchdog_max {
                 tracing::error!(
                     "the conductor actor has not responded for {} s; ending its session, so that other conductors take \
                      over its nodes",
@@ -201,11 +201,11 @@ impl Handler<Stop> for ConductorActor {
     fn handle(&mut self, _: Stop, _: &mut Self::Context) -> Self::Result {
         let session = self.shared.lease.session();
         let proposer = self.shared.proposer.clone();
-        let told = async move {
-            let goodbye = proposer.propose(Command::ConductorDown(session));
-            tokio::time::timeout(TOLD_WITHIN, goodbye).await
+        let proposed = async move {
+            let proposal = proposer.propose(Command::ConductorDown(session));
+            tokio::time::timeout(COMMIT_TIMEOUT, proposal).await
         };
-        Box::pin(told.into_actor(self).map(|result, actor, ctx| {
+        Box::pin(proposed.into_actor(self).map(|result, actor, ctx| {
             match result {
                 Ok(Ok(_)) => {}
                 Ok(Err(error)) => {

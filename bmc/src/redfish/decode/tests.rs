@@ -86,14 +86,14 @@ fn bytes_that_are_no_text_are_replaced() {
 #[test]
 fn one_message_in_place_of_a_list_is_read() {
     let message = json!({"MessageId": "IDRAC.2.8.SYS518", "Message": "not ready"});
-    let words = |extended: &Value| {
+    let error_text = |extended: &Value| {
         let body =
             json!({"error": {"code": "Base.1.0.GeneralError", "@Message.ExtendedInfo": extended}});
-        error_words(body.to_string().as_bytes())
+        error_message(body.to_string().as_bytes())
     };
-    assert_eq!(words(&message), words(&json!([message])));
-    assert!(words(&message).contains("SYS518"));
-    assert_eq!(words(&json!("odd")), "Base.1.0.GeneralError");
+    assert_eq!(error_text(&message), error_text(&json!([message])));
+    assert!(error_text(&message).contains("SYS518"));
+    assert_eq!(error_text(&json!("odd")), "Base.1.0.GeneralError");
 }
 
 #[test]
@@ -177,11 +177,11 @@ fn shows_the_words_of_an_error_once() {
         ],
     }});
     assert_eq!(
-        error_words(body.to_string().as_bytes()),
+        error_message(body.to_string().as_bytes()),
         "Base.1.7.GeneralError: A general error has occurred.: IDRAC.2.4.RAC0218: \
          The maximum number of user sessions is reached."
     );
-    assert_eq!(error_words(b"<html>"), "");
+    assert_eq!(error_message(b"<html>"), "");
     assert_eq!(printable("a\r\nb\u{7}"), "a  b ");
     assert_eq!(printable(&"x".repeat(9999)).chars().count(), 301);
 }
@@ -225,7 +225,7 @@ fn any_json() -> impl Strategy<Value = Value> {
 /// Runs every parser; a panic is the failure.
 fn parse_all(body: &[u8]) {
     let fast = power_state(body);
-    black_box(error_words(body));
+    black_box(error_message(body));
     if let Ok(value) = resource(body) {
         let slow = value
             .get("PowerState")

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 /// The successful result of a [`Call`](super::Call).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Answer {
+pub enum CallResponse {
     /// Response to `ReadPower`.
     Power(PowerRead),
     /// Response to `Identify`.

@@ -3,7 +3,7 @@
 
 /// The quirks of one firmware.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Habits {
+pub struct RedfishQuirks {
     /// The resource in which the boot override is changed, if that is not the system resource.
     pub boot_settings: Option<BootSettings>,
     /// `BootSourceOverrideTarget@Redfish.AllowableValues`.
@@ -14,7 +14,7 @@ pub struct Habits {
     pub mode_default: Option<&'static str>,
     /// The error that the BIOS and secure boot resources return, if the BMC lacks the licence for
     /// them.
-    pub unlicensed: Option<Complaint>,
+    pub unlicensed: Option<VendorErrorResponse>,
     /// The virtual drives.
     pub drives: &'static [Drive],
     /// The parameters that `InsertMedia` requires besides the image URL.
@@ -35,7 +35,7 @@ pub struct BootSettings {
     /// Whether the system shows the override too.
     pub in_system: bool,
     /// The error for an attempt to change the override in the system resource.
-    pub refusal: Complaint,
+    pub refusal: VendorErrorResponse,
 }
 
 /// The setting that makes a machine boot from its virtual drive.
@@ -58,7 +58,7 @@ pub struct Drive {
     /// Whether the drive has the insert and eject actions.
     pub has_actions: bool,
     /// The error for `InsertMedia`, if the drive accepts no image.
-    pub refusal: Option<Complaint>,
+    pub refusal: Option<VendorErrorResponse>,
 }
 
 /// The virtual drive of most BMCs.
@@ -70,7 +70,7 @@ pub const CD: Drive = Drive {
 };
 
 /// A service that follows the standard.
-pub const STANDARD: Habits = Habits {
+pub const STANDARD: RedfishQuirks = RedfishQuirks {
     boot_settings: None,
     boot_targets: &["None", "Pxe", "Hdd", "Cd", "Usb", "BiosSetup", "UefiHttp"],
     media_boot: MediaBoot::Target("Cd"),
@@ -85,7 +85,7 @@ pub const STANDARD: Habits = Habits {
 
 /// An error response with a vendor's status, id and message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Complaint {
+pub struct VendorErrorResponse {
     /// HTTP status.
     pub status: u16,
     /// `MessageId` in `@Message.ExtendedInfo`.

@@ -1,7 +1,7 @@
 //! One call to a BMC, from the last lease check until its outcome is sent to the pool.
 
 use baton_model::driver::BmcTarget;
-use baton_model::machine::{Answer, BmcCommand, BmcError, BmcSession, Call, PowerAction};
+use baton_model::machine::{BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerAction};
 use baton_model::planted::planted;
 use baton_model::pool::{Failure, Job, JobId, PoolRefusal};
 use baton_model::port::lease::LeaseCheck;
@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 const OVERTIME: Duration = Duration::from_secs(2);
 
 /// A call that the pool has allowed to start.
-pub(super) struct Flight {
+pub(super) struct RunningCall {
     pub(super) id: JobId,
     pub(super) job: Job,
     pub(super) target: BmcTarget,
@@ -27,53 +27,53 @@ pub(super) struct Flight {
 
 /// The result of a finished call.
 #[derive(Debug)]
-pub(super) struct Landed {
+pub(super) struct FinishedCall {
     pub(super) id: JobId,
     pub(super) rtt: Duration,
-    pub(super) outcome: Result<Answer, Failure>,
+    pub(super) outcome: Result<CallResponse, Failure>,
 }
 
 /// A guard that reports the call as lost if it panics, is dropped, or exceeds its budget.
-struct Landing {
+struct CompletionGuard {
     id: JobId,
     operation: &'static str,
     started: Instant,
-    home: Option<mpsc::UnboundedSender<Landed>>,
+    results: Option<mpsc::UnboundedSender<FinishedCall>>,
 }
 
-impl Landing {
-    fn land(&mut self, outcome: Result<Answer, Failure>) {
-        if let Some(home) = self.home.take() {
+impl CompletionGuard {
+    fn finish(&mut self, outcome: Result<CallResponse, Failure>) {
+        if let Some(results) = self.results.take() {
             let (id, rtt) = (self.id, self.started.elapsed());
             // The channel is closed only when the pool is gone.
-            drop(home.send(Landed { id, rtt, outcome }));
+            drop(results.send(FinishedCall { id, rtt, outcome }));
         }
     }
 }
 
-impl Drop for Landing {
+impl Drop for CompletionGuard {
     fn drop(&mut self) {
         let operation = self.operation;
-        self.land(Err(Failure::Lost { operation }));
+        self.finish(Err(Failure::Lost { operation }));
     }
 }
 
-impl Flight {
+impl RunningCall {
     /// Makes the call and sends its outcome to `results`.
-    pub(super) async fn run(self, home: mpsc::UnboundedSender<Landed>) {
+    pub(super) async fn run(self, results: mpsc::UnboundedSender<FinishedCall>) {
         let Job {
             node, epoch, call, ..
         } = &self.job;
         let operation = call.operation();
-        let mut landing = Landing {
+        let mut guard = CompletionGuard {
             id: self.id,
             operation,
             started: Instant::now(),
-            home: Some(home),
+            results: Some(results),
         };
         // The last lease check before the call.
-        if !self.lease.may_leave(*node, *epoch, call) {
-            landing.land(Err(PoolRefusal::LeaseOver { operation }.into()));
+        if !self.lease.may_send(*node, *epoch, call) {
+            guard.finish(Err(PoolRefusal::LeaseOver { operation }.into()));
             return;
         }
         let mut call = std::pin::pin!(self.call());
@@ -84,7 +84,7 @@ impl Flight {
             ended = timeout(OVERTIME, call).await;
         }
         match ended {
-            Ok(result) => landing.land(result.map_err(Failure::Bmc)),
+            Ok(result) => guard.finish(result.map_err(Failure::Bmc)),
             // Dropping the guard reports the call as lost.
             Err(_) => {
                 tracing::error!(%node, operation, "cancelled a BMC call that exceeded its timeout; please report \
@@ -93,10 +93,10 @@ impl Flight {
         }
     }
 
-    async fn call(&self) -> Result<Answer, BmcError> {
+    async fn call(&self) -> Result<CallResponse, BmcError> {
         let call = &self.job.call;
         if planted("no-fence") && matches!(call, Call::EndSession(_)) {
-            return Ok(Answer::Done);
+            return Ok(CallResponse::Done);
         }
         if *call == Call::LogIn {
             let started = Instant::now();
@@ -111,7 +111,7 @@ impl Flight {
                 .await;
         }
         let result = self.machines.call(&self.target, call, self.budget).await;
-        if let Ok(Answer::Power(read)) = &result
+        if let Ok(CallResponse::Power(read)) = &result
             && planted("stray-command")
             && self.job.ticket.0.is_multiple_of(24)
         {

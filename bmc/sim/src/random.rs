@@ -5,16 +5,16 @@
 /// A small seeded generator (SplitMix64). Good enough for delays and packet loss; never use it for
 /// real secrets.
 #[derive(Clone, Debug)]
-pub struct Draw(u64);
+pub struct SplitMix(u64);
 
 /// The increment of SplitMix64: 2^64 divided by the golden ratio, odd.
 const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
-impl Draw {
+impl SplitMix {
     /// Creates the generator for stream number `stream` of `seed`.
     #[must_use]
-    pub const fn new(seed: u64, lane: u64) -> Self {
-        Self(seed ^ lane.wrapping_add(1).wrapping_mul(GOLDEN))
+    pub const fn new(seed: u64, stream: u64) -> Self {
+        Self(seed ^ stream.wrapping_add(1).wrapping_mul(GOLDEN))
     }
 
     /// The next 64 bits.
@@ -78,17 +78,17 @@ mod tests {
 
     #[test]
     fn lanes_differ_and_repeat() {
-        let mut a = Draw::new(7, 1);
-        let mut b = Draw::new(7, 2);
+        let mut a = SplitMix::new(7, 1);
+        let mut b = SplitMix::new(7, 2);
         assert_ne!(a.next_u64(), b.next_u64());
-        let mut again = Draw::new(7, 1);
+        let mut again = SplitMix::new(7, 1);
         again.next_u64();
         assert_eq!(a.next_u64(), again.next_u64());
     }
 
     #[test]
     fn probability_is_about_right() {
-        let mut draw = Draw::new(1, 1);
+        let mut draw = SplitMix::new(1, 1);
         let hits = (0..10_000).filter(|_| draw.happens(0.05)).count();
         assert!((350..650).contains(&hits), "{hits} of 10000 at 5 %");
         assert!(!draw.happens(0.0));
