@@ -6,7 +6,7 @@ use crate::signals::StopSignal;
 use anyhow::Context as _;
 use baton_bmc_sim::command::BmcSimArgs;
 use baton_bmc_sim::dev::DevArgs;
-use baton_compute_sim::{ComputeSimArgs, Simulator, section};
+use baton_openstack_sim::{ComputeSimArgs, Simulator, section};
 
 /// Serves simulated BMCs.
 pub(crate) async fn bmc_sim(args: BmcSimArgs) -> anyhow::Result<()> {

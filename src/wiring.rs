@@ -15,16 +15,16 @@ use baton_bmc::ipmi::{IpmiClient, IpmiSettings};
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
 use baton_bmc::vendor::Vendor;
 use baton_cluster::{Cluster, Options};
-use baton_compute::{
-    CinderClient, ComputeOptions, NeutronClient, NovaClient, RabbitClient, ServiceLogin,
-};
 use baton_config::Config;
 use baton_config::sections::Login;
-use baton_deploy::conductor::{Deployments, Services};
-use baton_deploy::drive_keeper::DriveKeeper;
 use baton_model::env::Env;
 use baton_model::port::compute::Compute;
 use baton_model::port::service::Service;
+use baton_openstack::{
+    CinderClient, ComputeOptions, NeutronClient, NovaClient, RabbitClient, ServiceLogin,
+};
+use baton_provision::conductor::{Deployments, Services};
+use baton_provision::drive_keeper::DriveKeeper;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;

@@ -3,7 +3,7 @@
 
 use crate::deploy::{machine, reaches};
 use crate::support::{BATON, Client, Dev, eventually, exchange, get};
-use baton_compute_sim::{PASSWORD, Simulator, USER};
+use baton_openstack_sim::{PASSWORD, Simulator, USER};
 use serde_json::{Value, json};
 
 fn sections(cloud: &Simulator) -> String {

@@ -1,7 +1,7 @@
 //! Networks without Neutron: the VLAN of a switch port follows the provision state of a simulated
 //! machine.
 
-#[path = "../../deploy/tests/switch/peer.rs"]
+#[path = "../../provision/tests/switch/peer.rs"]
 mod peer;
 
 use crate::deploy::{machine, reaches};

@@ -1,4 +1,4 @@
-//! The message broker, which takes notifications. Implemented by `baton-compute`.
+//! The message broker, which takes notifications. Implemented by `baton-openstack`.
 
 use super::BoxFuture;
 use crate::ids::WallMs;

@@ -74,7 +74,7 @@ mod tests {
             fn unrelated() { node.properties.to_map().get("cpu_arch") }
         "#;
         let tree = Tree::of(&[
-            ("deploy/src/a.rs", code),
+            ("provision/src/a.rs", code),
             ("model/src/driver/b.rs", r#"fn parse() { get("ipmi_new") }"#),
         ]);
         let findings = check(&tree);

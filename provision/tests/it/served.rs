@@ -3,12 +3,12 @@
 use super::file_server::{FileServer, Page};
 use super::images::disk;
 use super::rig::{Fixture, NODE, Serving, node, sha256, short_timeouts};
-use baton_deploy::boot::{BootFile, Parameters, RamdiskFiles};
-use baton_deploy::config_drive::ConfigDrive;
-use baton_deploy::serve::{Attempt, Files, Item};
-use baton_deploy::web::WebOptions;
 use baton_model::json::Json;
 use baton_model::secret::Secret;
+use baton_provision::boot::{BootFile, Parameters, RamdiskFiles};
+use baton_provision::config_drive::ConfigDrive;
+use baton_provision::serve::{Attempt, Files, Item};
+use baton_provision::web::WebOptions;
 use serde_json::json;
 use std::process::{Command, Output};
 use std::sync::Arc;

@@ -2,11 +2,11 @@
 //! `scripts/setup` installs both.
 
 use super::{Count, batch};
-use baton_compute::{ComputeOptions, NovaClient};
-use baton_compute_sim::Simulator;
 use baton_config::sections::NovaSection;
 use baton_model::port::compute::{Compute, ComputeError, ItemResult};
 use baton_model::secret::Secret;
+use baton_openstack::{ComputeOptions, NovaClient};
+use baton_openstack_sim::Simulator;
 use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -3,10 +3,10 @@
 use super::file_server::{FileServer, Page};
 use super::rig::{FixedClock, Fixture, node, refused, short_timeouts};
 use baton_config::Config;
-use baton_deploy::drive_keeper::DriveKeeper;
-use baton_deploy::web::WebOptions;
 use baton_model::port::agent::Drives as _;
 use baton_model::secret::Secret;
+use baton_provision::drive_keeper::DriveKeeper;
+use baton_provision::web::WebOptions;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,7 +4,7 @@
 use super::file_server::{FileServer, Page};
 use super::rig::{Fixture, hex, node, refused, sha256, short_timeouts};
 use baton_config::sections::OciSection;
-use baton_deploy::web::WebOptions;
+use baton_provision::web::WebOptions;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use serde_json::json;

@@ -17,7 +17,7 @@ impl Peer {
     pub(crate) fn start() -> Self {
         let folder = tempfile::tempdir().expect("a directory");
         let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
-        let mut scripts = above.map(|root| root.join("deploy/tests/switch/switch.py"));
+        let mut scripts = above.map(|root| root.join("provision/tests/switch/switch.py"));
         let mut child = Command::new("python3")
             .arg(scripts.find(|path| path.exists()).expect("the script"))
             .arg(folder.path())

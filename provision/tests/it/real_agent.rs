@@ -7,17 +7,17 @@
 
 use super::images::disk;
 use super::rig::{ChildGuard, Fixture, NODE, object, sh, short_timeouts};
-use baton_deploy::agent::{
-    Agent, AgentClient, AgentErrorKind, AgentOptions, Command as Ask, CommandReport, CommandState,
-    NodeDocument, WriteImage,
-};
-use baton_deploy::boot::{BootFile, Parameters, RamdiskFiles};
-use baton_deploy::config_drive::ConfigDrive;
-use baton_deploy::serve::{Attempt, Files, Item};
-use baton_deploy::web::WebOptions;
 use baton_model::json::Json;
 use baton_model::machine::{BootMode, Flow};
 use baton_model::secret::Secret;
+use baton_provision::agent::{
+    Agent, AgentClient, AgentErrorKind, AgentOptions, Command as Ask, CommandReport, CommandState,
+    NodeDocument, WriteImage,
+};
+use baton_provision::boot::{BootFile, Parameters, RamdiskFiles};
+use baton_provision::config_drive::ConfigDrive;
+use baton_provision::serve::{Attempt, Files, Item};
+use baton_provision::web::WebOptions;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;

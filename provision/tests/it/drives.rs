@@ -3,9 +3,9 @@
 
 use super::rig::{FixedClock, node};
 use baton_config::Config;
-use baton_deploy::drive_keeper::DriveKeeper;
 use baton_model::port::agent::Drives as _;
 use baton_model::secret::Secret;
+use baton_provision::drive_keeper::DriveKeeper;
 use serde_json::json;
 use std::sync::Arc;
 

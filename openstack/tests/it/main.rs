@@ -11,13 +11,13 @@ mod networks;
 mod peers;
 mod volumes;
 
-use baton_compute::{ComputeOptions, NovaClient};
-use baton_compute_sim::{PASSWORD, Simulator, USER};
 use baton_config::sections::NovaSection;
 use baton_model::env::Entropy;
 use baton_model::node::power::PowerState;
 use baton_model::port::compute::PowerUpdate;
 use baton_model::secret::Secret;
+use baton_openstack::{ComputeOptions, NovaClient};
+use baton_openstack_sim::{PASSWORD, Simulator, USER};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

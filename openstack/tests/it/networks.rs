@@ -1,8 +1,6 @@
 //! Machines in the networks of the simulated network service.
 
 use super::simulator;
-use baton_compute::{ComputeOptions, NeutronClient, ServiceLogin};
-use baton_compute_sim::{PASSWORD, Simulator, USER};
 use baton_config::sections::NeutronSection;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
@@ -11,6 +9,8 @@ use baton_model::port::network::{
     Card, Connection, Loader, NetworkBoot, Networks as _, RamdiskNetwork, Vif,
 };
 use baton_model::secret::Secret;
+use baton_openstack::{ComputeOptions, NeutronClient, ServiceLogin};
+use baton_openstack_sim::{PASSWORD, Simulator, USER};
 use serde_json::{Value, json};
 use uuid::Uuid;
 

@@ -6,7 +6,7 @@ use super::rig::{ChildGuard, Fixture, node, object, refused, sh, sha256, short_t
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use baton_config::sections::OciSection;
-use baton_deploy::web::WebOptions;
+use baton_provision::web::WebOptions;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;

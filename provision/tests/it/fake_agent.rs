@@ -1,8 +1,8 @@
 //! A small TLS server that replays recorded responses of an agent, or simulates faults.
 
-use baton_deploy::agent::Agent;
 use baton_model::ids::NodeId;
 use baton_model::secret::Secret;
+use baton_provision::agent::Agent;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;

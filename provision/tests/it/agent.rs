@@ -2,13 +2,13 @@
 //! faulty agents.
 
 use super::fake_agent::{FakeAgent, Reply, TOKEN, json_reply};
-use baton_deploy::agent::{
-    AgentClient, AgentError, AgentErrorKind, AgentOptions, Command, CommandState, NodeDocument,
-    WriteImage,
-};
 use baton_model::json::Json;
 use baton_model::machine::Flow;
 use baton_model::secret::Secret;
+use baton_provision::agent::{
+    AgentClient, AgentError, AgentErrorKind, AgentOptions, Command, CommandState, NodeDocument,
+    WriteImage,
+};
 use serde_json::{Value, json};
 use std::time::Duration;
 

@@ -2,16 +2,16 @@
 //! temporary folder and attempts that the tests define.
 
 use baton_config::sections::OciSection;
-use baton_deploy::boot::{BootPreparer, LoaderPaths, Loaders};
-use baton_deploy::image::{Glance, Image, ImageError, ImageRules, Images, Registries};
-use baton_deploy::serve::{Attempt, Attempts, Fetch, Files};
-use baton_deploy::store::{Store, StoreOptions};
-use baton_deploy::web::{HostPolicy, Web, WebOptions};
 use baton_model::env::{Clock, Mono};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
+use baton_provision::boot::{BootPreparer, LoaderPaths, Loaders};
+use baton_provision::image::{Glance, Image, ImageError, ImageRules, Images, Registries};
+use baton_provision::serve::{Attempt, Attempts, Fetch, Files};
+use baton_provision::store::{Store, StoreOptions};
+use baton_provision::web::{HostPolicy, Web, WebOptions};
 use data_encoding::HEXLOWER;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;

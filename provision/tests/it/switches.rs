@@ -4,10 +4,10 @@
 mod peer;
 
 use baton_config::sections::NetworkingSection;
-use baton_deploy::switch::{Machine, Switches};
 use baton_model::machine::AgentFailure;
 use baton_model::machine::Network::{Instance, Nothing, Ramdisk};
 use baton_model::node::provision::ProvisionState;
+use baton_provision::switch::{Machine, Switches};
 use peer::{Peer, access, port};
 use serde_json::{Value, json};
 use std::time::Duration;

@@ -1,13 +1,13 @@
 //! Tests of how the client handles each failure of Nova and Keystone.
 
 use super::{batch, client, section, simulator};
-use baton_compute::{ComputeOptions, OptionsError};
 use baton_config::sections::NovaSection;
 use baton_model::node::power::PowerState;
 use baton_model::port::compute::{
     Compute, ComputeError, ItemResult, ServerPower, UnavailableCause,
 };
 use baton_model::secret::Secret;
+use baton_openstack::{ComputeOptions, OptionsError};
 use std::time::Duration;
 use uuid::Uuid;
 

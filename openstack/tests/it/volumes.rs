@@ -1,13 +1,13 @@
 //! Tests of detaching volumes, against the rules of `attachment_deletion_allowed` in Cinder's
 //! `volume/api.py`.
 
-use baton_compute::{CinderClient, ComputeOptions, ServiceLogin};
 use baton_config::sections::CinderSection;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::machine::{AgentFailure, Tenant};
 use baton_model::port::volume::{Attachments, Volumes as _};
 use baton_model::secret::Secret;
+use baton_openstack::{CinderClient, ComputeOptions, ServiceLogin};
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use tokio::net::TcpListener;
