@@ -1,15 +1,16 @@
 //! Defines the command line and dispatches its commands. An error is printed to standard error with
 //! its causes.
 
+use crate::dev::{self, DevArgs};
 use crate::{aliases, cluster, help, output, run, simulators};
 use anyhow::Context as _;
 use baton_api::{Policy, PolicyCase, PolicyError, check_audit_log};
 use baton_bmc_sim::command::BmcSimArgs;
-use baton_bmc_sim::dev::DevArgs;
 use baton_cli::FleetCommand;
 use baton_cluster::{ClusterError, Fatal, SetupError};
 use baton_config::tls::CertificateError;
 use baton_config::{Config, ConfigErrors, Environment, FromIronic, document, explain, from_ironic};
+use baton_model::causes::with_causes;
 use baton_model::level::LEVEL;
 use baton_openstack::{ComputeOptions, OptionsError};
 use baton_openstack_sim::ComputeSimArgs;
@@ -175,10 +176,15 @@ pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
 fn dispatch(command: Command) -> anyhow::Result<()> {
     match command {
         Command::Run { config } => return run::run(Config::file(config.as_deref())),
-        Command::Dev(args) => return block_on(simulators::dev(args)),
+        Command::Dev(args) => return block_on(dev::run(args)),
         Command::BmcSim(args) => return block_on(simulators::bmc_sim(args)),
         Command::Fleet(command) => {
-            return block_on(async { Ok(command.run(&output::print, &output::warn).await?) });
+            let running = command.run(&output::print, &output::warn, |config| {
+                Policy::load(config)
+                    .map(drop)
+                    .map_err(|error| with_causes(&error))
+            });
+            return block_on(async { Ok(running.await?) });
         }
         Command::Audit { files } => {
             let calls = check_audit_log(&files).map_err(anyhow::Error::msg)?;

@@ -2,7 +2,7 @@
 //!
 //! This crate is the composition root. It has the command line, and is the only place that sees
 //! every layer and connects the crates through the traits of `model::port`. It makes no decisions
-//! about machines. Each subcommand is in one file.
+//! about machines. Each subcommand is in one file or folder.
 
 mod aliases;
 mod cli;
@@ -10,6 +10,7 @@ mod clocks;
 mod cluster;
 #[cfg(test)]
 mod contract;
+mod dev;
 mod help;
 mod logging;
 mod output;

@@ -1,12 +1,10 @@
-//! `baton bmc-sim`, `baton compute-sim` and `baton dev`: simulators with their sockets, until
-//! Ctrl-C.
+//! `baton bmc-sim` and `baton compute-sim`: simulators with their sockets, until Ctrl-C.
 
 use crate::output::print;
 use crate::signals::StopSignal;
 use anyhow::Context as _;
 use baton_bmc_sim::command::BmcSimArgs;
-use baton_bmc_sim::dev::DevArgs;
-use baton_openstack_sim::{ComputeSimArgs, Simulator, section};
+use baton_openstack_sim::ComputeSimArgs;
 
 /// Serves simulated BMCs.
 pub(crate) async fn bmc_sim(args: BmcSimArgs) -> anyhow::Result<()> {
@@ -28,21 +26,4 @@ pub(crate) async fn compute_sim(args: ComputeSimArgs) -> anyhow::Result<()> {
     print(&text);
     stop.received().await;
     Ok(())
-}
-
-/// Runs a cluster with simulated machines and a simulated compute service.
-pub(crate) async fn dev(args: DevArgs) -> anyhow::Result<()> {
-    let mut stop = StopSignal::listen()?;
-    let ports = args.ports().map_err(anyhow::Error::from_boxed)?;
-    let started = Simulator::start(([127, 0, 0, 1], ports.compute()).into()).await;
-    let compute = started.context("could not start the simulated compute service")?;
-    print(&format!(
-        "compute        simulated; it receives the power events of nodes with an instance; http://{}/control/events",
-        compute.address()
-    ));
-    let nova = section(&compute.auth_url());
-    let outcome = args
-        .run(ports, &nova, print, Box::pin(stop.received()))
-        .await;
-    outcome.map_err(anyhow::Error::from_boxed)
 }

@@ -23,7 +23,6 @@
 
 mod admin;
 mod audit;
-pub mod client;
 mod cluster;
 mod http;
 mod listen;
@@ -37,7 +36,7 @@ mod v1;
 pub use admin::compute_metrics::register_notifier_metrics;
 pub use admin::host_metrics::register_host_metrics;
 pub use admin::power_metrics::register_power_metrics;
-pub use admin::{AdminApi, AdminToken, ApiPorts, parse_duration};
+pub use admin::{AdminApi, AdminToken, ApiPorts};
 pub use audit::check as check_audit_log;
 pub use cluster::Deps;
 pub use cluster::changes::Changes;

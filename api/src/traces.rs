@@ -3,16 +3,23 @@
 //!
 //! OTLP in JSON is one request with one document, which needs no library.
 
-use crate::client::Client;
-use baton_config::Config;
+use baton_config::{Config, tls};
+use baton_http::{Limits, Transport, json_request};
 use baton_model::ids::WallMs;
 use baton_model::port::node::{EndedWork, FAILED, PRINTS};
-use hyper::Method;
+use hyper::Request;
 use serde_json::{Value, json};
+use std::time::Duration;
 use tokio::sync::mpsc::Receiver;
 
 /// Traces in one request.
 const BATCH: usize = 100;
+
+/// Generous, because no work waits for the collector and its response is a short status.
+const LIMITS: Limits = Limits {
+    timeout: Duration::from_secs(20),
+    response_bytes: 16 << 20,
+};
 
 /// Sends finished work to the collector until the channel closes. Traces that the collector does
 /// not accept are dropped, so that tracing never delays work.
@@ -21,17 +28,18 @@ pub async fn export(config: Config, mut ended: Receiver<EndedWork>) {
         return;
     };
     let host = config.host();
-    let collector = Client::new(base.trim_end_matches('/').to_owned());
+    let url = format!("{}/v1/traces", base.trim_end_matches('/'));
+    let trust = tls::trusting(tls::system_authorities());
+    let collector = Transport::new(trust.with_no_client_auth(), None, LIMITS);
     let mut batch = Vec::new();
     let mut was_ok = true;
     while ended.recv_many(&mut batch, BATCH).await > 0 {
         let traces = document(&host, &batch);
         batch.clear();
-        let response = collector.send(Method::POST, "/v1/traces", Some(traces));
-        let failure = match response.await {
-            Ok((200..=299, _)) => None,
-            Ok((status, _)) => Some(format!("it responded with {status}")),
-            Err(error) => Some(error.to_string()),
+        let failure = match post(&collector, &url, &traces).await {
+            Some(200..=299) => None,
+            Some(status) => Some(format!("it responded with {status}")),
+            None => Some(format!("POST {url} got no response")),
         };
         // Once for each outage.
         if let Some(error) = failure.as_deref().filter(|_| was_ok) {
@@ -39,6 +47,13 @@ pub async fn export(config: Config, mut ended: Receiver<EndedWork>) {
         }
         was_ok = failure.is_none();
     }
+}
+
+/// Returns the status of the response; `None` if there is none, or if its body is not JSON.
+async fn post(collector: &Transport, url: &str, traces: &Value) -> Option<u16> {
+    let request = json_request(Request::post(url), traces).ok()?;
+    let response = collector.exchange(request).await.ok()?;
+    response.json().is_ok().then_some(response.status)
 }
 
 fn document(host: &str, ended: &[EndedWork]) -> Value {

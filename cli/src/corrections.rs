@@ -95,7 +95,7 @@ impl CorrectionsCommand {
                 reason,
                 duration,
             } => {
-                let duration = duration.as_deref().map(baton_api::parse_duration);
+                let duration = duration.as_deref().map(baton_model::duration::parse);
                 let duration = duration.transpose().map_err(ClientError::new)?;
                 let body = json!({"reason": reason, "duration_s": duration.map(|d| d.as_secs())});
                 let operator = admin.operator()?;

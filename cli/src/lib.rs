@@ -4,6 +4,7 @@
 mod args;
 mod baseline;
 mod batch;
+mod client;
 mod command;
 mod console;
 mod corrections;
@@ -19,15 +20,18 @@ mod status;
 mod support;
 
 pub use baseline::BaselineArgs;
+pub use client::ClientError;
 pub use command::{FleetCommand, MembersCommand};
 pub use console::ConsoleArgs;
+pub use doctor::CheckPolicy;
 pub use import::IronicArgs;
 pub use power::PowerAction;
 
-use baton_api::AdminToken;
-use baton_api::client::{Client, ClientError, error_text};
 use baton_config::Config;
 use baton_config::tls::authorities;
+use baton_http::error_text;
+use baton_model::secret::Secret;
+use client::Client;
 use hyper::Method;
 use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
@@ -110,7 +114,10 @@ impl AdminClient {
         let token = match other {
             // Never send the token that the local conductor generated to another conductor.
             Some(_) => admin.token.clone(),
-            None => AdminToken::of_operator(config),
+            None => admin.configured_token().or_else(|| {
+                let generated = std::fs::read_to_string(config.admin_token_file());
+                generated.ok().map(Secret::new)
+            }),
         };
         if let Some(token) = token {
             client.authenticate(token.expose());

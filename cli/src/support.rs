@@ -38,6 +38,7 @@ const NODES_EACH: usize = 3;
 pub(super) async fn write(
     operator: &AdminClient,
     config: &Config,
+    check_policy: doctor::CheckPolicy,
     file: &Path,
 ) -> Result<String, ClientError> {
     let name = file.display();
@@ -47,7 +48,7 @@ pub(super) async fn write(
     let mut all = json!({
         "version": env!("CARGO_PKG_VERSION"),
         "configuration": config.show().lines().collect::<Vec<_>>(),
-        "doctor": doctor::lines(config).await,
+        "doctor": doctor::lines(config, check_policy).await,
     });
     for report in REPORTS {
         all[*report] = fetch_report(operator, report).await;

@@ -7,6 +7,7 @@ use crate::option::spec::{Section, Spec};
 use crate::problem::ConfigLocation;
 use crate::sections::*;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 /// Where each explicitly configured option was set, by `(section, key)`.
 pub(crate) type Origins = BTreeMap<(&'static str, &'static str), ConfigLocation>;
@@ -107,6 +108,13 @@ impl Config {
     #[must_use]
     pub fn host(&self) -> String {
         self.default.host.clone().unwrap_or_else(machine::host_name)
+    }
+
+    /// The file in which a conductor stores the token that it generates if `[admin] token` is not
+    /// set.
+    #[must_use]
+    pub fn admin_token_file(&self) -> PathBuf {
+        self.cluster.data_dir.join("admin.token")
     }
 
     pub(crate) fn wants_notifications(&self) -> bool {

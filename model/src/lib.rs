@@ -12,6 +12,7 @@ pub mod command;
 pub mod console;
 pub mod corrections;
 pub mod driver;
+pub mod duration;
 pub mod env;
 pub mod error_code;
 pub mod freshness;

@@ -2,11 +2,11 @@
 //! recorded for servers.
 
 use crate::catalog;
-use crate::http::HttpResponse;
 use crate::identity::Token;
 use crate::login::ServiceLogin;
 use crate::nova_response;
 use crate::options::{ComputeOptions, OptionsError};
+use baton_http::HttpResponse;
 use baton_model::env::Entropy;
 use baton_model::node::power::PowerState;
 use baton_model::port::BoxFuture;

@@ -6,8 +6,9 @@
 
 use crate::auth::Method;
 use crate::catalog::{self, Service};
-use crate::http::{Http, NoResponse};
+use crate::http::classify;
 use crate::options::ComputeOptions;
+use baton_http::Transport;
 use baton_model::port::compute::{ComputeError, UnavailableCause};
 use baton_model::secret::Secret;
 use bytes::Bytes;
@@ -83,7 +84,7 @@ impl Identity {
     /// the result.
     pub(crate) async fn token(
         &self,
-        http: &Http,
+        http: &Transport,
         options: &ComputeOptions,
     ) -> Result<Arc<Token>, ComputeError> {
         let mut cached = self.cached.lock().await;
@@ -119,7 +120,11 @@ impl Identity {
         }
     }
 
-    async fn issue(&self, http: &Http, options: &ComputeOptions) -> Result<Token, ComputeError> {
+    async fn issue(
+        &self,
+        http: &Transport,
+        options: &ComputeOptions,
+    ) -> Result<Token, ComputeError> {
         let requested_at = Instant::now();
         let request = Request::post(&self.url)
             .header("content-type", "application/json")
@@ -129,7 +134,7 @@ impl Identity {
         let reply = http
             .exchange(request)
             .await
-            .map_err(|NoResponse { reason, .. }| unavailable(&self.url, &reason))?;
+            .map_err(|error| unavailable(&self.url, &classify(&error, options).1))?;
         match reply.status {
             200..=299 => {}
             status @ (401 | 403 | 400 | 404) => {

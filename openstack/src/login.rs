@@ -1,21 +1,19 @@
 //! [`ServiceLogin`]: a login at Keystone for one service, with its token.
 
-use crate::http::{Http, HttpResponse, NoResponse};
+use crate::http::{classify, transport};
 use crate::identity::{Identity, Token};
 use crate::options::{ComputeOptions, OptionsError};
+use baton_http::{HttpRequest, HttpResponse, Transport};
 use baton_model::port::BoxFuture;
 use baton_model::port::compute::ComputeError;
 use baton_model::port::service::{Access, NoAccess, Service};
 use baton_model::secret::Secret;
-use bytes::Bytes;
-use http_body_util::Full;
-use hyper::Request;
 use std::sync::Arc;
 
 /// Sends authenticated requests to one OpenStack service, and manages the token for them.
 pub struct ServiceLogin {
     options: ComputeOptions,
-    http: Http,
+    http: Transport,
     identity: Option<Identity>,
 }
 
@@ -25,7 +23,7 @@ impl ServiceLogin {
     /// # Errors
     /// A certificate or key file in the options cannot be used.
     pub fn new(options: ComputeOptions) -> Result<Self, OptionsError> {
-        let http = Http::new(&options)?;
+        let http = transport(&options)?;
         let identity = options
             .auth
             .as_ref()
@@ -49,22 +47,20 @@ impl ServiceLogin {
     /// `make` is called immediately before each attempt.
     pub(crate) async fn send(
         &self,
-        make: impl Fn(Option<&Token>) -> Result<Request<Full<Bytes>>, ComputeError>,
+        make: impl Fn(Option<&Token>) -> Result<HttpRequest, ComputeError>,
     ) -> Result<HttpResponse, ComputeError> {
         let mut was_refused = false;
         loop {
             let token = self.token().await?;
             let response = self.http.exchange(make(token.as_deref())?).await;
-            let response = response.map_err(
-                |NoResponse {
-                     cause: trouble,
-                     reason,
-                 }| ComputeError::Unavailable {
-                    cause: trouble,
+            let response = response.map_err(|error| {
+                let (cause, reason) = classify(&error, &self.options);
+                ComputeError::Unavailable {
+                    cause,
                     reason: reason.into(),
                     retry_after: None,
-                },
-            )?;
+                }
+            })?;
             let (401, false, Some(token)) = (response.status, was_refused, &token) else {
                 return Ok(response);
             };

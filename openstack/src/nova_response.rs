@@ -4,7 +4,7 @@
 //! accepted every event, otherwise 207 with a code for each; 400 for a body that violates the
 //! schema, 413 for one that is too large, 403 for a caller that the policy does not allow.
 
-use crate::http::HttpResponse;
+use baton_http::HttpResponse;
 use baton_model::node::power::PowerState;
 use baton_model::port::compute::{
     ComputeError, ItemResult, PowerUpdate, ServerPower, UnavailableCause,

@@ -3,9 +3,9 @@
 
 use crate::identity::Token;
 use crate::login::{ServiceLogin, no_access};
+use baton_http::json_request;
 use baton_model::machine::AgentFailure;
 use baton_model::port::compute::ComputeError;
-use http_body_util::Full;
 use hyper::Request;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
@@ -139,8 +139,7 @@ impl Rest {
             let mut request = Request::builder()
                 .method(method)
                 .uri(url)
-                .header("accept", "application/json")
-                .header("content-type", "application/json");
+                .header("accept", "application/json");
             if let Some(microversion) = microversion {
                 request = request.header("openstack-api-version", microversion);
             }
@@ -152,17 +151,10 @@ impl Rest {
                     request = request.header("x-service-token", token.secret.expose());
                 }
             }
-            let body = if body.is_null() {
-                String::new()
-            } else {
-                body.to_string()
-            };
-            request
-                .body(Full::from(body))
-                .map_err(|error| ComputeError::Refused {
-                    code: 0,
-                    reason: error.to_string().into(),
-                })
+            json_request(request, &body).map_err(|error| ComputeError::Refused {
+                code: 0,
+                reason: error.to_string().into(),
+            })
         };
         let _permit = self.permits.acquire().await;
         let response = self.login.send(make).await.map_err(no_access);
@@ -170,7 +162,7 @@ impl Rest {
             text: format!("{name}: {no}").into(),
             is_final: !no.is_transient,
         })?;
-        let document: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        let document = response.json().unwrap_or_default();
         match response.status {
             200..=299 => Ok(Some(document)),
             // A 404 without JSON is from a proxy that cannot find the service.

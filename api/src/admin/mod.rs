@@ -38,7 +38,6 @@ mod watch;
 
 pub use auth::AdminToken;
 pub(crate) use bulk::{Forwarder, is_authorized_by_api};
-pub use select::parse_duration;
 
 use self::fleet::each_node;
 use self::select::Selector;

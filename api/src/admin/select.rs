@@ -358,7 +358,7 @@ impl NodeFilter {
             .iter()
             .find_map(|start| Some((*start == "age>", word.strip_prefix(start)?)))
         {
-            let span = parse_duration(span)?;
+            let span = baton_model::duration::parse(span)?;
             return Ok(Self {
                 of: FilterKey::Age(span),
                 wanted: Vec::new(),
@@ -502,27 +502,6 @@ fn glob_matches(pattern: &str, text: &str) -> bool {
         text = text.get(at + part.len()..).unwrap_or_default();
     }
     text.ends_with(end)
-}
-
-/// Parses a duration such as `10m`.
-///
-/// # Errors
-/// The text is not a duration.
-pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    span_of(text).ok_or_else(|| format!("'{text}' is not a duration; use 30s, 10m, 2h or 3d"))
-}
-
-fn span_of(text: &str) -> Option<Duration> {
-    let unit = text.chars().next_back()?;
-    let seconds = match unit {
-        's' => 1,
-        'm' => 60,
-        'h' => 3600,
-        'd' => 86_400,
-        _ => return None,
-    };
-    let count: u32 = text.strip_suffix(unit)?.parse().ok()?;
-    Some(Duration::from_secs(u64::from(count) * seconds))
 }
 
 #[cfg(test)]

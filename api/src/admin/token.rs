@@ -7,27 +7,17 @@ use baton_config::Config;
 use baton_model::env::Entropy;
 use baton_model::secret::Secret;
 use std::fs;
-use std::path::PathBuf;
-
-fn file(config: &Config) -> PathBuf {
-    config.cluster.data_dir.join("admin.token")
-}
-
-fn configured(config: &Config) -> Option<Secret<String>> {
-    let token = config.admin.token.as_ref();
-    token.filter(|token| !token.expose().is_empty()).cloned()
-}
 
 impl AdminToken {
     /// Returns the configured token, or generates and stores a new one at each start.
     #[must_use]
     pub fn of_conductor(config: &Config, entropy: &dyn Entropy) -> Self {
-        if let Some(token) = configured(config) {
+        if let Some(token) = config.admin.configured_token() {
             return Self::Configured(token);
         }
         let parts = (0..4).map(|_| format!("{:016x}", entropy.next_u64()));
         let token: String = parts.collect();
-        let file = file(config);
+        let file = config.admin_token_file();
         if let Err(error) = fs::write(&file, &token) {
             tracing::warn!(
                 file = %file.display(), %error,
@@ -35,12 +25,5 @@ impl AdminToken {
             );
         }
         Self::Generated(Secret::new(token))
-    }
-
-    /// Returns the token that `baton cluster` sends to the conductor of this configuration; `None`
-    /// if this user cannot read it.
-    #[must_use]
-    pub fn of_operator(config: &Config) -> Option<Secret<String>> {
-        configured(config).or_else(|| fs::read_to_string(file(config)).ok().map(Secret::new))
     }
 }

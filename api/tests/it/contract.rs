@@ -271,9 +271,10 @@ async fn json_for_programs_keeps_its_fields() {
         let printed = Mutex::new(String::new());
         let print = |text: &str| printed.lock().expect("fine").push_str(text);
         match Line::parse_from(args).command {
-            TestedCommand::Fleet(command) => {
-                command.run(&print, &|_| {}).await.expect("it answers")
-            }
+            TestedCommand::Fleet(command) => command
+                .run(&print, &|_| {}, |_| Ok(()))
+                .await
+                .expect("it answers"),
             TestedCommand::Cluster(command) => print(&command.run().await.expect("it answers")),
         }
         let printed = printed.into_inner().expect("fine");

@@ -23,7 +23,6 @@ pub mod bmc;
 pub mod command;
 pub mod control;
 pub mod core;
-pub mod dev;
 mod event_log;
 pub mod farm;
 pub mod fault;

@@ -2,9 +2,9 @@
 //! files.
 
 use super::CheckResult;
+use crate::client::Client;
 use crate::status::display_text;
 use crate::{AdminClient, ClientError, list};
-use baton_api::client::Client;
 use baton_config::Config;
 use baton_model::causes::with_causes;
 use baton_model::hardware::glance_id;

@@ -11,7 +11,6 @@ pub(super) use machine::fetch;
 pub(super) use record::record;
 
 use super::{AdminClient, ClientError};
-use baton_api::Policy;
 use baton_config::Config;
 use baton_config::sections::AuthStrategy;
 use baton_config::tls::{CertificateError, authorities, certificates, private_key};
@@ -34,6 +33,10 @@ use tokio::time::{Instant, timeout};
 
 /// The message of a check: `Ok` describes what passed, `Err` the problem and its remedy.
 type CheckResult = Result<String, String>;
+
+/// Loads the policy file of a configuration, and returns the problem with it. The program supplies
+/// this function, because the policy language belongs to `api`.
+pub type CheckPolicy = fn(&Config) -> Result<(), String>;
 
 /// Prefix of the line of a failed check.
 const WRONG: &str = "WRONG";
@@ -58,8 +61,12 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 ///
 /// # Errors
 /// A check failed.
-pub(super) async fn run(config: &Config, print: &dyn Fn(&str)) -> Result<(), ClientError> {
-    report(&lines(config).await, print)
+pub(super) async fn run(
+    config: &Config,
+    check_policy: CheckPolicy,
+    print: &dyn Fn(&str),
+) -> Result<(), ClientError> {
+    report(&lines(config, check_policy).await, print)
 }
 
 /// Checks these nodes and prints the results. `config` is the configuration of a conductor, if
@@ -105,18 +112,18 @@ fn report(lines: &[String], print: &dyn Fn(&str)) -> Result<(), ClientError> {
 }
 
 /// Returns the warnings about the configuration and the results of all checks of this host.
-pub(super) async fn lines(config: &Config) -> Vec<String> {
+pub(super) async fn lines(config: &Config, check_policy: CheckPolicy) -> Vec<String> {
     let notes = config.warnings().into_iter();
     let notes = notes.map(|warning| format!("note   {warning}"));
     notes
-        .chain(examine(config).await.into_iter().map(line))
+        .chain(examine(config, check_policy).await.into_iter().map(line))
         .collect()
 }
 
 /// Runs all checks of this host in sequence.
-async fn examine(config: &Config) -> Vec<CheckResult> {
+async fn examine(config: &Config, check_policy: CheckPolicy) -> Vec<CheckResult> {
     let mut found = certificates_of(config);
-    found.extend(files(config));
+    found.extend(files(config, check_policy));
     found.extend(unreadable_secrets(config));
     found.push(disk(&config.cluster.data_dir));
     let is_running = match AdminClient::new(config, None) {
@@ -233,7 +240,7 @@ fn verifier(
 
 // --- Files and disk ------------------------------------------------------------------------------
 
-fn files(config: &Config) -> Vec<CheckResult> {
+fn files(config: &Config, check_policy: CheckPolicy) -> Vec<CheckResult> {
     let mut found = Vec::new();
     let default = &config.default;
     let users = (default.auth_strategy == AuthStrategy::HttpBasic)
@@ -255,10 +262,7 @@ fn files(config: &Config) -> Vec<CheckResult> {
     }
     if let Some(file) = &config.oslo_policy.policy_file {
         let name = file.display();
-        found.push(match Policy::load(config) {
-            Ok(_) => Ok(format!("policy in {name}")),
-            Err(error) => Err(with_causes(&error)),
-        });
+        found.push(check_policy(config).map(|()| format!("policy in {name}")));
     }
     found
 }
@@ -515,7 +519,7 @@ mod tests {
             .local_addr()
             .unwrap();
         config.keystone_authtoken.auth_url = Some(format!("http://{closed}/v3"));
-        let found = examine(&config).await;
+        let found = examine(&config, |_| Ok(())).await;
         let wrong = found.iter().filter_map(|found| found.as_ref().err());
         // The disk of this computer may be a slow one.
         let wrong: Vec<_> = wrong
@@ -531,5 +535,17 @@ mod tests {
             0,
             "nothing is left"
         );
+    }
+
+    #[test]
+    fn a_policy_file_is_checked_only_if_one_is_configured() {
+        let mut config = Config::default();
+        let broken: CheckPolicy = |_| Err("rule a: it is empty".to_owned());
+        assert_eq!(files(&config, broken), []);
+        config.oslo_policy.policy_file = Some("policy.yaml".into());
+        let problem = Err("rule a: it is empty".to_owned());
+        assert_eq!(files(&config, broken), [problem]);
+        let passed = Ok("policy in policy.yaml".to_owned());
+        assert_eq!(files(&config, |_| Ok(())), [passed]);
     }
 }

@@ -11,7 +11,7 @@ mod records;
 use super::doctor::fetch;
 use super::screen::confirm;
 use super::{AdminClient, ClientError, error_text, list};
-use baton_api::client::Client;
+use crate::client::Client;
 use baton_config::tls::authorities;
 use baton_model::secret::Secret;
 use draft::Draft;

@@ -34,6 +34,14 @@ section! {
 }
 
 impl AdminSection {
+    /// The option `token`, unless it is empty.
+    #[must_use]
+    pub fn configured_token(&self) -> Option<Secret<String>> {
+        self.token
+            .clone()
+            .filter(|token| !token.expose().is_empty())
+    }
+
     /// The endpoint as a URL. Its address is `0.0.0.0` or `[::]` if it listens on all of them.
     #[must_use]
     pub fn url(&self) -> String {

@@ -2,7 +2,6 @@
 //! of the caller. So each node gets the same policy, checks and audit line as a single request.
 
 use crate::audit::AuditLog;
-use crate::client::error_text;
 use crate::cluster::{Paced, node_tenancy};
 use crate::http::identity::Identity;
 use crate::http::policy::{Access, Policy};
@@ -11,6 +10,7 @@ use crate::http::version;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, Request, StatusCode, header};
 use axum::response::Response;
+use baton_http::error_text;
 use baton_model::ids::NodeId;
 use baton_model::node::record::NodeRecord;
 use bytes::Bytes;

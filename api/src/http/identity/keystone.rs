@@ -9,14 +9,10 @@ use crate::http::error::ApiError;
 use axum::http::{HeaderValue, StatusCode};
 use baton_config::sections::KeystoneSection;
 use baton_config::tls;
+use baton_http::{Limits, Transport};
 use baton_model::causes::with_causes;
-use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::Full;
 use hyper::Request;
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
 use rustls::RootCertStore;
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
@@ -48,7 +44,7 @@ pub(crate) struct Keystone {
     /// The `WWW-Authenticate` value, which names where to get tokens.
     challenge: Box<str>,
     cache_time: Duration,
-    client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    client: Transport,
     cache: Mutex<TokenCache>,
     key: [u64; 4],
     checks: Semaphore,
@@ -137,16 +133,15 @@ impl Keystone {
         // An unusable file has already failed the startup: see `Certificates::load`.
         let trust = tls::client(section.cafile.as_deref(), section.insecure)
             .unwrap_or_else(|_| tls::trusting(RootCertStore::empty()));
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(trust.with_no_client_auth())
-            .https_or_http()
-            .enable_http1()
-            .build();
+        let limits = Limits {
+            timeout: VALIDATION_TIMEOUT,
+            response_bytes: RESPONSE_BYTES_MAX,
+        };
         Self {
             url: format!("{url}/v3/auth/tokens?nocatalog").into(),
             challenge: format!("Keystone uri=\"{public}\"").into(),
             cache_time: section.token_cache_time,
-            client: Client::builder(TokioExecutor::new()).build(connector),
+            client: Transport::new(trust.with_no_client_auth(), None, limits),
             cache: Mutex::default(),
             key,
             checks: Semaphore::new(CHECKS_AT_ONCE),
@@ -222,15 +217,14 @@ impl Keystone {
             .header("accept", "application/json")
             .header("x-auth-token", &token)
             .header("x-subject-token", &token)
-            .body(Full::new(Bytes::new()))?;
-        let response = self.client.request(request).await?;
+            .body(Full::default())?;
+        let response = self.client.start(request).await?;
         match response.status() {
             StatusCode::OK => {}
             StatusCode::UNAUTHORIZED | StatusCode::NOT_FOUND => return Ok(None),
             status => return Err(format!("it responded with {status}").into()),
         }
-        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX);
-        let body: Body = serde_json::from_slice(&body.collect().await?.to_bytes())?;
+        let body: Body = serde_json::from_slice(&self.client.read(response).await?.body)?;
         Ok(Some(body.token))
     }
 

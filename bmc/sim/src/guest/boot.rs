@@ -1,11 +1,9 @@
 //! Loading a ramdisk: from a virtual CD, or by the scripts of iPXE.
 
+use baton_http::{Limits, NoResponse, Transport};
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::Full;
 use hyper::{Method, Request, Uri};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,8 +42,10 @@ pub(super) async fn send_request(
     body: Option<&Value>,
     declares: bool,
 ) -> Result<(u16, Bytes), String> {
-    let client: Client<HttpConnector, Full<Bytes>> =
-        Client::builder(TokioExecutor::new()).build_http();
+    let client = Transport::plain(Limits {
+        timeout: REQUEST_TIMEOUT,
+        response_bytes: FILE_BYTES_MAX,
+    });
     let text = body.map_or_else(Bytes::new, |body| body.to_string().into());
     let mut request = Request::builder().method(method).uri(url);
     if declares {
@@ -55,23 +55,11 @@ pub(super) async fn send_request(
         .header("x-openstack-ironic-api-version", "1.68")
         .body(Full::new(text))
         .map_err(|error| format!("{url}: {error}"))?;
-    let exchange = async {
-        let response = client
-            .request(request)
-            .await
-            .map_err(|error| format!("{url}: {error}"))?;
-        let status = response.status().as_u16();
-        let body = Limited::new(response.into_body(), FILE_BYTES_MAX);
-        let body = body
-            .collect()
-            .await
-            .map_err(|error| format!("{url}: {error}"))?;
-        Ok((status, body.to_bytes()))
-    };
-    let late = |_| Err(format!("{url}: no answer"));
-    tokio::time::timeout(REQUEST_TIMEOUT, exchange)
-        .await
-        .unwrap_or_else(late)
+    match client.exchange(request).await {
+        Ok(response) => Ok((response.status, response.body)),
+        Err(NoResponse::Timeout(_)) => Err(format!("{url}: no answer")),
+        Err(error) => Err(format!("{url}: {error}")),
+    }
 }
 
 async fn get(url: &str) -> Result<Bytes, String> {

@@ -1,17 +1,13 @@
-//! A small JSON client: for the admin endpoint, an Ironic, and collectors of traces.
+//! A JSON client for the admin endpoint, an Ironic, or a server of boot files.
 
-use crate::http::version;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use baton_config::tls::system_authorities;
-use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full, Limited};
+use baton_config::tls::{system_authorities, trusting};
+use baton_http::{HttpRequest, Limits, Transport, json_request};
+use http_body_util::BodyExt as _;
 use hyper::{Method, Request};
-use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
+use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 use std::error::Error;
 use std::path::Path;
@@ -25,9 +21,6 @@ const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// Timeout of one request: enough for a failover or a membership change.
 const LIMIT: Duration = Duration::from_secs(20);
-
-/// The Bare Metal API version to request: the newest that the server supports.
-const VERSION: &str = "latest";
 
 /// A failure of a client operation, with a message for the user.
 #[derive(Debug, thiserror::Error)]
@@ -57,28 +50,12 @@ impl ClientError {
     }
 }
 
-/// The text of an error response of the admin endpoint or of the Bare Metal API, which may have it
-/// as JSON within a string.
-#[must_use]
-pub fn error_text(response: &Value) -> Option<String> {
-    let text = |value: &Value| value.as_str().map(str::to_owned);
-    let message = &response["error_message"];
-    text(&response["error"])
-        .or_else(|| text(&response["error"]["message"]))
-        .or_else(|| text(&response["faultstring"]))
-        .or_else(|| text(&message["faultstring"]))
-        .or_else(|| {
-            let inner: Value = serde_json::from_str(message.as_str()?).ok()?;
-            text(&inner["faultstring"])
-        })
-}
-
 /// A JSON client for one server.
 #[derive(Debug)]
-pub struct Client {
-    http: hyper_util::client::legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+pub(crate) struct Client {
+    http: Transport,
     /// The server's URL, without a path.
-    pub base: String,
+    pub(crate) base: String,
     /// Name and value of the authentication header.
     credentials: Option<(&'static str, String)>,
 }
@@ -86,8 +63,7 @@ pub struct Client {
 impl Client {
     /// Creates a client for `base`, such as `http://127.0.0.1:6386`. With `https` it trusts the
     /// system's certificate authorities.
-    #[must_use]
-    pub fn new(base: String) -> Self {
+    pub(crate) fn new(base: String) -> Self {
         let authorities = if base.starts_with("https:") {
             system_authorities()
         } else {
@@ -98,91 +74,69 @@ impl Client {
 
     /// Creates a client that trusts these authorities. The certificate must be valid for `name`, or
     /// else for the host in `base`.
-    #[must_use]
-    pub fn trusting(
+    pub(crate) fn trusting(
         base: String,
         authorities: RootCertStore,
         name: Option<ServerName<'static>>,
     ) -> Self {
-        let tls = ClientConfig::builder()
-            .with_root_certificates(authorities)
-            .with_no_client_auth();
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls)
-            .https_or_http();
-        let connector = match name {
-            Some(name) => connector.with_server_name_resolver(FixedServerNameResolver::new(name)),
-            None => connector,
+        let tls = trusting(authorities).with_no_client_auth();
+        let limits = Limits {
+            timeout: LIMIT,
+            response_bytes: RESPONSE_BYTES_MAX,
         };
-        let http = hyper_util::client::legacy::Client::builder(TokioExecutor::new());
         Self {
-            http: http.build(connector.enable_http1().build()),
+            http: Transport::new(tls, name, limits),
             base,
             credentials: None,
         }
     }
 
     /// Authenticates with the token of an admin endpoint.
-    pub fn authenticate(&mut self, token: &str) {
+    pub(crate) fn authenticate(&mut self, token: &str) {
         self.credentials = Some(("authorization", format!("Bearer {token}")));
     }
 
     /// Authenticates with a Keystone token.
-    pub fn authenticate_with_token(&mut self, token: &str) {
+    pub(crate) fn authenticate_with_token(&mut self, token: &str) {
         self.credentials = Some(("x-auth-token", token.to_owned()));
     }
 
     /// Authenticates with HTTP Basic.
-    pub fn authenticate_as(&mut self, user: &str, password: &str) {
+    pub(crate) fn authenticate_as(&mut self, user: &str, password: &str) {
         let pair = STANDARD.encode(format!("{user}:{password}"));
         self.credentials = Some(("authorization", format!("Basic {pair}")));
     }
 
-    fn request(&self, method: &Method, path: &str, body: Bytes) -> Request<Full<Bytes>> {
+    fn request(&self, method: &Method, path: &str, body: &Value) -> HttpRequest {
         let mut request = Request::builder()
             .method(method)
             .uri(format!("{}{path}", self.base))
-            .header("content-type", "application/json")
-            .header(version::HEADER, VERSION);
+            .header("x-openstack-ironic-api-version", "latest");
         if let Some((name, value)) = &self.credentials {
             request = request.header(*name, value);
         }
-        request
-            .body(Full::new(body))
-            .expect("method, path and headers are well formed")
+        json_request(request, body).expect("method, path and headers are well formed")
     }
 
     /// Sends a request. Returns the status and the response body, which is null if empty.
     ///
     /// # Errors
     /// No response arrives in time, or it is not JSON.
-    pub async fn send(
+    pub(crate) async fn send(
         &self,
         method: Method,
         path: &str,
         body: Option<Value>,
     ) -> Result<(u16, Value), ClientError> {
-        let bytes = body.map_or_else(Bytes::new, |body| Bytes::from(body.to_string()));
-        let request = self.request(&method, path, bytes);
+        let request = self.request(&method, path, &body.unwrap_or_default());
         let exchange = async {
-            let response = self.http.request(request).await?;
-            let status = response.status().as_u16();
-            let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX);
-            let body = body.collect().await?.to_bytes();
-            let value = if body.is_empty() {
-                Value::Null
-            } else {
-                serde_json::from_slice(&body)?
-            };
-            Ok::<_, Box<dyn Error + Send + Sync>>((status, value))
+            let response = self.http.exchange(request).await?;
+            Ok::<_, Box<dyn Error + Send + Sync>>((response.status, response.json()?))
         };
         // Without the query, which may hold a signature.
         let place = path.split('?').next().unwrap_or_default();
         let what = format!("{method} {}{place} got no response", self.base);
-        match timeout(LIMIT, exchange).await {
-            Ok(answer) => answer.map_err(ClientError::because(what)),
-            Err(late) => Err(ClientError::because(what)(late)),
-        }
+        exchange.await.map_err(ClientError::because(what))
     }
 
     /// Sends a `POST` whose response has a JSON document in each line, and passes them to `on_line`
@@ -190,15 +144,15 @@ impl Client {
     ///
     /// # Errors
     /// The response pauses for too long, breaks off, or is not JSON.
-    pub async fn post_for_lines(
+    pub(crate) async fn post_for_lines(
         &self,
         path: &str,
         body: &Value,
         mut on_line: impl FnMut(Value),
     ) -> Result<(u16, Value), ClientError> {
-        let request = self.request(&Method::POST, path, Bytes::from(body.to_string()));
+        let request = self.request(&Method::POST, path, body);
         let exchange = async {
-            let response = timeout(LIMIT, self.http.request(request)).await??;
+            let response = timeout(LIMIT, self.http.start(request)).await??;
             let (status, mut body) = (response.status(), response.into_body());
             let mut pending = Vec::new();
             while let Some(frame) = timeout(LIMIT, body.frame()).await? {
@@ -225,25 +179,26 @@ impl Client {
     ///
     /// # Errors
     /// The file exists or cannot be written, or the response is incomplete.
-    pub async fn download(&self, path: &str, file: &Path) -> Result<u64, ClientError> {
+    pub(crate) async fn download(&self, path: &str, file: &Path) -> Result<u64, ClientError> {
         if file.exists() {
             let what = format!("{} already exists", file.display());
             return Err(ClientError::new(what));
         }
-        let request = self.request(&Method::GET, path, Bytes::new());
-        let response = timeout(LIMIT, self.http.request(request)).await;
+        let request = self.request(&Method::GET, path, &Value::Null);
+        let response = timeout(LIMIT, self.http.start(request)).await;
         let unanswered = || format!("{} did not respond", self.base);
         let response = response
             .map_err(ClientError::because(unanswered()))?
             .map_err(ClientError::because(unanswered()))?;
-        let (status, mut body) = (response.status(), response.into_body());
+        let status = response.status();
         if !status.is_success() {
-            let text = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
-            let text = text.map(|text| text.to_bytes()).unwrap_or_default();
-            let value: Value = serde_json::from_slice(&text).unwrap_or_default();
+            let response = self.http.read(response).await.ok();
+            let value = response.and_then(|response| response.json().ok());
+            let value = value.unwrap_or_default();
             let what = value["error"].as_str().unwrap_or(status.as_str());
             return Err(ClientError::new(what));
         }
+        let mut body = response.into_body();
         let save = async {
             let mut draft = file.as_os_str().to_owned();
             draft.push(".part");

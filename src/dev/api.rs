@@ -1,18 +1,18 @@
 //! A client for the local APIs, which may still be starting or be electing a leader.
 
 use super::Failure;
-use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full};
+use baton_http::{Limits, Transport, json_request};
 use hyper::{Method, Request};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
 use serde_json::Value;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-/// Timeout of one request; allows for a failover and for waiting for the node's lock.
-const REQUEST_LIMIT: Duration = Duration::from_secs(20);
+const LIMITS: Limits = Limits {
+    // Allows for a failover and for waiting for the node's lock.
+    timeout: Duration::from_secs(20),
+    // The largest response lists a rack of the demo: up to 25,000 nodes, far below 2 KB each.
+    response_bytes: 64 << 20,
+};
 
 /// How long a request is retried. A machine with twenty busy programs on two cores takes half a
 /// minute to elect a leader.
@@ -23,13 +23,13 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A client for an API on a loopback port.
 #[derive(Clone)]
 pub(super) struct Api {
-    client: Client<HttpConnector, Full<Bytes>>,
+    client: Transport,
     port: u16,
 }
 
 impl Api {
     pub(super) fn new(port: u16) -> Self {
-        let client = Client::builder(TokioExecutor::new()).build_http();
+        let client = Transport::plain(LIMITS);
         Self { client, port }
     }
 
@@ -40,22 +40,12 @@ impl Api {
         path: &str,
         body: &Value,
     ) -> Result<(u16, Value), Failure> {
-        let body = if body.is_null() {
-            Bytes::new()
-        } else {
-            Bytes::from(body.to_string())
-        };
-        let request = Request::builder()
+        let head = Request::builder()
             .method(method)
             .uri(format!("http://127.0.0.1:{}{path}", self.port))
-            .header("content-type", "application/json")
-            .header("x-openstack-ironic-api-version", "latest")
-            .body(Full::new(body))?;
-        let response = timeout(REQUEST_LIMIT, self.client.request(request)).await??;
-        let status = response.status().as_u16();
-        let text = timeout(REQUEST_LIMIT, response.into_body().collect()).await??;
-        let value = serde_json::from_slice(&text.to_bytes()).unwrap_or_default();
-        Ok((status, value))
+            .header("x-openstack-ironic-api-version", "latest");
+        let response = self.client.exchange(json_request(head, body)?).await?;
+        Ok((response.status, response.json().unwrap_or_default()))
     }
 
     /// Sends a request, and retries while it fails or the status is 409 or 503.

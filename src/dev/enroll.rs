@@ -3,8 +3,9 @@
 use super::api::{Api, POLL_INTERVAL, RETRY_TIMEOUT};
 use super::conductors::Conductor;
 use super::{Failure, Ports};
-use crate::redfish::parts::mac;
-use crate::{Farm, MachineInfo};
+use crate::output::print;
+use baton_bmc_sim::redfish::parts::mac;
+use baton_bmc_sim::{Farm, MachineInfo};
 use hyper::Method;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -22,7 +23,6 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) async fn wait_until_ready(
     ports: &Ports,
     cluster: &mut [Conductor],
-    print: fn(&str),
 ) -> Result<(), Failure> {
     let begun = Instant::now();
     let mut last_report = begun;

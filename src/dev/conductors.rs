@@ -2,6 +2,7 @@
 
 use super::images::DevImages;
 use super::{Failure, Ports};
+use crate::output::print;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -171,7 +172,7 @@ impl Conductor {
     }
 
     /// Waits for the process to exit, and kills it after `STOP_LIMIT`.
-    pub(super) async fn wait(mut self, print: fn(&str)) {
+    pub(super) async fn wait(mut self) {
         let ended = tokio::time::timeout(STOP_LIMIT, self.child.wait()).await;
         if ended.is_err() {
             let number = self.number;
@@ -183,11 +184,7 @@ impl Conductor {
 }
 
 /// Reports conductors that exit. Returns only on an error.
-pub(super) async fn watch(
-    program: &Path,
-    cluster: &mut [Conductor],
-    print: fn(&str),
-) -> Result<(), Failure> {
+pub(super) async fn watch(program: &Path, cluster: &mut [Conductor]) -> Result<(), Failure> {
     loop {
         for conductor in cluster
             .iter_mut()

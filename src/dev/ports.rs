@@ -20,7 +20,7 @@ const FREE_ROWS: u16 = 1400;
 
 /// The reserved ports of one `baton dev` cluster.
 #[derive(Debug)]
-pub struct Ports {
+pub(super) struct Ports {
     first: u16,
     conductors: u8,
     bmcs: (u16, u16),
@@ -111,8 +111,7 @@ impl Ports {
     }
 
     /// The port at which the conductors expect the compute service.
-    #[must_use]
-    pub const fn compute(&self) -> u16 {
+    pub(super) const fn compute(&self) -> u16 {
         self.first + 8
     }
 

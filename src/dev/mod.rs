@@ -12,15 +12,16 @@ mod enroll;
 mod images;
 mod ports;
 
-pub use ports::Ports;
-
-use crate::command;
-use crate::redfish::personality::Personality;
-use crate::{AgentVersion, Farm, FarmConfig, Guests, Layout, Timing};
-use baton_model::port::BoxFuture;
+use crate::output::print;
+use crate::signals::StopSignal;
+use anyhow::Context as _;
+use baton_bmc_sim::redfish::personality::Personality;
+use baton_bmc_sim::{AgentVersion, Farm, FarmConfig, Guests, Layout, Timing, command};
+use baton_openstack_sim::{Simulator, section};
 use clap::Args;
 use conductors::Conductor;
 use images::DevImages;
+use ports::Ports;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -31,11 +32,11 @@ use tokio::net::TcpStream;
 const BOOTING_MAX: u32 = 2000;
 
 /// An error of `baton dev`, with a message for the user.
-pub type Failure = Box<dyn Error + Send + Sync>;
+type Failure = Box<dyn Error + Send + Sync>;
 
 /// The options of `baton dev`.
 #[derive(Clone, Debug, Args)]
-pub struct DevArgs {
+pub(crate) struct DevArgs {
     /// Number of simulated machines.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u32).range(0..=100_000))]
     nodes: u32,
@@ -76,12 +77,24 @@ pub struct DevArgs {
     conductors: u8,
 }
 
+/// Runs a cluster with simulated machines and a simulated compute service.
+pub(crate) async fn run(args: DevArgs) -> anyhow::Result<()> {
+    let stop = StopSignal::listen()?;
+    let ports = args.ports().map_err(anyhow::Error::from_boxed)?;
+    let started = Simulator::start(([127, 0, 0, 1], ports.compute()).into()).await;
+    let compute = started.context("could not start the simulated compute service")?;
+    print(&format!(
+        "compute        simulated; it receives the power events of nodes with an instance; http://{}/control/events",
+        compute.address()
+    ));
+    let nova = section(&compute.auth_url());
+    let outcome = Box::pin(args.run_cluster(ports, &nova, stop)).await;
+    outcome.map_err(anyhow::Error::from_boxed)
+}
+
 impl DevArgs {
     /// Chooses and reserves the ports of the cluster.
-    ///
-    /// # Errors
-    /// [`Failure`] if some of the ports are in use.
-    pub fn ports(&self) -> Result<Ports, Failure> {
+    fn ports(&self) -> Result<Ports, Failure> {
         // Members look for each other at their previous addresses, so a restarted cluster keeps its
         // ports.
         let before = self.data_dir.as_deref().and_then(conductors::api_port);
@@ -97,106 +110,100 @@ impl DevArgs {
         })
     }
 
-    /// Runs the cluster until `stop` completes, and passes status lines to `print`. `nova` is the
-    /// section of the conductors' configuration that points to the compute service.
-    ///
-    /// # Errors
-    /// [`Failure`]
-    pub fn run<'a>(
+    /// Runs the cluster until a stop signal arrives. `nova` is the section of the conductors'
+    /// configuration that points to the compute service.
+    async fn run_cluster(
         self,
         ports: Ports,
-        nova: &'a str,
-        print: fn(&str),
-        stop: BoxFuture<'a, ()>,
-    ) -> BoxFuture<'a, Result<(), Failure>> {
-        Box::pin(async move {
-            let data = DataDir::open(
-                self.data_dir
-                    .as_ref()
-                    .map(std::path::absolute)
-                    .transpose()?,
-            )?;
-            print(&format!("data           {}", data.path.display()));
-            let ca = data.path.join("bmc-ca.pem");
-            let images = DevImages::write(&data.path)?;
-            let machines = self.machines(&ports, &ca);
-            let (ipmi, redfish, control) = (machines.ipmi, machines.redfish, ports.control());
-            let farm = Farm::start(machines).await?;
-            if self.api_port.is_none() && !ports.are_usual() {
-                let (api, usual) = (ports.api(1), Ports::USUAL);
-                print(&format!("ports          from {api} on, not from {usual}"));
+        nova: &str,
+        mut stop: StopSignal,
+    ) -> Result<(), Failure> {
+        let data = DataDir::open(
+            self.data_dir
+                .as_ref()
+                .map(std::path::absolute)
+                .transpose()?,
+        )?;
+        print(&format!("data           {}", data.path.display()));
+        let ca = data.path.join("bmc-ca.pem");
+        let images = DevImages::write(&data.path)?;
+        let machines = self.machines(&ports, &ca);
+        let (ipmi, redfish, control) = (machines.ipmi, machines.redfish, ports.control());
+        let farm = Farm::start(machines).await?;
+        if self.api_port.is_none() && !ports.are_usual() {
+            let (api, usual) = (ports.api(1), Ports::USUAL);
+            print(&format!("ports          from {api} on, not from {usual}"));
+        }
+        print(&format!(
+            "simulated BMCs {ipmi} IPMI, {redfish} Redfish; control http://127.0.0.1:{control}/"
+        ));
+        let program = match &self.program {
+            Some(program) => program.clone(),
+            None => std::env::current_exe()?,
+        };
+        let mut cluster = Vec::new();
+        for number in ports.conductors() {
+            let mut config = conductors::config(
+                &ports,
+                number,
+                self.sync_interval,
+                nova,
+                &data.path,
+                &images,
+            );
+            if self.demo {
+                config = conductors::for_demo(&config);
             }
-            print(&format!(
-                "simulated BMCs {ipmi} IPMI, {redfish} Redfish; control http://127.0.0.1:{control}/"
-            ));
-            let program = match &self.program {
-                Some(program) => program.clone(),
-                None => std::env::current_exe()?,
+            if self.program.is_some() {
+                config = conductors::for_any_version(&config);
+            }
+            let conductor = Conductor::start(&program, number, &data.path, &config)?;
+            print(&conductor.describe());
+            cluster.push(conductor);
+        }
+        let up = async {
+            bring_up(&ports, &farm, &ca, &images, &mut cluster).await?;
+            if self.demo {
+                demo::begin(&ports, &images, self.nodes).await?;
+                // A majority has to remain.
+                let last = cluster.last().filter(|_| self.conductors > 2);
+                last.inspect(|last| last.signal("-KILL"));
+            }
+            let outage = async {
+                if self.demo
+                    && let Err(error) = demo::outage(&ports, self.nodes).await
+                {
+                    print(&format!("demo           has stopped: {error}"));
+                }
+                std::future::pending().await
             };
-            let mut cluster = Vec::new();
-            for number in ports.conductors() {
-                let mut config = conductors::config(
-                    &ports,
-                    number,
-                    self.sync_interval,
-                    nova,
-                    &data.path,
-                    &images,
-                );
-                if self.demo {
-                    config = conductors::for_demo(&config);
-                }
-                if self.program.is_some() {
-                    config = conductors::for_any_version(&config);
-                }
-                let conductor = Conductor::start(&program, number, &data.path, &config)?;
-                print(&conductor.describe());
-                cluster.push(conductor);
+            tokio::select! {
+                outcome = conductors::watch(&program, &mut cluster) => outcome,
+                never = Box::pin(outage) => never,
             }
-            let up = async {
-                bring_up(&ports, &farm, &ca, &images, &mut cluster, print).await?;
-                if self.demo {
-                    demo::begin(&ports, &images, self.nodes).await?;
-                    // A majority has to remain.
-                    let last = cluster.last().filter(|_| self.conductors > 2);
-                    last.inspect(|last| last.signal("-KILL"));
-                }
-                let outage = async {
-                    if self.demo
-                        && let Err(error) = demo::outage(&ports, self.nodes, print).await
-                    {
-                        print(&format!("demo           has stopped: {error}"));
-                    }
-                    std::future::pending().await
-                };
-                tokio::select! {
-                    outcome = conductors::watch(&program, &mut cluster, print) => outcome,
-                    never = Box::pin(outage) => never,
-                }
-            };
-            let outcome = tokio::select! {
-                biased;
-                () = stop => Ok(()),
-                outcome = up => outcome,
-            };
-            for conductor in &cluster {
-                conductor.signal("-TERM");
+        };
+        let outcome = tokio::select! {
+            biased;
+            () = stop.received() => Ok(()),
+            outcome = up => outcome,
+        };
+        for conductor in &cluster {
+            conductor.signal("-TERM");
+        }
+        for conductor in cluster {
+            conductor.wait().await;
+        }
+        farm.stop().await;
+        for number in ports.conductors() {
+            let admin = ("127.0.0.1", ports.admin(number));
+            if TcpStream::connect(admin).await.is_ok() {
+                print(&format!(
+                    "conductor {number} was started again by hand and still runs: stop it where it was started"
+                ));
             }
-            for conductor in cluster {
-                conductor.wait(print).await;
-            }
-            farm.stop().await;
-            for number in ports.conductors() {
-                let admin = ("127.0.0.1", ports.admin(number));
-                if TcpStream::connect(admin).await.is_ok() {
-                    print(&format!(
-                        "conductor {number} was started again by hand and still runs: stop it where it was started"
-                    ));
-                }
-            }
-            print("everything has stopped");
-            outcome
-        })
+        }
+        print("everything has stopped");
+        outcome
     }
 
     fn machines(&self, ports: &Ports, ca: &Path) -> FarmConfig {
@@ -239,9 +246,8 @@ async fn bring_up(
     ca: &Path,
     images: &DevImages,
     cluster: &mut [Conductor],
-    print: fn(&str),
 ) -> Result<(), Failure> {
-    enroll::wait_until_ready(ports, cluster, print).await?;
+    enroll::wait_until_ready(ports, cluster).await?;
     for number in ports.conductors() {
         print(&format!("conductor {number}    {}", ports.describe(number)));
     }

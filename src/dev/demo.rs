@@ -4,6 +4,7 @@
 use super::api::{Api, POLL_INTERVAL};
 use super::images::DevImages;
 use super::{Failure, Ports};
+use crate::output::print;
 use hyper::Method;
 use serde_json::{Value, json};
 use std::ops::Range;
@@ -91,7 +92,7 @@ async fn until_selected(admin: &Api, query: &str, count: usize) -> Result<(), Fa
 }
 
 /// Names the racks, cuts the power of one, and brings back the machines that ran.
-pub(super) async fn outage(ports: &Ports, nodes: u32, print: fn(&str)) -> Result<(), Failure> {
+pub(super) async fn outage(ports: &Ports, nodes: u32) -> Result<(), Failure> {
     let (api, admin) = (Api::new(ports.api(1)), Api::new(ports.admin(1)));
     let machines = Api::new(ports.control());
     let dark = rack(2, nodes);
