@@ -11,6 +11,7 @@ use baton_cluster::keys::new_key;
 use baton_cluster::peer::certs;
 use baton_cluster::{Cluster, Options};
 use baton_config::{Config, Environment};
+use baton_engine::EngineRules;
 use clap::{Args, Subcommand};
 use std::fs::File;
 use std::io::BufReader;
@@ -167,7 +168,7 @@ async fn restore(config: &Config, file: &Path) -> anyhow::Result<String> {
     let from = File::open(file).with_context(|| format!("could not open {}", file.display()))?;
     let options = Options::from_config(config)?;
     let address = options.address.clone();
-    let restored = Cluster::restore(options, clocks::env(), BufReader::new(from))
+    let restored = Cluster::restore(options, clocks::env(), &EngineRules, BufReader::new(from))
         .await
         .with_context(|| format!("{} was not restored", file.display()))?;
     Ok(format!(

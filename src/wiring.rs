@@ -17,6 +17,7 @@ use baton_bmc::vendor::Vendor;
 use baton_cluster::{Cluster, Options};
 use baton_config::Config;
 use baton_config::sections::Login;
+use baton_engine::EngineRules;
 use baton_model::env::Env;
 use baton_model::port::compute::Compute;
 use baton_model::port::service::Service;
@@ -94,7 +95,15 @@ impl Process {
         };
         let conductor = Conductor::start(parts, Settings::from(config));
         let (nodes, runtime) = (conductor.nodes(), io.clone());
-        let deployments = Deployments::open(config, &env, state.clone(), nodes, services, runtime);
+        let deployments = Deployments::open(
+            config,
+            &env,
+            state.clone(),
+            nodes,
+            &EngineRules,
+            services,
+            runtime,
+        );
         let deployments = deployments.map_err(anyhow::Error::msg)?;
         if let Some(deployments) = &deployments {
             conductor.set_agents(Arc::new(deployments.clone()));
@@ -123,6 +132,7 @@ impl Process {
             power: conductor.power(),
             machines: bmc,
             drives: Arc::new(drives),
+            rules: &EngineRules,
             policy,
         };
         let (config, metrics) = (config.clone(), notifications.metrics());

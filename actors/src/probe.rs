@@ -3,12 +3,15 @@
 
 use crate::shared::Shared;
 use crate::sync_pool::{Forget, Probe};
+use baton_engine::interface::{Probed, Prober};
+use baton_engine::login::{self, Attempt};
+use baton_engine::pool::{Failure, PoolRefusal};
+use baton_engine::pool::{Job, Priority};
+use baton_model::endpoint::Endpoint;
 use baton_model::ids::{NodeId, RequestId, Ticket};
-use baton_model::login::{self, Attempt};
 use baton_model::machine::Call;
-use baton_model::node::core::{Probed, Prober};
+use baton_model::node::record::RefusedLogin;
 use baton_model::ownership::others;
-use baton_model::pool::{Endpoint, Job, Priority};
 use baton_model::port::node::{NodeRequest, NodeResponse, ProbeResult};
 use baton_model::port::peer::Forwarded;
 use std::time::Duration;
@@ -95,7 +98,14 @@ pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Optio
         reply_to,
     };
     shared.pool.try_send(probe).ok()?;
-    let reach = ProbeResult::of(&reply.await.ok()?.outcome);
+    let reach = match reply.await.ok()?.outcome {
+        Ok(_) => ProbeResult::Read,
+        Err(Failure::Bmc(error)) => {
+            RefusedLogin::of(&error).map_or(ProbeResult::Failed, ProbeResult::Refused)
+        }
+        Err(Failure::Refused(PoolRefusal::Silent { .. })) => ProbeResult::Failed,
+        Err(Failure::Refused(_) | Failure::Lost { .. }) => ProbeResult::Unknown,
+    };
     // Remove the BMC from the pool, unless the node has moved here meanwhile: a BMC has few
     // sessions, and the pool would keep counting it as unresponsive.
     let is_ours = {

@@ -17,13 +17,13 @@ use crate::sync_pool::{Configure, SyncPoolActor};
 use actix::Addr;
 use baton_config::Config;
 use baton_config::sections::ConsoleSection;
+use baton_model::endpoint::BlockPrefix;
 use baton_model::env::Env;
 use baton_model::ids::NodeId;
-use baton_model::node::core::NodeSettings;
 use baton_model::outbox::OutboxSettings;
-use baton_model::pool::{BlockPrefix, PoolSettings};
 use baton_model::port::BoxFuture;
 use baton_model::port::agent::Agents;
+use baton_model::settings::{NodeSettings, PoolSettings};
 
 use baton_model::port::broker::SensorSink;
 use baton_model::port::cluster::{ChangeSink, Proposer, Sessions};

@@ -238,6 +238,7 @@ impl Listeners {
                     changes: ports.changes.clone(),
                     notifier: ports.notifier.clone(),
                     drives: ports.drives.clone(),
+                    rules: ports.rules,
                     policy: ports.policy.clone(),
                 },
                 ApiOptions::from(config),

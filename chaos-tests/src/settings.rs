@@ -5,10 +5,9 @@ use crate::plant::Plant;
 use crate::world::net::Host;
 use baton_actors::Settings;
 use baton_actors::conductor::Profile;
-use baton_model::node::core::{NodeSettings, Safeguards};
 use baton_model::outbox::OutboxSettings;
-use baton_model::pool::PoolSettings;
 use baton_model::session::SessionPeriods;
+use baton_model::settings::{NodeSettings, PoolSettings, Safeguards};
 use std::time::Duration;
 
 /// The production default.

@@ -25,6 +25,7 @@ use crate::storage::{Base, LockedStorage, NewIdentity, blocking};
 use baton_model::apply::leave_backup;
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, LogIndex};
+use baton_model::port::work::WorkRules;
 use baton_model::state::{ClusterState, Stored};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -213,7 +214,7 @@ fn frame(from: &mut impl Read) -> Result<BackupRec, BackupError> {
     Ok(decode(Schema::BACKUP, &bytes)?)
 }
 
-fn read(mut from: impl Read, keys: &Keys) -> Result<Content, BackupError> {
+fn read(mut from: impl Read, keys: &Keys, rules: &dyn WorkRules) -> Result<Content, BackupError> {
     let damaged = |text: &str| Err(BackupError::Damaged(text.to_owned()));
     let BackupRec::Head {
         cluster,
@@ -258,7 +259,7 @@ fn read(mut from: impl Read, keys: &Keys) -> Result<Content, BackupError> {
     let records = records.into_iter().filter_map(|record| match record {
         Stored::Conductor(..) | Stored::Drained(_) | Stored::Outbox(_) => None,
         Stored::Node(mut node) => {
-            leave_backup(Arc::make_mut(&mut node));
+            leave_backup(Arc::make_mut(&mut node), rules);
             Some(Stored::Node(node))
         }
         other => Some(other),
@@ -280,13 +281,14 @@ impl Cluster {
     pub async fn restore(
         options: Options,
         env: Env,
+        rules: &'static dyn WorkRules,
         from: impl Read + Send + 'static,
     ) -> Result<Restored, ClusterError> {
         let vault = LockedStorage::lock(&options).await?;
         vault.check_empty()?;
         let member = options.member()?;
         let keys = vault.keys().clone();
-        let found = blocking(move || Ok(read(from, &keys)?)).await?;
+        let found = blocking(move || Ok(read(from, &keys, rules)?)).await?;
         let conductor = ConductorId(found.last_applied.index + FOUNDING_ID_MAX + 1);
         let newcomer = NewIdentity {
             cluster: crate::lineage::successor(found.of, env.entropy.next_u64()),

@@ -9,14 +9,14 @@ use crate::sections::{
     SwiftSection,
 };
 use baton_model::corrections::Limit;
+use baton_model::endpoint::BlockPrefix;
 use baton_model::hardware::{Enabled, Provided, Slot};
-use baton_model::node::core::{
-    BootTries, Limits, NodeSettings, RandomDelay, Safeguards, WaitLimits,
-};
-use baton_model::node::steps::CleaningRunbooks;
 use baton_model::outbox::OutboxSettings;
-use baton_model::pool::{BlockPrefix, PoolSettings};
 use baton_model::session::SessionPeriods;
+use baton_model::settings::{
+    BootTries, CleaningRunbooks, Limits, NodeSettings, PoolSettings, RandomDelay, Safeguards,
+    WaitLimits,
+};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -13,21 +13,19 @@ use crate::ids::{
     ConductorId, Epoch, Incarnation, IntentId, LogIndex, NodeId, Position, Revision, WallMs,
 };
 use crate::json::Json;
-use crate::node::cleanup;
-use crate::node::early_end::{Cause, Environment, end_early};
 use crate::node::edit::{NodeEdit, Refused, check_deletable, check_editable, clip};
-use crate::node::flash_guard;
 use crate::node::held::Held;
 use crate::node::intent::{Intent, IntentKind};
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Takeover, Verb};
-use crate::node::ramdisk;
 use crate::node::record::{NodeRecord, Onsets, PowerSource, REQUESTS_REMEMBERED};
 use crate::node::steps::{leave_steps, step_of};
 use crate::node::unfinished::Unfinished;
+use crate::node::{cleanup, flash_guard, ramdisk};
 use crate::object::Kind;
 use crate::object::rules::{check_lock, check_release};
 use crate::outbox::EventStatus;
+use crate::port::work::WorkRules;
 use crate::state::{Change, ClusterState, ConductorStatus, OutboxEvent, Replied};
 #[cfg(feature = "next-version")]
 use crate::{level::NEXT, node::kept::Kept};
@@ -599,7 +597,7 @@ impl Entry<'_> {
                     intent.incarnation = Incarnation(0);
                 }
             }
-            NodeChange::UsesJobs => {}
+            NodeChange::RequireLevel2 | NodeChange::RequireLevel(_) => {}
             NodeChange::Fenced => record.unfenced = None,
             NodeChange::Asked { id, alone } => {
                 if alone {
@@ -768,7 +766,7 @@ pub fn illegal(record: &NodeRecord, verb: Verb) -> Refused {
 /// Prepares a node from a backup for use in a new cluster. Events since the backup are unknown, so
 /// the node's work is not continued, and the machine's power state is read instead of being
 /// enforced.
-pub fn leave_backup(node: &mut NodeRecord) {
+pub fn leave_backup(node: &mut NodeRecord, rules: &dyn WorkRules) {
     let held = Held::after_restore(node).filter(|_| PowerDriver::of(node).has_bmc());
     node.held = held.map(Box::new);
     node.queued = None;
@@ -790,7 +788,7 @@ pub fn leave_backup(node: &mut NodeRecord) {
             conductor: entry.by,
             incarnation: Incarnation(0),
         };
-        for change in end_early(node, Cause::Restore, &error, Environment::default()) {
+        for change in rules.end_after_restore(node, &error) {
             let outcome = entry.change(node, nobody, change, &mut Vec::new());
             debug_assert!(outcome.is_ok(), "every state with work can fail");
         }

@@ -14,7 +14,7 @@ use crate::json::Json;
 #[cfg(feature = "next-version")]
 use crate::level::NEXT;
 use crate::level::Since;
-use crate::machine::{BiosRegistry, BootMode, FoundPort, LogAlarm};
+use crate::machine::{BiosRegistry, BootMode, Flow, FoundPort, LogAlarm};
 use crate::node::detour::Detour;
 use crate::node::edit::{NodeEdit, Refused};
 use crate::node::held::Held;
@@ -24,7 +24,6 @@ use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Verb};
 use crate::node::queued::Queued;
 use crate::node::record::{Fault, NodeRecord, RefusedLogin};
-use crate::node::steps::Flow;
 use crate::node::unfinished::{self, Unfinished};
 use crate::object::{Kind, ObjectCommand};
 use crate::outbox::Delivery;
@@ -371,10 +370,9 @@ pub enum NodeChange {
     Summary(Box<str>),
     /// Clear what belongs to the ramdisk that the machine has booted.
     ForgetRamdisk,
-    /// Changes nothing. Its feature level makes the cluster refuse steps with BMC jobs while some
-    /// conductor is too old to take them over.
+    /// [`Self::RequireLevel`] for level 2, in the encoding of that level.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
-    UsesJobs,
+    RequireLevel2,
     /// Record a critical entry of the event log, or that it needs no more attention.
     #[serde(serialize_with = "Since::<2>::variant")]
     LogAlarm(Box<LogAlarm>),
@@ -405,19 +403,35 @@ pub enum NodeChange {
     /// Leave this intent to the owner of the node, which claims it as if the proposer had failed.
     #[serde(serialize_with = "Since::<3>::variant")]
     ReleaseIntent(IntentId),
+    /// Changes nothing, but the cluster refuses the entry below this feature level. It guards data
+    /// that is stored as JSON, such as a step that an older conductor could not take over.
+    #[serde(serialize_with = "crate::level::require")]
+    RequireLevel(u32),
+}
+
+impl NodeChange {
+    /// Returns the change that makes its entry need this feature level; `None` for the first level.
+    #[must_use]
+    pub const fn require_level(level: u32) -> Option<Self> {
+        match level {
+            0 | 1 => None,
+            2 => Some(Self::RequireLevel2),
+            _ => Some(Self::RequireLevel(level)),
+        }
+    }
 }
 
 impl Unfinished {
     /// Returns the change that stores this value; `None` if the node has it already, or the feature
     /// level is too low.
-    pub(crate) fn change(self, node: &NodeRecord, level: u32) -> Option<NodeChange> {
+    pub fn change(self, node: &NodeRecord, level: u32) -> Option<NodeChange> {
         let is_stored = level >= unfinished::LEVEL && self != node.unfinished;
         is_stored.then_some(NodeChange::Unfinished(self))
     }
 }
 
 /// Returns the change that applies `verb` with the default target state.
-pub(crate) const fn by(verb: Verb) -> NodeChange {
+pub const fn by(verb: Verb) -> NodeChange {
     NodeChange::Provision { verb, target: None }
 }
 
@@ -528,7 +542,7 @@ pub struct BreakLock {
     /// Kept in `last_error`.
     pub reason: Box<str>,
     /// The changes that end the work, and the revision for which the proposer has decided them; see
-    /// [`break_lock`](crate::node::early_end::break_lock). Without them, `apply` fails a working
+    /// [`break_lock`](crate::port::work::WorkRules::break_lock). Without them, `apply` fails a working
     /// state.
     #[serde(default, with = "Since::<3>")]
     pub outcome: Option<(Revision, Vec<NodeChange>)>,
@@ -536,7 +550,7 @@ pub struct BreakLock {
 
 impl BreakLock {
     /// Returns the text for `last_error`. `host` is the conductor that held the lock for `work`.
-    pub(crate) fn error(&self, host: &str, work: &IntentKind) -> String {
+    pub fn error(&self, host: &str, work: &IntentKind) -> String {
         let (purpose, reason) = (work.purpose(), &self.reason);
         format!("An administrator broke the lock of {host} ({purpose}): {reason}")
     }

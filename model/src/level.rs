@@ -62,6 +62,17 @@ pub fn in_frame<T>(level: u32, work: impl FnOnce() -> T) -> (T, u32) {
     (outcome, needed)
 }
 
+fn need(level: u32) {
+    let (of_frame, needed) = FRAME.get();
+    FRAME.set((of_frame, needed.max(level)));
+}
+
+/// Writes a feature level, and makes the frame need that level.
+pub(crate) fn require<S: Serializer>(level: &u32, serializer: S) -> Result<S::Ok, S::Error> {
+    need(*level);
+    serializer.serialize_u32(*level)
+}
+
 /// Marks a field or variant that level `N` has added; see the module. JSON has named fields, so
 /// there the field is always written.
 #[derive(Debug)]
@@ -70,11 +81,6 @@ pub struct Since<const N: u32>;
 impl<const N: u32> Since<N> {
     fn is_in_frame() -> bool {
         FRAME.get().0 >= N
-    }
-
-    fn need() {
-        let (level, needed) = FRAME.get();
-        FRAME.set((level, needed.max(N)));
     }
 
     /// Writes a field.
@@ -86,7 +92,7 @@ impl<const N: u32> Since<N> {
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
         if *value != T::default() {
-            Self::need();
+            need(N);
         }
         if Self::is_in_frame() || serializer.is_human_readable() {
             value.serialize(serializer)
@@ -117,7 +123,7 @@ impl<const N: u32> Since<N> {
         value: &T,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
-        Self::need();
+        need(N);
         value.serialize(serializer)
     }
 
@@ -126,7 +132,7 @@ impl<const N: u32> Since<N> {
     /// # Errors
     /// Those of `serializer`.
     pub fn unit_variant<S: Serializer>(serializer: S) -> Result<S::Ok, S::Error> {
-        Self::need();
+        need(N);
         serializer.serialize_unit()
     }
 }

@@ -1,18 +1,18 @@
-//! The decision logic of baton: ids, records, transition tables, the node core, replicated commands
-//! and their `apply`, ownership, and the port traits that connect the other crates.
+//! What all conductors must agree on: ids, records, transition tables, the replicated commands and
+//! their `apply`, and ownership. Also the settings and port traits that connect the other crates.
 //!
 //! Nothing here starts a thread, awaits, logs, opens a file or reads a clock; all inputs of a
 //! decision are arguments. Two replicas that apply the same commands hold the same bytes.
 
 pub mod apply;
 pub mod authority;
-pub mod boot_times;
 pub mod causes;
 pub mod command;
 pub mod console;
 pub mod corrections;
 pub mod driver;
 pub mod duration;
+pub mod endpoint;
 pub mod env;
 pub mod error_code;
 pub mod freshness;
@@ -22,7 +22,6 @@ pub mod inspection;
 pub mod inspection_rules;
 pub mod json;
 pub mod level;
-pub mod login;
 pub mod machine;
 pub mod mask;
 pub mod node;
@@ -31,10 +30,10 @@ pub mod object;
 pub mod outbox;
 pub mod ownership;
 pub mod planted;
-pub mod pool;
 pub mod port;
 pub mod secret;
 pub mod session;
+pub mod settings;
 pub mod state;
 pub mod text;
 pub mod url;

@@ -4,6 +4,7 @@ mod power_index;
 
 use crate::command::{ProposalId, Reply, Session};
 use crate::corrections::Corrections;
+use crate::endpoint::{BlockPrefix, BmcKey, Endpoint, MachineKey};
 use crate::hardware;
 use crate::ids::{ConductorId, NodeId, WallMs};
 #[cfg(feature = "next-version")]
@@ -15,7 +16,6 @@ use crate::object::{Kind, Object, Objects};
 pub use crate::outbox::OutboxEvent;
 use crate::ownership::owner_of;
 pub use crate::ownership::{ConductorRecord, ConductorStatus, Conductors};
-use crate::pool::{BlockPrefix, BmcKey, Endpoint, MachineKey};
 use power_index::PowerIndex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -445,7 +445,7 @@ impl ClusterState {
         state
     }
 
-    pub(crate) fn put_node(&mut self, node: Arc<NodeRecord>) {
+    pub fn put_node(&mut self, node: Arc<NodeRecord>) {
         // Most changes affect no index.
         if let Some(old) = self.nodes.get_mut(&node.id)
             && has_same_index_keys(old, &node)
@@ -531,7 +531,7 @@ impl ClusterState {
         };
     }
 
-    pub(crate) fn raise_level(&mut self, level: u32) {
+    pub fn raise_level(&mut self, level: u32) {
         self.level = Some(self.level().max(level));
     }
 

@@ -31,6 +31,7 @@ use baton_model::port::agent::Agents;
 use baton_model::port::network::Networks;
 use baton_model::port::node::{NodeGateway, NodeRequest};
 use baton_model::port::volume::Volumes;
+use baton_model::port::work::WorkRules;
 use baton_model::secret::Secret;
 use baton_model::state::StateView;
 use hyper::{Request, Response};
@@ -81,6 +82,7 @@ struct Inner {
     logs: Logs,
     neutron: Option<Neutron>,
     switches: Switches,
+    work_rules: &'static dyn WorkRules,
     runtime: Handle,
 }
 
@@ -96,6 +98,7 @@ impl Deployments {
         env: &Env,
         state: StateView,
         nodes: Arc<dyn NodeGateway>,
+        work_rules: &'static dyn WorkRules,
         services: Services,
         runtime: Handle,
     ) -> Result<Option<Self>, String> {
@@ -213,6 +216,7 @@ impl Deployments {
                 .neutron
                 .map(|service| Neutron::new(service, config)),
             switches: Switches::open(&config.ironic_networking)?,
+            work_rules,
             runtime,
         }))))
     }

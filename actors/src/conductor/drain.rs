@@ -9,8 +9,8 @@
 use super::ConductorActor;
 use crate::shared::Shared;
 use actix::{Handler, Message, ResponseFuture};
+use baton_engine::work::can_be_handed_over;
 use baton_model::command::{Command, Session};
-use baton_model::node::core::can_be_handed_over;
 use baton_model::state::StateView;
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use crate::shared::Shared;
 use actix::dev::channel;
 use actix::{Addr, Context, WeakRecipient};
 use actix_rt::{Arbiter, ArbiterHandle};
-use baton_model::node::core::FirstRead;
+use baton_engine::node::FirstRead;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::vital::Vitals;
 use futures_util::FutureExt;

@@ -7,20 +7,20 @@ use crate::sync_pool::{GetStats, SyncPoolActor};
 use crate::testkit::{TestBmc, TestCluster, TestEnv};
 use actix::Addr;
 use baton_model::command::{DeleteNode, Reply, Session};
+use baton_model::endpoint::BlockPrefix;
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, Epoch, RequestId, WallMs};
 use baton_model::json::Json;
 use baton_model::machine::{BmcCommand, BmcSession, Call, PowerAction, PowerReading};
-use baton_model::node::core::NodeSettings;
 use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
-use baton_model::pool::{BlockPrefix, PoolSettings};
 use baton_model::port::cluster::{Proposer, Sessions};
 use baton_model::port::lease::LeaseCheck;
 use baton_model::port::node::{
     Caller, NodeError, NodeGateway, NodeLive, NodeRequest, NodeResponse,
 };
+use baton_model::settings::{NodeSettings, PoolSettings};
 use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::runtime::Handle;

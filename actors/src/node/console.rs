@@ -3,15 +3,15 @@
 use super::{HandleRequest, NodeActor};
 use crate::console::{Console, Service};
 use actix::{AsyncContext as _, Context, ResponseFuture};
+use baton_engine::login;
 use baton_model::console::{Tenancy, is_enabled};
 use baton_model::driver::console::{ConsoleTarget, GRAPHICAL, IPMI};
 use baton_model::driver::ipmi;
+use baton_model::endpoint::MachineKey;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::RequestId;
-use baton_model::login;
 use baton_model::node::edit::Refused;
 use baton_model::node::ramdisk::Ramdisk;
-use baton_model::pool::MachineKey;
 use baton_model::port::console::ConsoleRequest;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse, PRINTS};
 

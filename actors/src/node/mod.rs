@@ -15,20 +15,24 @@ use crate::console::Console;
 use crate::shared::Shared;
 use crate::sync_pool::BmcReport;
 use actix::{Actor, ActorContext, Context, Handler, ResponseFuture, SpawnHandle};
+use baton_engine::interface;
+use baton_engine::interface::{CallError, CallerId, Input};
+use baton_engine::node::{FirstRead, NodeCore};
+use baton_engine::pool::Failure;
+use baton_engine::relatives::{Parent, dependents};
 use baton_model::driver::{BmcTarget, DriverInfoError};
+use baton_model::endpoint::{BmcKey, Endpoint, MachineKey};
 use baton_model::env::Mono;
 use baton_model::freshness::Watch;
 use baton_model::ids::NodeId;
 use baton_model::inspection::report;
 use baton_model::machine::BmcError;
-use baton_model::node::core::{self, CallError, CallerId, FirstRead, Input, NodeCore};
 use baton_model::node::flash_guard::relative_flashes;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::relatives::{Parent, dependents};
 use baton_model::object::Object;
-use baton_model::pool::{BmcKey, Endpoint, Failure, MachineKey};
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
+use baton_model::settings::NodeSettings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -136,11 +140,7 @@ impl Drop for NodeActor {
 }
 
 /// Returns the stored objects that the node's current work reads.
-fn work_inputs(
-    shared: &Shared,
-    settings: &core::NodeSettings,
-    record: &NodeRecord,
-) -> Vec<Arc<Object>> {
+fn work_inputs(shared: &Shared, settings: &NodeSettings, record: &NodeRecord) -> Vec<Arc<Object>> {
     match (record.provision_state, &settings.cleaning_runbooks) {
         (ProvisionState::Inspecting | ProvisionState::InspectWait, _) => {
             let state = shared.state.read();
@@ -156,10 +156,10 @@ fn work_inputs(
 
 fn context<'a>(
     shared: &'a Shared,
-    settings: &'a core::NodeSettings,
+    settings: &'a NodeSettings,
     written: &'a [Arc<Object>],
     record: &NodeRecord,
-) -> core::Context<'a> {
+) -> interface::Context<'a> {
     let session = shared.lease.session();
     let state = shared.state.read();
     let is_owner = state.owner(record) == Some(session.conductor) && state.is_live(session);
@@ -174,7 +174,7 @@ fn context<'a>(
         .is_waiting()
         .then(|| shared.boot_times().usual(record))
         .flatten();
-    core::Context {
+    interface::Context {
         level: state.level(),
         usual_boot,
         is_owner,

@@ -3,10 +3,10 @@
 
 use super::NodeActor;
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
+use baton_engine::interface::Input;
+use baton_engine::relatives::{RelativeProgress, Relatives, relative_progress};
 use baton_model::ids::{NodeId, RequestId, Ticket};
-use baton_model::node::core::Input;
 use baton_model::node::power::PowerRequest;
-use baton_model::node::relatives::{RelativeProgress, Relatives, relative_progress};
 use baton_model::port::node::{Caller, NodeGateway, NodeRequest};
 use baton_model::state::StateView;
 use futures_util::future::try_join_all;

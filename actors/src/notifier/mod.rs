@@ -15,9 +15,10 @@ use crate::feed::{ChangeFeed, Changed};
 use crate::shared::Shared;
 use crate::vital;
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, SpawnHandle, StreamHandler};
+use baton_engine::outbox::{Batch, Outbox, event_view, may_send};
 use baton_model::command::{ClaimEvents, Command, ReleaseEvents, Session};
 use baton_model::env::Mono;
-use baton_model::outbox::{Batch, Outbox, OutboxSettings, event_view, is_expected, may_send};
+use baton_model::outbox::{OutboxSettings, is_expected};
 use baton_model::planted::planted;
 use baton_model::port::compute::{
     Compute, ComputeError, ItemResult, ServerPower, UnavailableCause,

@@ -1,12 +1,14 @@
 //! The messages that the sync pool receives and sends.
 
 use actix::{Message, Recipient};
+use baton_engine::pool::{Job, PoolStats, Report};
 use baton_model::driver::BmcTarget;
+use baton_model::endpoint::{BlockPrefix, BmcKey, Endpoint};
 use baton_model::hardware;
 use baton_model::ids::{LogIndex, NodeId};
 use baton_model::machine::BmcError;
 use baton_model::node::record::NodeRecord;
-use baton_model::pool::{BlockPrefix, BmcKey, Endpoint, Job, PoolSettings, PoolStats, Report};
+use baton_model::settings::PoolSettings;
 use tokio::sync::oneshot;
 
 // --- Submit -------------------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-//! The actor around [`baton_model::pool`]: passes it jobs, outcomes and the time, and makes the
+//! The actor around [`baton_engine::pool`]: passes it jobs, outcomes and the time, and makes the
 //! calls that it allows.
 //!
 //! One pool serves the whole process, because its limits bound the total load that the conductor
@@ -22,15 +22,15 @@ use actix::{
     Actor, Addr, AsyncContext, Context, Handler, MessageResult, Recipient, SpawnHandle,
     StreamHandler,
 };
+use baton_engine::pool::{Effect, Failure, JobId, Outcome, Report, SyncPool};
 use baton_model::driver::BmcTarget;
+use baton_model::endpoint::MachineKey;
 use baton_model::env::{Env, Mono};
 use baton_model::planted::planted;
-use baton_model::pool::{
-    Effect, Failure, JobId, MachineKey, Outcome, PoolSettings, Report, SyncPool,
-};
 use baton_model::port::lease::LeaseCheck;
 use baton_model::port::machine::Machines;
 use baton_model::port::vital::Vitals;
+use baton_model::settings::PoolSettings;
 use futures_util::stream;
 use running_call::{FinishedCall, RunningCall};
 use std::sync::Arc;

@@ -1,9 +1,9 @@
 //! One call to a BMC, from the last lease check until its outcome is sent to the pool.
 
+use baton_engine::pool::{Failure, Job, JobId, PoolRefusal};
 use baton_model::driver::BmcTarget;
 use baton_model::machine::{BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerAction};
 use baton_model::planted::planted;
-use baton_model::pool::{Failure, Job, JobId, PoolRefusal};
 use baton_model::port::lease::LeaseCheck;
 use baton_model::port::machine::Machines;
 use std::sync::Arc;

@@ -3,13 +3,14 @@
 use super::*;
 use crate::testkit::{TestBmc, TestEnv};
 use actix::ActorContext;
+use baton_engine::pool::{Job, PoolRefusal, Priority};
 use baton_model::driver::ipmi::{IpmiProtocol, IpmiTarget, Privilege};
+use baton_model::endpoint::{BlockPrefix, Endpoint};
 use baton_model::ids::{Epoch, LogIndex, NodeId, Ticket};
 use baton_model::machine::{
     BmcCommand, BmcError, BmcIdentity, BmcSession, Call, CallResponse, PowerAction, PowerRead,
     PowerReading,
 };
-use baton_model::pool::{BlockPrefix, Endpoint, Job, PoolRefusal, Priority};
 use baton_model::port::BoxFuture;
 use baton_model::port::vital::Vitals;
 use std::future::Future;

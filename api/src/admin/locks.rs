@@ -9,10 +9,11 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use baton_model::command::{Command, Refusal, Reply as Applied};
 use baton_model::ids::{Epoch, IntentId, NodeId, WallMs};
+use baton_model::machine::Flow;
 use baton_model::node::intent::{Intent, IntentKind};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::{Flow, Progress};
-use baton_model::node::{early_end, jobs, unfinished};
+use baton_model::node::steps::Progress;
+use baton_model::node::{jobs, unfinished};
 use baton_model::state::ClusterState;
 use bytes::Bytes;
 use serde::Deserialize;
@@ -193,7 +194,7 @@ pub(super) async fn break_current(
             let state = admin.ports.state.read();
             let now = state.node(node).filter(|now| is_meant(now));
             now.and_then(|now| {
-                let command = early_end::break_lock(&state, now, reason)?;
+                let command = admin.ports.rules.break_lock(&state, now, reason)?;
                 let warning =
                     RunningStep::of(now).and_then(|step| step.break_warning(state.level()));
                 Some((command, warning))

@@ -64,6 +64,7 @@ use baton_model::port::lease::OwnLease;
 use baton_model::port::machine::Machines;
 use baton_model::port::node::NodeGateway;
 use baton_model::port::power::PowerReports;
+use baton_model::port::work::WorkRules;
 use baton_model::state::StateView;
 use bytes::Bytes;
 use error::AdminError;
@@ -105,6 +106,8 @@ pub struct ApiPorts {
     pub machines: Arc<dyn Machines>,
     /// Validates config drives.
     pub drives: Arc<dyn Drives>,
+    /// Validates requests for work, and decides how work ends when its lock is broken.
+    pub rules: &'static dyn WorkRules,
     /// The access policy, used if callers are authenticated.
     pub policy: Policy,
 }

@@ -21,7 +21,6 @@ use baton_model::env::Env;
 use baton_model::hardware::check_enabled;
 use baton_model::ids::NodeId;
 use baton_model::machine::{self, BmcCommand, CallResponse, PowerAction};
-use baton_model::node::core::{Rules, check_request};
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::intent::Rewiring;
 use baton_model::node::record::NodeRecord;
@@ -30,6 +29,7 @@ use baton_model::port::agent::Drives;
 use baton_model::port::cluster::Proposer;
 use baton_model::port::compute::Notifier;
 use baton_model::port::node::{NodeGateway, NodeRequest, NodeResponse};
+use baton_model::port::work::WorkRules;
 use baton_model::state::{ClusterState, StateView};
 use changes::Changes;
 use locks::Locks;
@@ -58,6 +58,8 @@ pub struct Deps {
     pub notifier: Arc<dyn Notifier>,
     /// Validates config drives.
     pub drives: Arc<dyn Drives>,
+    /// Validates requests for work.
+    pub rules: &'static dyn WorkRules,
     /// The access policy.
     pub policy: Policy,
 }
@@ -77,6 +79,7 @@ pub(crate) struct Cluster {
     proposer: Arc<dyn Proposer>,
     nodes: Arc<dyn NodeGateway>,
     pub(crate) drives: Arc<dyn Drives>,
+    rules: &'static dyn WorkRules,
     options: LiveOptions,
     barriers: Barriers,
     locks: Locks,
@@ -112,6 +115,7 @@ impl Cluster {
             proposer: deps.proposer,
             nodes: deps.nodes,
             drives: deps.drives,
+            rules: deps.rules,
             options,
         }
     }
@@ -292,12 +296,9 @@ impl Cluster {
     ) -> Result<NodeResponse, ApiError> {
         let options = self.options();
         check_enabled(node, &options.enabled)?;
-        let rules = Rules {
-            provided: options.provided,
-            allows_unmanaged: options.inspection.allows_unmanaged,
-            ..Rules::default()
-        };
-        check_request(node, &request, rules)?;
+        let allows_unmanaged = options.inspection.allows_unmanaged;
+        self.rules
+            .check_request(node, &request, options.provided, allows_unmanaged)?;
         log_power_request(call, node.id, &request);
         let mut id = call.request_id();
         if let NodeRequest::Connect(Rewiring::Detach(_)) = request {

@@ -5,6 +5,7 @@ use crate::world::{FakeDrives, FakeNotifier, ME, World, env};
 use axum::body::Bytes;
 use axum::http::{Method, Request, StatusCode};
 use baton_api::{AdminApi, AdminToken, ApiPorts, Auth, Policy, handle_admin_request};
+use baton_engine::EngineRules;
 use baton_model::command::Command;
 use baton_model::driver::BmcTarget;
 use baton_model::env::Mono;
@@ -313,6 +314,7 @@ fn admin_with(world: &World, members: &Arc<RecordingMembers>, token: AdminToken)
         changes: Arc::clone(&world.cluster.changes),
         env: env(),
         drives: Arc::new(FakeDrives),
+        rules: &EngineRules,
         policy: Policy::default(),
     };
     AdminApi::new(ports, token, registry)

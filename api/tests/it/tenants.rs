@@ -17,9 +17,9 @@ use baton_model::machine::Tenant;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::CleaningRunbooks;
 use baton_model::object::volume::targets;
 use baton_model::object::{Kind, Object};
+use baton_model::settings::CleaningRunbooks;
 use serde_json::{Value, json};
 use std::sync::Arc;
 

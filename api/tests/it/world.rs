@@ -4,6 +4,7 @@
 use axum::body::Bytes;
 use axum::http::{HeaderMap, Method, Request, StatusCode};
 use baton_api::{ApiOptions, Changes, Deps, Policy, PublicApi};
+use baton_engine::EngineRules;
 use baton_model::apply::apply;
 use baton_model::command::{
     ActOnNode, Command, ConductorUp, Fence, NodeChange, Proposal, ProposalId, Reply, Session,
@@ -406,6 +407,7 @@ impl World {
             changes: Arc::clone(&cluster.changes),
             notifier: Arc::new(FakeNotifier(cluster.state.clone())),
             drives: Arc::new(FakeDrives),
+            rules: &EngineRules,
             policy,
         };
         Self {

@@ -5,10 +5,10 @@ use crate::requests::object;
 use baton_model::hardware::Provided;
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
-use baton_model::node::core::{NodeSettings, WaitLimits};
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState as State;
 use baton_model::node::record::NodeRecord;
+use baton_model::settings::{NodeSettings, WaitLimits};
 use serde_json::json;
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! One request of a user, within the process that has received it.
 
 use crate::world::process::Conductor;
+use baton_engine::work::early_end;
 use baton_model::command::{Command, Reply};
 use baton_model::ids::{NodeId, RequestId, Revision};
-use baton_model::node::early_end;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 
 /// The text in `waiting_for` while baton waits for a job that may never have reached the BMC.

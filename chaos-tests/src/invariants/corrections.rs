@@ -4,9 +4,9 @@
 use super::{moment, short};
 use crate::world::World;
 use baton_model::ids::NodeId;
-use baton_model::node::core::Safeguards;
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::settings::Safeguards;
 use std::collections::BTreeSet;
 
 /// A power change that nobody was waiting for: a correction, or one of a bulk action.

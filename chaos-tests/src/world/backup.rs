@@ -3,6 +3,7 @@
 use super::options::options;
 use super::{World, clock};
 use baton_cluster::Cluster;
+use baton_engine::EngineRules;
 use baton_model::port::cluster::Members;
 use std::io::Cursor;
 use std::sync::mpsc;
@@ -45,7 +46,7 @@ impl World {
             .build();
         let restore = async {
             let env = clock::env(self.now, 0, self.randomness.child("restore"));
-            Cluster::restore(options, env, Cursor::new(backup)).await
+            Cluster::restore(options, env, &EngineRules, Cursor::new(backup)).await
         };
         let restored = runtime
             .map_err(|error| error.to_string())?

@@ -3,6 +3,7 @@
 use crate::support::*;
 use baton_cluster::keys::{Keys, new_key};
 use baton_cluster::{BackupError, Cluster, ClusterError, Compaction, Storage};
+use baton_engine::EngineRules;
 use baton_model::apply::leave_backup;
 use baton_model::command::{Command, Reply};
 use baton_model::ids::{ConductorId, NodeId, WallMs};
@@ -54,7 +55,7 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
     // and fails running work.
     let busy = old.iter_mut().find(|node| node.power_state.is_some());
     let busy = busy.expect("the node that was being cleaned");
-    leave_backup(busy);
+    leave_backup(busy, &EngineRules);
     assert_eq!(busy.power_state, None);
     assert_eq!(busy.provision_state, ProvisionState::CleanFailed);
     let old_id = founders.get(1).cluster_id();
@@ -65,6 +66,7 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
     let restored = Cluster::restore(
         target(&data, &address),
         env(8),
+        &EngineRules,
         std::io::Cursor::new(backup.clone()),
     )
     .await
@@ -84,6 +86,7 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
     let twice = Cluster::restore(
         target(&data, &address),
         env(8),
+        &EngineRules,
         std::io::Cursor::new(backup),
     )
     .await;
@@ -120,7 +123,7 @@ async fn conductors_of_a_cluster_that_was_replaced_stop_and_keep_their_data() {
         dir.path().join("restored"),
         old.addresses[&ConductorId(3)].clone(),
     );
-    Cluster::restore(target(&data, &address), env(8), backup)
+    Cluster::restore(target(&data, &address), env(8), &EngineRules, backup)
         .await
         .unwrap();
     let leader = old.leader().await;
@@ -172,6 +175,7 @@ async fn a_backup_that_was_cut_or_changed_is_refused_and_leaves_nothing() {
         let error = Cluster::restore(
             target(&data, "127.0.0.1:1"),
             env(8),
+            &EngineRules,
             std::io::Cursor::new(bytes),
         )
         .await
@@ -272,7 +276,12 @@ async fn with_a_key_no_password_is_on_disk_and_the_key_can_be_replaced() {
     let restore = |keys: String| {
         let mut options = target(&dir.path().join("restored"), &base);
         options.keys = Keys::parse(&keys).unwrap();
-        Cluster::restore(options, env(8), std::io::Cursor::new(backup.clone()))
+        Cluster::restore(
+            options,
+            env(8),
+            &EngineRules,
+            std::io::Cursor::new(backup.clone()),
+        )
     };
     restore(new).await.unwrap_err();
     assert_eq!(restore(old).await.unwrap().nodes, 1);

@@ -1,10 +1,10 @@
 //! Values that only operators may set, because no service can check which project may use them.
 
 use super::authors::NETWORK_KEYS;
+use crate::endpoint::MachineKey;
 use crate::hardware::{bmc_target, glance_id};
 use crate::node::record::NodeRecord;
 use crate::object::{Kind, Object, runbook};
-use crate::pool::MachineKey;
 use crate::state::ClusterState;
 use serde_json::Value;
 

@@ -181,7 +181,7 @@ fn new_disk<'a>(objects: &[Arc<Object>], inventory: &'a Value) -> Option<&'a str
 }
 
 /// The error among the data of collectors, fit for `last_error`.
-pub(crate) fn agent_error(collected: &Map<String, Value>) -> Option<String> {
+pub fn agent_error(collected: &Map<String, Value>) -> Option<String> {
     let error = collected
         .get("error")?
         .as_str()?

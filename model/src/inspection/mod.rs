@@ -5,7 +5,7 @@
 //! the result.
 
 pub(crate) mod cards;
-pub(crate) mod hooks;
+pub mod hooks;
 mod lldp;
 pub mod options;
 pub(crate) mod ports;

@@ -19,28 +19,29 @@ use std::sync::Arc;
 /// The body of a `Kind::Report` object.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Report {
+pub struct Report {
     /// The data that the agent sent besides its inventory and logs.
-    pub(crate) collected: Json,
+    pub collected: Json,
     /// Another report of the same boot was different, so one of them is not the agent's.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_conflict: bool,
+    pub has_conflict: bool,
     /// The `api-call` requests of rules, to be sent after the findings are stored.
-    pub(crate) calls: Vec<WebCall>,
+    pub calls: Vec<WebCall>,
     /// The edits that rules make to the node after these requests.
-    pub(crate) decided: Vec<NodeEdit>,
+    pub decided: Vec<NodeEdit>,
 }
 
 impl Report {
     /// Returns the report among `objects`, or an empty one.
-    pub(crate) fn among(objects: &[Arc<Object>]) -> Self {
+    pub fn among(objects: &[Arc<Object>]) -> Self {
         let found = objects.iter().find(|object| object.kind == Kind::Report);
         found
             .and_then(|found| serde_json::from_str(found.body.as_str()).ok())
             .unwrap_or_default()
     }
 
-    pub(crate) fn body(&self) -> Json {
+    /// Returns the report in the form in which it is stored.
+    pub fn body(&self) -> Json {
         let value = serde_json::to_value(self).unwrap_or_default();
         value.as_object().map_or(Json::EMPTY, Json::from_map)
     }

@@ -56,7 +56,7 @@ pub enum BmcCommand {
 
 impl BmcCommand {
     /// The boot device that it sets.
-    pub(crate) fn boot_order(&self) -> Option<BootOrder> {
+    pub fn boot_order(&self) -> Option<BootOrder> {
         match self {
             Self::SetBootDevice(order) => Some(*order),
             Self::SetHttpBoot(http_boot) => Some(http_boot.0),

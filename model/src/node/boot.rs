@@ -182,7 +182,7 @@ pub fn remembered(node: &NodeRecord) -> Option<BootDevice> {
 /// Returns whether a boot device that baton chooses is persistent, if
 /// `force_persistent_boot_device` decides that. Its legacy values are booleans, of which only true
 /// has an effect.
-pub(super) fn forced_persistence(node: &NodeRecord) -> Option<bool> {
+pub fn forced_persistence(node: &NodeRecord) -> Option<bool> {
     const KEY: &str = "force_persistent_boot_device";
     let info = node.driver_info.to_map();
     match info.get(KEY)?.as_str() {
@@ -225,7 +225,7 @@ pub fn after_setting(node: &NodeRecord, order: BootOrder, by_us: bool) -> Option
 
 /// Returns the change that records the boot mode and secure boot state; `None` if they are
 /// unchanged. Values that the BMC does not report are kept.
-pub(crate) fn change(node: &NodeRecord, state: BootState) -> Option<NodeChange> {
+pub fn change(node: &NodeRecord, state: BootState) -> Option<NodeChange> {
     let known = known_mode(node);
     let mode = state.mode.or(known);
     let secure = state.secure_boot.or(node.secure_boot);

@@ -18,7 +18,7 @@ fn has_commanded(node: &NodeRecord) -> bool {
 
 /// Whether the work on this node may have changed its machine. If not, a system that may still run
 /// there is left alone.
-pub(super) fn is_touched(node: &NodeRecord) -> bool {
+pub fn is_touched(node: &NodeRecord) -> bool {
     use ProvisionState::{Deleting, Deploying, Unrescuing};
     let state = node.provision_state;
     // Without a power-off, the first effect of these flows is a request to the network service.
@@ -31,12 +31,12 @@ pub(super) fn is_touched(node: &NodeRecord) -> bool {
 }
 
 /// Whether the recorded power state may be wrong because of the work on this node.
-pub(super) fn may_have_switched(node: &NodeRecord) -> bool {
+pub fn may_have_switched(node: &NodeRecord) -> bool {
     (has_commanded(node) || ramdisk::is_left(node)) && PowerDriver::of(node).has_bmc()
 }
 
 /// Whether the work on this node would leave networks or volumes behind if it ended now.
-pub(super) fn is_needed(node: &NodeRecord, provided: Provided) -> bool {
+pub fn is_needed(node: &NodeRecord, provided: Provided) -> bool {
     is_touched(node) && provided.connects(node)
 }
 
@@ -49,7 +49,7 @@ pub(crate) fn is_needed_at_level_2(node: &NodeRecord) -> bool {
 }
 
 /// Whether the node has the mark.
-pub(super) fn is_marked(info: &Json) -> bool {
+pub fn is_marked(info: &Json) -> bool {
     info.as_str().contains(PENDING) && info.to_map().contains_key(PENDING)
 }
 
@@ -61,7 +61,7 @@ pub fn is_due(node: &NodeRecord) -> bool {
 }
 
 /// `driver_internal_info` with the mark, or without it.
-pub(crate) fn marked(info: &Json, is_pending: bool) -> Json {
+pub fn marked(info: &Json, is_pending: bool) -> Json {
     if is_marked(info) == is_pending {
         return info.clone();
     }

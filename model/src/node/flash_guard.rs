@@ -10,7 +10,8 @@ use super::intent::IntentKind;
 use super::power::{Caller, PowerRequest, PowerState};
 use super::provision::ProvisionState::{CleanHold, DeployHold, ServiceHold};
 use super::record::NodeRecord;
-use super::steps::{Flow, Progress, is_for_children, name};
+use super::steps::{Progress, is_for_children, name};
+use crate::machine::Flow;
 use crate::state::ClusterState;
 use serde_json::Value;
 

@@ -71,11 +71,11 @@ impl HoldReason {
 }
 
 /// The fault text if the BMC does not report which part has failed.
-pub(super) const CRITICAL_HEALTH: &str = "the BMC reports critical health";
+pub const CRITICAL_HEALTH: &str = "the BMC reports critical health";
 
 impl Held {
     /// A hold without a hardware fault.
-    pub(crate) const fn new(expected: PowerState, reason: HoldReason, since: WallMs) -> Self {
+    pub const fn new(expected: PowerState, reason: HoldReason, since: WallMs) -> Self {
         Self {
             expected,
             reason,

@@ -48,7 +48,8 @@ impl NodeRecord {
             .is_some_and(|held| held.fault.is_none() && held.reason != HoldReason::Restore)
     }
 
-    pub(crate) fn is_held_for(&self, reason: HoldReason) -> bool {
+    /// Whether the node has a hold for this reason.
+    pub fn is_held_for(&self, reason: HoldReason) -> bool {
         self.held.as_ref().is_some_and(|held| held.reason == reason)
     }
 
@@ -97,7 +98,7 @@ impl NodeRecord {
 
 /// Refuses verbs that would restart or erase a machine that may have come into use since the
 /// backup.
-pub(super) fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
+pub fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     if !node.is_held_for(HoldReason::Restore) || matches!(verb, Verb::Manage | Verb::Adopt) {
         return Ok(());
     }
@@ -116,7 +117,7 @@ pub(super) fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
 /// Refuses Nova's requests for the expected state of a held node. Nova enforces its recorded state,
 /// and baton cannot distinguish that from a user's request. Only after an outage may Nova start a
 /// healthy machine.
-pub(super) fn check_compute(node: &NodeRecord, request: PowerRequest) -> Result<(), Refused> {
+pub fn check_compute(node: &NodeRecord, request: PowerRequest) -> Result<(), Refused> {
     let forbids = |held: &&Held| {
         request.target() == held.expected
             && (held.reason != HoldReason::Outage || held.fault.is_some())

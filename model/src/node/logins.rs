@@ -90,7 +90,7 @@ impl LoginReport {
 
 /// Returns the absolute difference of two wall-clock times, so that a refusal from a clock that is
 /// far ahead counts as old too.
-pub(crate) const fn age(at: WallMs, now: WallMs) -> Duration {
+pub const fn age(at: WallMs, now: WallMs) -> Duration {
     Duration::from_millis(now.0.abs_diff(at.0))
 }
 

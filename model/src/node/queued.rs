@@ -39,12 +39,12 @@ pub const AHEAD_MAX: usize = 16;
 
 impl Queued {
     /// The `last_error` of a change that is cancelled.
-    pub(super) fn failure(&self, cause: &str) -> Box<str> {
+    pub fn failure(&self, cause: &str) -> Box<str> {
         format!("{FAILED} to '{}': {cause}", self.request).into()
     }
 
     /// The work that carries it out.
-    pub(super) const fn work(&self) -> IntentKind {
+    pub const fn work(&self) -> IntentKind {
         IntentKind::Power {
             request: self.request,
             timeout_s: self.timeout_s,

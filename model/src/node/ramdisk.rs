@@ -24,7 +24,7 @@ const BOOT: &str = "agent_boot";
 pub const HASHED_PASSWORD: &str = "hashed_rescue_password";
 
 /// Limit of ramdisk boots for the same purpose: the first, and one retry if no agent calls.
-pub(super) const BOOTS_MAX: u32 = 2;
+pub const BOOTS_MAX: u32 = 2;
 
 /// Random bits for the secrets of one boot: 128 for the addresses of its files, 256 for the agent.
 pub type Randomness = [u64; 6];
@@ -74,12 +74,12 @@ pub fn boots_from_volume(node: &NodeRecord) -> bool {
 }
 
 /// Whether the instance runs from a medium or a volume, so that its deployment needs no agent.
-pub(super) fn is_live(node: &NodeRecord) -> bool {
+pub fn is_live(node: &NodeRecord) -> bool {
     &*node.interfaces.deploy == "ramdisk" || boots_from_volume(node)
 }
 
 /// Whether the machine may run a ramdisk that no work has ended.
-pub(super) fn is_left(node: &NodeRecord) -> bool {
+pub fn is_left(node: &NodeRecord) -> bool {
     Ramdisk::of(node).is_some() || node.unfinished.ramdisk && PowerDriver::of(node).has_bmc()
 }
 
@@ -200,14 +200,14 @@ fn secret(randomness: &[u64]) -> String {
 }
 
 /// Removes everything about a ramdisk.
-pub(super) fn forget(info: &mut Map<String, Value>) {
+pub fn forget(info: &mut Map<String, Value>) {
     for key in [URL, VERSION, CERTIFICATE, TOKEN, BOOT] {
         info.remove(key);
     }
 }
 
 /// Takes the ramdisk out of the record.
-pub(crate) fn leave(node: &mut NodeRecord) {
+pub fn leave(node: &mut NodeRecord) {
     let mut info = node.driver_internal_info.to_map();
     forget(&mut info);
     node.driver_internal_info = Json::from_map(&info);
@@ -265,23 +265,24 @@ impl Ramdisk {
         (boots_iso(node) && !self.boot.was_looked_up).then_some(&self.token)
     }
 
-    pub(super) const fn boots(&self) -> u32 {
+    /// Returns the number of boots for the same purpose, including this one.
+    pub const fn boots(&self) -> u32 {
         self.boot.count
     }
 
     /// Steps that the agent has carried out.
-    pub(super) const fn steps_run(&self) -> u32 {
+    pub const fn steps_run(&self) -> u32 {
         self.boot.steps_run
     }
 
     /// The version of the list of steps, if the list is known.
-    pub(super) fn listed(&self, flow: Flow) -> Option<&Json> {
+    pub fn listed(&self, flow: Flow) -> Option<&Json> {
         let (known, version) = self.boot.listed.as_ref()?;
         (*known == flow).then_some(version)
     }
 
     /// Stores a new boot in `info`, after `boots` earlier boots for the same purpose.
-    pub(super) fn begin(info: &mut Map<String, Value>, randomness: &Randomness, boots: u32) {
+    pub fn begin(info: &mut Map<String, Value>, randomness: &Randomness, boots: u32) {
         forget(info);
         let (files, token) = randomness.split_at(2);
         info.insert(TOKEN.to_owned(), Value::from(secret(token)));
@@ -294,7 +295,7 @@ impl Ramdisk {
     }
 
     /// Stores the agent's heartbeat in `info`.
-    pub(super) fn record_heartbeat(info: &mut Map<String, Value>, heartbeat: &Heartbeat) {
+    pub fn record_heartbeat(info: &mut Map<String, Value>, heartbeat: &Heartbeat) {
         info.insert(URL.to_owned(), Value::from(&*heartbeat.url));
         info.insert(VERSION.to_owned(), Value::from(&*heartbeat.version));
         match &heartbeat.certificate {
@@ -304,7 +305,7 @@ impl Ramdisk {
     }
 
     /// Stores in `info` that the agent's steps have been listed.
-    pub(super) fn record_list(&self, info: &mut Map<String, Value>, flow: Flow, version: Json) {
+    pub fn record_list(&self, info: &mut Map<String, Value>, flow: Flow, version: Json) {
         let listed = Some((flow, version));
         let boot = Boot {
             listed,
@@ -315,7 +316,7 @@ impl Ramdisk {
 
     /// Clears the list of steps in `info` when a flow ends and the agent stays. The next flow has
     /// to list its own steps.
-    pub(super) fn forget_list(&self, info: &mut Map<String, Value>) {
+    pub fn forget_list(&self, info: &mut Map<String, Value>) {
         let boot = Boot {
             listed: None,
             ..self.boot.clone()
@@ -324,7 +325,7 @@ impl Ramdisk {
     }
 
     /// Counts in `info` one more step that the agent has run.
-    pub(super) fn record_step(&self, info: &mut Map<String, Value>) {
+    pub fn record_step(&self, info: &mut Map<String, Value>) {
         let boot = Boot {
             steps_run: self.boot.steps_run.saturating_add(1),
             ..self.boot.clone()
@@ -348,7 +349,7 @@ impl Ramdisk {
     ///
     /// # Errors
     /// Ironic's text if the agent does not belong to this boot.
-    pub(super) fn is_changed_by(&self, heartbeat: &Heartbeat) -> Result<bool, &'static str> {
+    pub fn is_changed_by(&self, heartbeat: &Heartbeat) -> Result<bool, &'static str> {
         if !is_same(&heartbeat.token, &self.token) {
             return Err(NO_TOKEN);
         }
@@ -363,7 +364,7 @@ impl Ramdisk {
 }
 
 /// The error message for an agent without a valid token.
-pub(super) const NO_TOKEN: &str = "Invalid or missing agent token received.";
+pub const NO_TOKEN: &str = "Invalid or missing agent token received.";
 
 impl Boot {
     fn write(&self, info: &mut Map<String, Value>) {

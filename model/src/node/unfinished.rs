@@ -58,7 +58,7 @@ impl Unfinished {
     }
 
     /// Whether the clean-up has commands for the BMC now.
-    pub(crate) const fn needs_bmc(self) -> bool {
+    pub const fn needs_bmc(self) -> bool {
         !self.job && (self.eject || self.power.is_some())
     }
 }

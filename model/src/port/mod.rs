@@ -15,6 +15,7 @@ pub mod power;
 pub mod service;
 pub mod vital;
 pub mod volume;
+pub mod work;
 
 use std::future::Future;
 use std::pin::Pin;

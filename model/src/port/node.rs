@@ -14,7 +14,6 @@ use crate::node::power::PowerRequest;
 use crate::node::provision::Verb;
 use crate::node::ramdisk::Heartbeat;
 use crate::node::record::RefusedLogin;
-use crate::pool::{Failure, PoolRefusal};
 use serde::{Deserialize, Serialize};
 
 /// A request to a node's owner. Sent between conductors; append variants only.
@@ -99,17 +98,6 @@ pub enum ProbeResult {
 }
 
 impl ProbeResult {
-    /// Classifies the outcome of the call.
-    #[must_use]
-    pub fn of(outcome: &Result<CallResponse, Failure>) -> Self {
-        match outcome {
-            Ok(_) => Self::Read,
-            Err(Failure::Bmc(error)) => RefusedLogin::of(error).map_or(Self::Failed, Self::Refused),
-            Err(Failure::Refused(PoolRefusal::Silent { .. })) => Self::Failed,
-            Err(Failure::Refused(_) | Failure::Lost { .. }) => Self::Unknown,
-        }
-    }
-
     /// Whether the route to the BMC works.
     #[must_use]
     pub const fn has_reached(&self) -> bool {

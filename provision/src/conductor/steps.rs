@@ -10,7 +10,7 @@ use baton_model::json::Json;
 use baton_model::machine::{AgentFailure, AgentSteps, BootMode, CallResponse, Flow};
 use baton_model::node::boot::wanted_mode;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::{name_of, needs_agent_again};
+use baton_model::node::steps::name_of;
 use serde_json::Value;
 
 /// Maximum number of starts of a step that failed to download its image or found changed hardware
@@ -349,7 +349,9 @@ impl Inner {
     /// Saves the logs of a successful flow, if configured. This happens only once, because the
     /// agent repeats the logs in every later list of commands.
     async fn save_logs_at_the_end(&self, node: &NodeRecord, flow: Flow, agent: &Agent) {
-        if self.records.options.collect == CollectLogs::Always && !needs_agent_again(node, flow) {
+        if self.records.options.collect == CollectLogs::Always
+            && !self.work_rules.needs_agent_again(node, flow)
+        {
             self.save_logs(node, agent).await;
         }
     }

@@ -6,6 +6,7 @@
 use super::{ADMIN, BLUE, Machine, RED, Site, bmc, cable, mac, request_as, target, vlan};
 use axum::http::Method;
 use baton_model::authority::authors::{self, NETWORK_KEYS};
+use baton_model::endpoint::MachineKey;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
 use baton_model::machine::Tenant;
@@ -13,7 +14,6 @@ use baton_model::node::record::NodeRecord;
 use baton_model::object::vif::{ports_and_groups, vif_of};
 use baton_model::object::volume::targets;
 use baton_model::object::{Kind, Object};
-use baton_model::pool::MachineKey;
 use baton_model::state::ClusterState;
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseError;

@@ -5,9 +5,9 @@ use crate::planted::Bug;
 use crate::scenarios::{self, Scenario};
 use crate::steps;
 use crate::world::{Point, World};
+use baton_engine::interface::Effect;
 use baton_flows::invariants::{Invariant, Violation};
 use baton_model::machine::Flow;
-use baton_model::node::core::Effect;
 use baton_model::node::provision::ProvisionState as State;
 use std::collections::BTreeSet;
 

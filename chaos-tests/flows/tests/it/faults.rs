@@ -1,19 +1,20 @@
 //! The ways to interrupt a flow, and what the manual promises after each.
 
 use crate::world::{LateCall, Point, World};
+use baton_engine::interface::{CallError, Effect, Input};
 use baton_flows::invariants::{Invariant, Violation};
 use baton_flows::requests::{power, verb};
 use baton_model::ids::RequestId;
-use baton_model::machine::{AgentCall, AgentFailure, BmcCommand, BmcError, Call};
-use baton_model::node::core::{CallError, Effect, Input, NodeSettings};
+use baton_model::machine::{AgentCall, AgentFailure, BmcCommand, BmcError, Call, Flow};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::{Flow, Progress};
+use baton_model::node::steps::Progress;
 use baton_model::port::cluster::ProposeError;
 use baton_model::port::node::NodeRequest;
+use baton_model::settings::NodeSettings;
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;

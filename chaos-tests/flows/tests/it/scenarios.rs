@@ -6,12 +6,12 @@ use baton_flows::machine::{Durations, Machine};
 use baton_flows::nodes::{self, instance_info};
 use baton_flows::requests::{power, rescue, verb, with_steps};
 use baton_model::level::LEVEL;
-use baton_model::node::core::NodeSettings;
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
 use baton_model::port::node::NodeRequest;
+use baton_model::settings::NodeSettings;
 use std::time::Duration;
 
 /// A job is longer than power sync needs to correct a machine.

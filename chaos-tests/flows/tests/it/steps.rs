@@ -2,12 +2,12 @@
 //! [`arguments`] fails the tests.
 
 use crate::scenarios::{Scenario, flow};
+use baton_engine::work::steps::all_steps;
 use baton_flows::machine::Machine;
 use baton_flows::requests::{self, object, run_steps, step, verb, volumes};
 use baton_model::machine::Flow;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::all_steps;
 use serde_json::{Value, json};
 
 /// Steps that every interface has.

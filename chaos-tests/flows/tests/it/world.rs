@@ -4,6 +4,9 @@
 use crate::operator::Operator;
 use crate::planted::Bug;
 use crate::scenarios::Scenario;
+use baton_engine::interface::{CallError, Context, Effect, Input};
+use baton_engine::node::{FirstRead, NodeCore};
+use baton_engine::work::early_end;
 use baton_flows::invariants::{Checker, Invariant, Violation};
 use baton_flows::machine::Machine;
 use baton_model::apply::apply;
@@ -14,13 +17,10 @@ use baton_model::env::Mono;
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, StartCount, WallMs};
 use baton_model::machine::{AgentCall, Call, CallResponse};
 use baton_model::node::cleanup;
-use baton_model::node::core::{
-    CallError, Context, Effect, FirstRead, Input, NodeCore, NodeSettings,
-};
-use baton_model::node::early_end;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeError, NodeRequest};
+use baton_model::settings::NodeSettings;
 use baton_model::state::ClusterState;
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -14,14 +14,15 @@ use baton_model::ids::{
     WallMs,
 };
 use baton_model::json::Json;
-use baton_model::machine::{BmcCommand, BmcSession, BootDevice, BootMode, BootOrder, PowerAction};
+use baton_model::machine::{
+    BmcCommand, BmcSession, BootDevice, BootMode, BootOrder, Flow, PowerAction,
+};
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::intent::{BmcWrite, Intent, IntentKind};
 use baton_model::node::kept::Kept;
 use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::{Fault, Interfaces, NodeRecord, PowerSource, RefusedLogin};
-use baton_model::node::steps::Flow;
 use baton_model::object::allocation::Allocate;
 use baton_model::object::{Kind, Object, ObjectCommand};
 use baton_model::outbox::{DeadReason, Delivery, EventStatus};

@@ -185,7 +185,8 @@ fn what_baton_cannot_do_is_said() {
 
 #[test]
 fn each_controller_behind_a_bmc_is_one_machine_however_it_is_written() {
-    use crate::{driver::BmcTarget, pool::MachineKey};
+    use crate::driver::BmcTarget;
+    use crate::endpoint::MachineKey;
     let machine = |kind: &str, channel: u8, address: Value| {
         let target = read(json!({
             "ipmi_bridging": kind, "ipmi_target_channel": channel, "ipmi_target_address": address,

@@ -1,38 +1,31 @@
-//! The clean, deploy and service steps of a node: which ones exist, in which order they run, and
-//! whether they can be resumed after a takeover.
+//! How the clean, deploy and service steps of a node are stored. The engine defines and runs them.
 //!
-//! As in Ironic, a flow's step list and the current index are stored in `driver_internal_info`, and
-//! the running step in `clean_step`, `deploy_step` or `service_step`. Each step is stored before it
-//! begins, so the next owner of the node knows which one was running ([`after_takeover`]).
+//! As in Ironic, a step is a JSON object. A flow's step list and the current index are stored in
+//! `driver_internal_info`, and the running step in `clean_step`, `deploy_step` or `service_step`.
+//! Each step is stored before it begins, so the next owner of the node knows which one was running.
 
-mod catalog;
-mod interruption;
-mod list;
 mod progress;
-mod request;
-mod runbook;
-pub(super) mod speed_select;
 
-#[cfg(test)]
-mod tests;
+pub(crate) use progress::step_of;
+pub use progress::{Progress, is_manual};
 
-use super::jobs::JobStep;
-use super::power::PowerRequest;
+use super::edit::NodeEdit;
 use super::provision::ProvisionState;
+use super::ramdisk::Ramdisk;
+use super::record::NodeRecord;
+use crate::command::NodeChange;
+use crate::ids::NodeId;
+use crate::json::Json;
+use crate::machine::Flow;
+use serde_json::{Map, Value};
 
-pub use crate::machine::Flow;
-pub use catalog::{all_steps, is_for_children, name_of, named_children};
-pub(crate) use catalog::{fake_failure, fake_findings, kind, name, uses_agent};
-pub(crate) use interruption::{
-    defer_abort, forget_ramdisk, has_begun, is_abort_pending, leave_steps,
-};
-pub use list::{automated, deploy, needs_agent_again};
-pub(crate) use list::{unlisted, with_offers};
-pub use progress::{Progress, Resume, after_takeover};
-pub(crate) use progress::{is_manual, step_of};
-pub(crate) use request::end_lease;
-pub use request::{LESSEE, check, request_changes};
-pub use runbook::CleaningRunbooks;
+/// The argument of a deployment with the project that the node is leased to
+/// (`automatic_lessee_source`).
+pub const LESSEE: &str = "lessee";
+
+/// Ironic's key in `driver_internal_info` for a node whose lessee is removed together with its
+/// instance.
+pub const LESSEE_IS_AUTOMATIC: &str = "automatic_lessee";
 
 impl Flow {
     /// Returns the flow that a working, waiting or hold state belongs to.
@@ -53,80 +46,59 @@ impl Flow {
     }
 }
 
-/// The kind of change to the BIOS settings.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum BiosChange {
-    /// Sets some settings to new values.
-    Apply,
-    /// Resets all settings to the factory defaults.
-    Reset,
+/// Returns a string field of a step, such as `interface` or `step`; empty if it is missing.
+pub fn string_field<'a>(step: &'a Value, key: &str) -> &'a str {
+    step.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// The operation that a step performs.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
-    /// Brings the machine into a power state.
-    Power(PowerRequest),
-    /// Brings the node's child nodes into a power state, but not the node itself.
-    Children(PowerRequest),
-    /// Stops the flow until a user requests `unhold`.
-    Hold,
-    /// Waits for this many seconds.
-    Wait(u32),
-    /// Changes BIOS settings, which requires a restart.
-    Bios(BiosChange),
-    /// Selects the Intel Speed Select profile of the processors for the next boot.
-    SpeedSelect,
-    /// Runs jobs on the BMC.
-    Jobs(JobStep),
-    /// Clears the event log of the BMC.
-    ClearLog,
-    /// Boots the ramdisk with the deploy agent.
-    Ramdisk,
-    /// Boots the instance from its live medium or its volume, and makes that boot device
-    /// persistent.
-    LiveMedium,
-    /// Runs a step in the deploy agent.
-    Agent,
-    /// Makes the written disk bootable.
-    FinishDisk,
-    /// Switches the machine off, and makes its disk the persistent boot device.
-    EndRamdisk,
-    /// A step of a fake interface that needs no callback.
-    Instant,
-    /// A step that continues after the conductor has released the lock. Its end is reported later.
-    Asynchronous,
+/// Returns the name for messages of a step that is stored as JSON text.
+#[must_use]
+pub fn name_of(step: &Json) -> String {
+    name(&Value::Object(step.to_map()))
 }
 
-impl Kind {
-    /// Whether an interrupted step may simply be run again. A reboot may not: the machine may have
-    /// restarted already, and a second restart was not requested.
-    #[must_use]
-    pub const fn is_repeatable(self) -> bool {
-        match self {
-            Self::Power(PowerRequest::On | PowerRequest::Off | PowerRequest::SoftOff)
-            // The owners of the children deduplicate the request by its id.
-            | Self::Children(_)
-            | Self::ClearLog
-            | Self::Hold
-            | Self::Wait(_)
-            | Self::SpeedSelect
-            // Settings that are already applied are not sent again, and a second reset changes
-            // nothing.
-            | Self::Bios(_)
-            // The record has the progress of each job.
-            | Self::Jobs(_)
-            // The agent keeps the results of the commands that it has run.
-            | Self::Ramdisk
-            // A live medium keeps no state, so another boot loses nothing.
-            | Self::LiveMedium
-            | Self::Agent
-            | Self::FinishDisk
-            | Self::EndRamdisk
-            | Self::Instant => true,
-            Self::Power(PowerRequest::Reboot | PowerRequest::SoftReboot) | Self::Asynchronous => {
-                false
-            }
-        }
+/// Returns the name of a step for messages: `interface.step`.
+pub fn name(step: &Value) -> String {
+    let (interface, step) = (string_field(step, "interface"), string_field(step, "step"));
+    if interface.is_empty() {
+        step.to_owned()
+    } else {
+        format!("{interface}.{step}")
     }
+}
+
+/// Whether a step runs on the node's child nodes instead of the node itself.
+#[must_use]
+pub fn is_for_children(step: &Value) -> bool {
+    step["execute_on_child_nodes"] == true
+}
+
+/// Returns the child nodes that a step is limited to.
+#[must_use]
+pub fn named_children(step: &Value) -> Option<Vec<NodeId>> {
+    let named = step["limit_child_node_execution"].as_array()?;
+    let ids = named.iter().filter_map(|id| id.as_str()?.parse().ok());
+    Some(ids.map(NodeId).collect())
+}
+
+/// Removes the steps of a flow that the node leaves for the state `to`, for whatever reason.
+/// Otherwise the next flow of this kind would run them, and old steps of a manual cleaning may
+/// erase disks.
+pub fn leave_steps(node: &mut NodeRecord, to: ProvisionState) {
+    let flow = Flow::of(node.provision_state).filter(|flow| Flow::of(to) != Some(*flow));
+    if let Some(flow) = flow {
+        Progress::of(node, flow).leave(node);
+    }
+}
+
+/// Returns the change that removes the node's ramdisk state, if it has any.
+pub fn forget_ramdisk(node: &NodeRecord) -> Option<NodeChange> {
+    Ramdisk::of(node).map(|_| NodeChange::ForgetRamdisk)
+}
+
+/// Returns the change that removes the lessee, if a deployment has set it automatically. `info` is
+/// the node's `driver_internal_info`, which the caller has to store.
+pub fn end_lease(info: &mut Map<String, Value>) -> Option<NodeChange> {
+    let is_automatic = info.remove(LESSEE_IS_AUTOMATIC) == Some(Value::Bool(true));
+    is_automatic.then_some(NodeChange::Edit(NodeEdit::Lessee(None)))
 }

@@ -1,9 +1,8 @@
 //! Reads the progress of a flow from the record, and builds the changes that update it.
 
-use super::catalog::{kind, name};
-use super::{Flow, Kind};
 use crate::command::NodeChange;
 use crate::json::Json;
+use crate::machine::Flow;
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use serde_json::{Map, Value};
@@ -43,7 +42,7 @@ impl Progress {
     }
 
     /// Returns the index of the step that was begun last.
-    pub(crate) fn index(&self) -> Option<usize> {
+    pub fn index(&self) -> Option<usize> {
         let index = self.info.get(&self.key("step_index"))?.as_u64()?;
         usize::try_from(index).ok()
     }
@@ -80,11 +79,7 @@ impl Progress {
 
     /// Like `begin`, and also stores the names of the steps to skip even if the deploy agent offers
     /// them.
-    pub(super) fn begin_without(
-        mut self,
-        steps: Vec<Value>,
-        left_out: Vec<String>,
-    ) -> Vec<NodeChange> {
+    pub fn begin_without(mut self, steps: Vec<Value>, left_out: Vec<String>) -> Vec<NodeChange> {
         self.clear();
         self.info.insert(self.key("steps"), Value::Array(steps));
         if !left_out.is_empty() {
@@ -94,7 +89,7 @@ impl Progress {
     }
 
     /// Like `begin`, for automated cleaning by a runbook.
-    pub(crate) fn begin_by_runbook(mut self, steps: Vec<Value>) -> Vec<NodeChange> {
+    pub fn begin_by_runbook(mut self, steps: Vec<Value>) -> Vec<NodeChange> {
         self.clear();
         self.info.insert(self.key("steps"), Value::Array(steps));
         self.info.insert(self.key(BY_RUNBOOK), Value::Bool(true));
@@ -103,18 +98,18 @@ impl Progress {
 
     /// Whether the steps of this cleaning come from a user or a runbook, rather than from the
     /// drivers.
-    pub(super) fn is_explicit(&self, node: &NodeRecord) -> bool {
+    pub fn is_explicit(&self, node: &NodeRecord) -> bool {
         is_manual(node) || self.info.contains_key(&self.key(BY_RUNBOOK))
     }
 
     /// Whether a user has disabled the step with this name.
-    pub(super) fn leaves_out(&self, name: &str) -> bool {
+    pub fn leaves_out(&self, name: &str) -> bool {
         let names = self.info.get(&self.key(LEFT_OUT)).and_then(Value::as_array);
         names.into_iter().flatten().any(|one| one == name)
     }
 
     /// Splits the list into the steps that have begun and the remaining ones.
-    pub(crate) fn split(&self) -> (&[Value], &[Value]) {
+    pub fn split(&self) -> (&[Value], &[Value]) {
         let steps = self.steps();
         let begun = self.index().map_or(0, |index| index + 1);
         steps.split_at(begun.min(steps.len()))
@@ -122,19 +117,19 @@ impl Progress {
 
     /// Gives access to the copy of `driver_internal_info`, for edits that are stored together with
     /// the next change of the progress.
-    pub(crate) const fn info(&mut self) -> &mut Map<String, Value> {
+    pub const fn info(&mut self) -> &mut Map<String, Value> {
         &mut self.info
     }
 
     /// Returns the change that replaces the step list of a running flow.
     #[must_use]
-    pub(crate) fn list(mut self, steps: Vec<Value>) -> Vec<NodeChange> {
+    pub fn list(mut self, steps: Vec<Value>) -> Vec<NodeChange> {
         self.info.insert(self.key("steps"), Value::Array(steps));
         vec![NodeChange::InternalInfo(Json::from_map(&self.info))]
     }
 
     /// Returns the change that replaces the running step with an updated copy.
-    pub(crate) fn replace_running(self, step: Value) -> Vec<NodeChange> {
+    pub fn replace_running(self, step: Value) -> Vec<NodeChange> {
         let mut steps = self.steps().to_vec();
         if let Some(running) = self.index().and_then(|index| steps.get_mut(index)) {
             *running = step;
@@ -199,57 +194,7 @@ pub(crate) const fn step_of(node: &mut NodeRecord, flow: Flow) -> &mut Json {
     }
 }
 
-/// The decision of a new owner about a running flow.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Resume {
-    /// Continue by repeating the step that was running, or else with the next step.
-    Continue,
-    /// Fail with this reason, because the effect of the running step or the list of steps is
-    /// unknown.
-    Fail(String),
-}
-
-/// Decides about a flow after a takeover: a repeatable step is run again, and any other step fails
-/// the flow.
-#[must_use]
-pub fn after_takeover(node: &NodeRecord, flow: Flow) -> Resume {
-    let progress = Progress::of(node, flow);
-    let Some(step) = progress.running() else {
-        let known = progress.is_known();
-        // Automated cleaning builds its own list.
-        return if known || (flow == Flow::Clean && !is_manual(node)) {
-            Resume::Continue
-        } else {
-            Resume::Fail("the list of steps is unknown".to_owned())
-        };
-    };
-    match kind(node, flow, step) {
-        Some(kind) if kind.is_repeatable() => Resume::Continue,
-        Some(
-            Kind::Power(_)
-            | Kind::Children(_)
-            | Kind::Ramdisk
-            | Kind::LiveMedium
-            | Kind::Agent
-            | Kind::FinishDisk
-            | Kind::EndRamdisk
-            | Kind::SpeedSelect
-            | Kind::Bios(_)
-            | Kind::Jobs(_)
-            | Kind::ClearLog
-            | Kind::Asynchronous
-            | Kind::Hold
-            | Kind::Wait(_)
-            | Kind::Instant,
-        )
-        | None => Resume::Fail(format!(
-            "the conductor that ran step {} failed, and it is not known whether the step was completed",
-            name(step)
-        )),
-    }
-}
-
 /// Whether the cleaning is a manual one, which is recognizable by its target state `manageable`.
-pub(crate) fn is_manual(node: &NodeRecord) -> bool {
+pub fn is_manual(node: &NodeRecord) -> bool {
     node.target_provision_state == Some(ProvisionState::Manageable)
 }

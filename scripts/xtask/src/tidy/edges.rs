@@ -10,6 +10,7 @@ use super::tree::Tree;
 /// Each crate, with the workspace crates that it may depend on.
 const EDGES: &[(&str, &[&str])] = &[
     ("baton-model", &[]),
+    ("baton-engine", &["baton-model"]),
     ("baton-config", &["baton-model"]),
     ("baton-http", &[]),
     (
@@ -29,19 +30,23 @@ const EDGES: &[(&str, &[&str])] = &[
     ("baton-openstack-sim", &["baton-config"]),
     ("baton-provision", &["baton-model", "baton-config"]),
     ("baton-cluster", &["baton-model", "baton-config"]),
-    ("baton-actors", &["baton-model", "baton-config"]),
+    (
+        "baton-actors",
+        &["baton-model", "baton-engine", "baton-config"],
+    ),
     (
         "baton-api",
         &["baton-model", "baton-config", "baton-http", "baton-cli"],
     ),
     ("baton-cli", &["baton-model", "baton-config", "baton-http"]),
     ("baton-xtask", &["baton-model", "baton-config"]),
-    ("baton-flows", &["baton-model"]),
+    ("baton-flows", &["baton-model", "baton-engine"]),
     ("baton", EVERY_LAYER),
     ("baton-chaos-tests", EVERY_LAYER),
 ];
 
 const EVERY_LAYER: &[&str] = &[
+    "baton-engine",
     "baton-model",
     "baton-config",
     "baton-http",
@@ -120,7 +125,13 @@ fn check_manifest(path: &str, text: &str) -> Vec<Finding> {
                 .lines()
                 .take_while(|line| !line.starts_with(name.as_str()))
                 .count();
-            if name.starts_with("baton") && name != package && !allowed.contains(&name.as_str()) {
+            // Any crate may test against the real engine.
+            let is_for_tests = kind == "dev-dependencies" && name == "baton-engine";
+            if name.starts_with("baton")
+                && name != package
+                && !allowed.contains(&name.as_str())
+                && !is_for_tests
+            {
                 let may = if allowed.is_empty() {
                     "none of ours".to_owned()
                 } else {
@@ -142,11 +153,13 @@ fn check_manifest(path: &str, text: &str) -> Vec<Finding> {
                     format!("`{name}` is confined to {}", homes.join(", ")),
                 ));
             }
-            if package == "baton-model" && NEVER_IN_MODEL.contains(&name.as_str()) {
+            if matches!(package, "baton-model" | "baton-engine")
+                && NEVER_IN_MODEL.contains(&name.as_str())
+            {
                 findings.push(Finding::line(
                     path,
                     line,
-                    format!("`model` is pure and must not use `{name}`"),
+                    format!("`{package}` is pure and must not use `{name}`"),
                 ));
             }
             let inherited = requirement.get("workspace").and_then(toml::Value::as_bool);

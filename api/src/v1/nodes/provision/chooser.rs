@@ -8,8 +8,9 @@ use crate::http::query::Arguments;
 use crate::resource::authority::check_reserved;
 use baton_model::authority::reserved;
 use baton_model::ids::NodeId;
+use baton_model::machine::Flow;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::{Flow, is_for_children, named_children};
+use baton_model::node::steps::{is_for_children, named_children};
 use serde_json::{Map, Value};
 
 /// The arguments with lists of steps, and the policy action for callers who list steps themselves

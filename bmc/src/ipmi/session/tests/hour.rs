@@ -2,15 +2,18 @@
 //! cores, sync pool and IPMI conversations on a simulated clock. No BMC may be treated as dead.
 
 use super::*;
+use baton_engine::interface::{Context, Effect, Input};
+use baton_engine::node::{FirstRead, NodeCore};
+use baton_engine::pool::{self, Outcome, Priority, SyncPool};
 use baton_model::command::{self, NodeChange};
 use baton_model::driver::BmcTarget;
+use baton_model::endpoint::{BlockPrefix, Endpoint};
 use baton_model::ids::{Epoch, LogIndex, NodeId, Revision, WallMs};
 use baton_model::machine::{Call, CallResponse, PowerRead};
-use baton_model::node::core::{Context, Effect, FirstRead, Input, NodeCore, NodeSettings};
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
-use baton_model::pool::{self, BlockPrefix, Endpoint, Outcome, PoolSettings, Priority, SyncPool};
+use baton_model::settings::{NodeSettings, PoolSettings};
 use rand::RngExt as _;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

@@ -1,0 +1,237 @@
+//! Caches the newest entries of one BMC's event log in its conductor, and decides which of them
+//! raise an alarm.
+
+use super::interface::CallError;
+use baton_model::env::Mono;
+use baton_model::ids::WallMs;
+use baton_model::machine::{
+    BmcError, Health, LOG_ENTRIES_MAX, LogAlarm, LogEntry, LogPart, LogReport, LogSource, Sensor,
+    SensorId,
+};
+
+/// Limit of calls per read: enough for 4,096 IPMI entries on a BMC that can only be read from the
+/// first entry on.
+const CALLS_MAX: u16 = 4097;
+/// After this many malformed responses in a row, the log is not read until the next search: it may
+/// be too large.
+const GARBLED_MAX: u8 = 3;
+/// How long an entry counts as recent and its node needs attention: a day, so that each shift sees
+/// it.
+const RECENT_MS: u64 = 24 * 3_600_000;
+/// Least time between two alarms of a node, each of which is a write and takes one of the 64 rows
+/// of its history.
+const ALARM_PAUSE_MS: u64 = 3_600_000;
+
+/// The cached entries, and the state of the read in progress.
+#[derive(Clone, Debug, Default)]
+pub(super) struct EventLog {
+    pub(super) report: LogReport,
+    /// The source that shows whether the log has changed; `None` if the BMC has no log.
+    watch: Option<LogSource>,
+    /// When the log is searched for again.
+    search_at: Mono,
+    /// The accumulated result of the read in progress; `calls` counts its calls.
+    read: LogPart,
+    calls: u16,
+    garbled: u8,
+    /// The last new critical entries, the oldest first, and when they were read.
+    critical: Vec<(LogEntry, WallMs)>,
+}
+
+impl EventLog {
+    /// Creates an empty cache with a read in progress.
+    pub(super) fn new_reading() -> Self {
+        Self {
+            read: LogSource::Start.into(),
+            ..Self::default()
+        }
+    }
+
+    /// Begins a read, unless one is in progress. If this read is a search, the next search is at
+    /// `search_at`.
+    pub(super) fn begin(&mut self, now: Mono, search_at: Mono) {
+        if self.source().is_some() {
+            return;
+        }
+        let is_search = self.search_at <= now;
+        if is_search {
+            self.watch.get_or_insert(LogSource::Start);
+            (self.search_at, self.garbled) = (search_at, 0);
+        }
+        self.read.next = match &self.watch {
+            Some(LogSource::Head { .. }) if is_search => Some(LogSource::Start),
+            watch => watch.clone().filter(|_| self.garbled < GARBLED_MAX),
+        };
+    }
+
+    /// Returns the source to read next; `None` between reads.
+    pub(super) const fn source(&self) -> Option<&LogSource> {
+        self.read.next.as_ref()
+    }
+
+    /// Handles the response for [`Self::source`]. At the end of a read, returns the numbers of new
+    /// entries by severity.
+    pub(super) fn handle_response(
+        &mut self,
+        wall: WallMs,
+        response: Result<LogPart, CallError>,
+        sensors: &[Sensor],
+    ) -> [u64; Health::ALL.len()] {
+        let mut read = std::mem::take(&mut self.read);
+        let calls = std::mem::take(&mut self.calls) + 1;
+        match response {
+            Ok(_) if calls > CALLS_MAX => {
+                self.garbled = GARBLED_MAX;
+                self.report.problem = Some("the event log is too long to be read; clear it".into());
+            }
+            Ok(part) => {
+                read.entries
+                    .extend(part.entries.into_iter().map(|entry| named(entry, sensors)));
+                let surplus = read.entries.len().saturating_sub(LOG_ENTRIES_MAX.into());
+                read.entries.drain(..surplus);
+                (read.changed, read.next) = (part.changed.or(read.changed.take()), part.next);
+                if read.next.is_none() {
+                    return self.end(wall, read);
+                }
+                // A search that finds the same log again keeps its mark.
+                if let Some(LogSource::Head { path, is_short, .. }) = self.watch.clone()
+                    && read.next
+                        == Some(LogSource::Head {
+                            path,
+                            is_short,
+                            mark: None,
+                        })
+                {
+                    read.next.clone_from(&self.watch);
+                }
+                (self.read, self.calls) = (read, calls);
+            }
+            Err(error) => {
+                self.garbled += u8::from(matches!(error, CallError::Bmc(BmcError::Garbled { .. })));
+                self.report.problem = Some(error.to_string().into());
+            }
+        }
+        Default::default()
+    }
+
+    fn end(&mut self, wall: WallMs, mut read: LogPart) -> [u64; Health::ALL.len()] {
+        let mut counts = [0; Health::ALL.len()];
+        (self.garbled, self.report.problem) = (0, None);
+        let Some((total, watch)) = read.changed else {
+            if self
+                .watch
+                .take_if(|watch| *watch == LogSource::Start)
+                .is_some()
+            {
+                self.report.problem = Some("the BMC has no event log that baton knows".into());
+            }
+            return counts;
+        };
+        let is_first = self.report.total.is_none();
+        // Entries before the first known one are old. A known mark at the end proves nothing:
+        // without a clock, events repeat exactly.
+        let old = read.entries.iter().position(|entry| self.has(entry.mark));
+        for entry in read.entries.iter().skip(old.unwrap_or(0)) {
+            if self.has(entry.mark) {
+                continue;
+            }
+            counts[entry.severity as usize] += u64::from(!is_first);
+            // Without an earlier read, only the BMC's timestamps show which entries are new.
+            let is_new = !is_first || entry.at.is_some_and(|at| at.0.abs_diff(wall.0) < RECENT_MS);
+            if is_new && entry.severity == Health::Critical {
+                self.critical.push((entry.clone(), wall));
+            }
+        }
+        let surplus = self.critical.len().saturating_sub(LOG_ENTRIES_MAX.into());
+        self.critical.drain(..surplus);
+        read.entries.shrink_to_fit();
+        (self.report.total, self.report.entries, self.watch) =
+            (Some(total), read.entries, Some(watch));
+        counts
+    }
+
+    fn has(&self, mark: u64) -> bool {
+        self.report.entries.iter().any(|entry| entry.mark == mark)
+    }
+
+    /// Whether the whole log is known, and this entry is not in it.
+    fn has_lost(&self, mark: u64) -> bool {
+        self.report.total == Some(self.report.entries.len() as u64) && !self.has(mark)
+    }
+
+    /// Returns the alarm that has to replace the recorded one, if any.
+    pub(super) fn alarm(&self, recorded: Option<&LogAlarm>, wall: WallMs) -> Option<LogAlarm> {
+        let age = |at: WallMs| wall.0.abs_diff(at.0);
+        let mut later = self
+            .critical
+            .iter()
+            .rev()
+            .take_while(|(entry, _)| recorded.is_none_or(|alarm| alarm.mark != entry.mark));
+        let unreported = later.find(|(entry, read_at)| {
+            let is_suppressed = recorded.is_some_and(|alarm| {
+                let is_repeated = alarm.text == entry.text
+                    && read_at.0 < alarm.at.0 + RECENT_MS
+                    && !self.has_lost(alarm.mark);
+                is_repeated || age(alarm.at) < ALARM_PAUSE_MS
+            });
+            !is_suppressed && !self.has_lost(entry.mark)
+        });
+        if let Some((entry, _)) = unreported {
+            return Some(LogAlarm {
+                mark: entry.mark,
+                text: entry.text.clone(),
+                at: wall,
+                is_open: true,
+            });
+        }
+        let over = recorded.filter(|alarm| {
+            alarm.is_open && (age(alarm.at) >= RECENT_MS || self.has_lost(alarm.mark))
+        })?;
+        Some(LogAlarm {
+            is_open: false,
+            ..over.clone()
+        })
+    }
+}
+
+/// Appends the sensor's name to an IPMI entry, which has only the sensor's number.
+fn named(mut entry: LogEntry, sensors: &[Sensor]) -> LogEntry {
+    let is_meant = |sensor: &&Sensor| match sensor.id {
+        Some(SensorId::Ipmi { number, .. }) => entry.sensor == Some(number),
+        _ => false,
+    };
+    if let Some(sensor) = sensors.iter().find(is_meant) {
+        entry.text = format!("{} ({})", entry.text, sensor.name).into();
+    }
+    entry
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_search_keeps_the_mark_of_the_same_log() {
+        let head = |path: &str, mark| LogSource::Head {
+            path: path.into(),
+            is_short: true,
+            mark,
+        };
+        let searching = |watch| {
+            let mut log = EventLog {
+                watch: Some(watch),
+                ..EventLog::default()
+            };
+            log.begin(Mono(0), Mono(1));
+            log
+        };
+        let summary = LogSource::Summary(7);
+        assert_eq!(searching(summary.clone()).source(), Some(&summary));
+        for (found, mark) in [("/SEL", Some(7)), ("/IML", None)] {
+            let mut log = searching(head("/SEL", Some(7)));
+            assert_eq!(log.source(), Some(&LogSource::Start));
+            log.handle_response(WallMs(0), Ok(head(found, None).into()), &[]);
+            assert_eq!(log.source(), Some(&head(found, mark)));
+        }
+    }
+}

@@ -1,0 +1,410 @@
+//! The inputs and outputs of the node core: context, inputs, effects and log events.
+
+use super::relatives::{Parent, Relatives};
+use crate::pool::Priority;
+use baton_model::command::{NodeChange, Reply};
+use baton_model::corrections;
+use baton_model::env::Mono;
+use baton_model::hardware::Provided;
+use baton_model::ids::{Epoch, RequestId, Revision, Ticket, WallMs};
+use baton_model::machine::{
+    AgentFailure, BmcError, BmcSession, Call, CallResponse, ErrorClass, SensorCounts,
+};
+use baton_model::node::held::HoldReason;
+use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
+use baton_model::node::provision::{ProvisionState, Verb};
+use baton_model::node::queued::QueueStatus;
+use baton_model::node::ramdisk::Randomness;
+use baton_model::node::record::NodeRecord;
+use baton_model::object::Object;
+use baton_model::planted::planted;
+use baton_model::port::cluster::ProposeError;
+use baton_model::port::node::{NodeError, NodeRequest, NodeResponse, ProbeResult};
+use baton_model::settings::NodeSettings;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The facts outside the node record that the core needs in order to handle one input.
+#[derive(Clone, Copy, Debug)]
+pub struct Context<'a> {
+    /// The current monotonic time.
+    pub now: Mono,
+    /// The current wall-clock time, for timestamps.
+    pub wall: WallMs,
+    /// The feature level of the cluster.
+    pub level: u32,
+    /// When this conductor's right to act on the node expires. No command is sent to the BMC after
+    /// that.
+    pub lease_until: Mono,
+    /// Whether this conductor owns the node now. A lock holder that is no longer the owner finishes
+    /// its work and starts nothing new.
+    pub is_owner: bool,
+    /// Whether another live conductor holds the node's open intent. That conductor finishes the
+    /// work, so the intent must not be claimed.
+    pub is_locked_by_other: bool,
+    /// Whether nodes without a power supply of their own have this one as their parent.
+    pub has_children: bool,
+    /// Whether the node's parent or one of its children has a firmware update in progress.
+    pub relative_flashes: bool,
+    /// The node that this one takes its power from.
+    pub parent: Option<Parent>,
+    /// The position of the node's queued power change in its queue.
+    pub turn: Option<QueueStatus>,
+    /// How long similar machines usually take until the first heartbeat of their deploy agent, if
+    /// known.
+    pub usual_boot: Option<Duration>,
+    /// The objects that the current work reads: the [inputs](baton_model::inspection::report::inputs) of
+    /// an inspection, or the runbook of automated cleaning.
+    pub objects: &'a [Arc<Object>],
+    /// The configuration options that affect nodes.
+    pub settings: &'a NodeSettings,
+    /// The name of this conductor.
+    pub host: &'a str,
+    /// Fresh random bits for each input.
+    pub randomness: Randomness,
+}
+
+impl Context<'_> {
+    /// Returns the part of the context that `early_end` needs.
+    pub(super) const fn environment(&self) -> Environment {
+        Environment {
+            level: self.level,
+            provided: self.settings.provided,
+        }
+    }
+
+    /// Whether the safeguards of power sync are active: they are configured, and the cluster's
+    /// feature level can store holds.
+    pub(super) const fn has_safeguards(&self) -> bool {
+        self.level >= corrections::LEVEL && self.settings.safeguards.limit.is_some()
+    }
+
+    /// Whether power sync may read the machine but must not act on the result. That is the case
+    /// during a firmware update of the node, its parent or a child, and while its parent is off or
+    /// in maintenance: a child that is off or unreachable is expected then.
+    pub(super) fn is_only_observed(&self, node: &NodeRecord) -> bool {
+        /// The key in `driver_internal_info` that marks a running firmware update.
+        const FIRMWARE_UPDATE: &str = "\"redfish_fw_updates\"";
+        node.driver_internal_info.as_str().contains(FIRMWARE_UPDATE)
+            || self.relative_flashes
+            || !planted("sync-parents") && self.parent.is_some_and(|parent| !parent.gives_power())
+    }
+
+    /// Whether power sync may change the machine's power state or the recorded one.
+    pub(super) fn is_synced(&self, node: &NodeRecord) -> bool {
+        node.wants_power_sync() && !self.is_only_observed(node)
+    }
+}
+
+/// Identifies the caller of a request, so that the actor can route the response. The actor assigns
+/// it.
+pub type CallerId = u64;
+
+/// An event that the node core handles.
+#[derive(Clone, Debug)]
+pub enum Input {
+    /// The timer has fired, or the actor wants the core to check its schedule.
+    Wake,
+    /// The record was changed by an applied entry.
+    Record(Arc<NodeRecord>),
+    /// The response to [`Effect::Call`].
+    Response {
+        /// The call's ticket.
+        ticket: Ticket,
+        /// The response of the BMC or the deploy agent, or the error.
+        result: Result<CallResponse, CallError>,
+        /// How long the BMC took.
+        rtt: Duration,
+    },
+    /// The response to [`Effect::SwitchRelatives`].
+    Relatives {
+        /// The effect's ticket.
+        ticket: Ticket,
+        /// `Ok` once all nodes have reached the power state; otherwise a message that names the
+        /// failed node and the reason.
+        result: Result<(), Box<str>>,
+    },
+    /// The response to [`Effect::Propose`]. The actor delivers the updated record before this
+    /// input.
+    Proposed {
+        /// The proposal's ticket.
+        ticket: Ticket,
+        /// The reply of `apply`, or the error of the proposal.
+        result: Result<Reply, ProposeError>,
+    },
+    /// The response to [`Effect::Probe`].
+    Probed {
+        /// The probe's ticket.
+        ticket: Ticket,
+        /// `None` if there is no such conductor.
+        probed: Option<Probed>,
+    },
+    /// A request for this node.
+    Request {
+        /// The caller that gets the response.
+        caller: CallerId,
+        /// The API request's id.
+        id: RequestId,
+        /// The requested operation.
+        request: NodeRequest,
+    },
+}
+
+/// Selects the conductor that probes the BMC.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Prober {
+    /// The conductor at this index of [`others`](baton_model::ownership::others), modulo its length.
+    Other(usize),
+    /// The conductor with this name.
+    Host(Box<str>),
+}
+
+/// The result of a probe by another conductor.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Probed {
+    /// The name of that conductor.
+    pub host: Box<str>,
+    /// The number of conductors that were available for the probe.
+    pub others: usize,
+    /// Whether that conductor has reached the BMC.
+    pub reach: ProbeResult,
+}
+
+/// The error of a call to a BMC or a deploy agent. Its message is suitable for `last_error`.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CallError {
+    /// The BMC, or the connection to it, has failed.
+    #[error(transparent)]
+    Bmc(#[from] BmcError),
+    /// An open circuit breaker has rejected the call, so nothing was sent.
+    #[error("{words}")]
+    BreakerOpen {
+        /// The error of the last call that was sent.
+        last: BmcError,
+        /// The last error as text, with the time of the next attempt.
+        words: Box<str>,
+    },
+    /// The deploy agent, or a service that is called for the deployment, has failed.
+    #[error(transparent)]
+    Agent(#[from] AgentFailure),
+    /// The sync pool did not accept the call, usually because its queue is full. Nothing was sent,
+    /// so the state of the BMC is unknown.
+    #[error("{0}")]
+    QueueFull(Box<str>),
+}
+
+impl CallError {
+    /// Returns the HTTP status for a waiting caller: 400 if the operation is unsupported or has
+    /// failed for good at the agent, 503 for other agent failures, and otherwise 500 as in Ironic.
+    #[must_use]
+    pub const fn status(&self) -> u16 {
+        match self {
+            Self::Bmc(BmcError::Unsupported { .. }) => 400,
+            Self::Agent(failure) if failure.is_final => 400,
+            Self::Agent(_) => 503,
+            _ => 500,
+        }
+    }
+
+    /// Returns the BMC's error, from this call or from the one that opened the circuit breaker;
+    /// `None` if the BMC is not the cause.
+    #[must_use]
+    pub const fn bmc(&self) -> Option<&BmcError> {
+        match self {
+            Self::Bmc(error) | Self::BreakerOpen { last: error, .. } => Some(error),
+            Self::Agent(_) | Self::QueueFull(_) => None,
+        }
+    }
+
+    /// Whether the error is transient: the BMC is busy, restarts, or did not respond.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        self.bmc()
+            .is_some_and(|error| matches!(error.class(), ErrorClass::Transient))
+    }
+
+    /// Whether it is certain that nothing was carried out, so that any command may be sent again.
+    #[must_use]
+    pub const fn had_no_effect(&self) -> bool {
+        match self {
+            Self::BreakerOpen { .. } | Self::QueueFull(_) => true,
+            Self::Bmc(error) => {
+                matches!(error, BmcError::Busy { .. } | BmcError::SessionOver { .. })
+            }
+            Self::Agent(_) => false,
+        }
+    }
+}
+
+/// An action that the actor performs for the core.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Effect {
+    /// Make a call to the BMC or the deploy agent, under the current epoch.
+    Call {
+        /// Identifies the response.
+        ticket: Ticket,
+        /// The call to make.
+        call: Call,
+        /// The priority in the sync pool.
+        priority: Priority,
+    },
+    /// Let another conductor probe the BMC.
+    Probe {
+        /// Identifies the response.
+        ticket: Ticket,
+        /// The conductor that probes.
+        prober: Prober,
+        /// Whether work waits for the result.
+        is_urgent: bool,
+    },
+    /// Switch the parent or child nodes, and wait until they have reached the power state.
+    SwitchRelatives {
+        /// Identifies the response.
+        ticket: Ticket,
+        /// The nodes to switch.
+        targets: Relatives,
+        /// The request id to use for each of those nodes.
+        id: RequestId,
+        /// The power change to request.
+        request: PowerRequest,
+        /// How long the power changes may take.
+        limit: Duration,
+    },
+    /// Propose changes of the record.
+    Propose {
+        /// Identifies the reply.
+        ticket: Ticket,
+        /// The node's epoch as the core knows it. The proposal is refused if that is outdated.
+        epoch: Epoch,
+        /// If set, the proposal is refused unless the record still has this revision.
+        expect: Option<Revision>,
+        /// The changes, which are applied together.
+        changes: Vec<NodeChange>,
+    },
+    /// Respond to a request.
+    Respond {
+        /// The caller from `Input::Request`.
+        caller: CallerId,
+        /// The result of the request.
+        response: Result<NodeResponse, NodeError>,
+    },
+    /// Set the timer to this time, replacing the previous setting. This is always the last effect.
+    WakeAt(Mono),
+    /// Drop all cached state of the BMC, because its address or credentials have changed.
+    ForgetBmc,
+    /// A round of reads of the sensors and the event log has ended.
+    SensorsRead {
+        /// The counts to add to the metrics.
+        counts: SensorCounts,
+        /// Whether there are new readings to publish in a notification.
+        should_publish: bool,
+    },
+    /// Write this event to the process log.
+    Log(LogEvent),
+}
+
+/// An event for the process log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the fields are the log line's fields")]
+pub enum LogEvent {
+    /// The deploy agent has sent its first heartbeat after a boot.
+    Booted {
+        took: Duration,
+    },
+    ReadFailed {
+        attempt: u32,
+        attempts_max: u32,
+        error: Box<str>,
+    },
+    Held {
+        expected: PowerState,
+        reason: HoldReason,
+    },
+    Forcing {
+        actual: PowerState,
+        recorded: PowerState,
+    },
+    Recorded {
+        actual: PowerState,
+        recorded: PowerState,
+    },
+    FirstState {
+        actual: PowerState,
+    },
+    Faulted {
+        reason: Box<str>,
+    },
+    Recovered {
+        actual: PowerState,
+    },
+    PowerChanged {
+        from: Option<PowerState>,
+        to: Option<PowerState>,
+        cause: PowerCause,
+    },
+    WorkFailed {
+        error: Box<str>,
+    },
+    /// An optional command has failed, and the work continues without it.
+    CommandSkipped {
+        command: &'static str,
+        error: Box<str>,
+    },
+    Moved {
+        from: ProvisionState,
+        /// `None` if the transition was not proposed by this core, and no single verb explains it.
+        event: Option<Verb>,
+        to: ProvisionState,
+    },
+    LockRequested {
+        purpose: &'static str,
+    },
+    LockTaken {
+        purpose: &'static str,
+        waited: Duration,
+    },
+    LockRefused {
+        purpose: &'static str,
+        /// The purpose of the lock that is in the way.
+        held_for: Option<&'static str>,
+    },
+    LockReleased {
+        purpose: &'static str,
+        held: Duration,
+    },
+    TookOver {
+        purpose: &'static str,
+    },
+    Fenced {
+        session: BmcSession,
+    },
+    NotFenced {
+        session: BmcSession,
+        error: Box<str>,
+    },
+    FenceWaitEnded {
+        session: BmcSession,
+    },
+    LateResponse {
+        ticket: Ticket,
+    },
+    LeaseLost,
+    /// This conductor does not reach the BMC, and another one does.
+    RouteBroken {
+        reached_by: Box<str>,
+    },
+    RouteRepaired {
+        host: Box<str>,
+    },
+    UsesPreviousPassword,
+    NewPasswordWorks,
+}
+
+/// The inputs of `end_early` besides the record and the cause.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Environment {
+    /// The feature level of the cluster.
+    pub(crate) level: u32,
+    /// The services that connect machines.
+    pub(crate) provided: Provided,
+}

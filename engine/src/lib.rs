@@ -1,0 +1,20 @@
+//! The decisions that one conductor makes alone: the node core, work and its steps, the sync pool
+//! and the outbox. `baton_model` has the records and rules that all conductors must agree on.
+//!
+//! Nothing here starts a thread, awaits, logs, opens a file or reads a clock. Every input of a
+//! decision is an argument, and every output is an effect that `baton_actors` performs.
+
+pub mod boot_times;
+mod event_log;
+pub mod interface;
+pub mod login;
+pub mod node;
+pub mod outbox;
+pub mod pool;
+pub mod relatives;
+mod rules;
+mod sensors;
+mod timeline;
+pub mod work;
+
+pub use rules::EngineRules;

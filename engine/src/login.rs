@@ -1,0 +1,183 @@
+//! Decides which password a call to a BMC uses, and whether the call may be made at all (ADR 41 and
+//! 42).
+//!
+//! The decisions depend on the replicated state, so all conductors and all nodes of a BMC share
+//! them.
+
+use crate::interface::CallError;
+use crate::pool::PoolRefusal;
+use baton_model::driver::{BmcTarget, DriverInfoError};
+use baton_model::endpoint::BmcKey;
+use baton_model::hardware::bmc_target;
+use baton_model::ids::WallMs;
+use baton_model::machine::{BmcError, Call};
+use baton_model::node::logins::{Stage, age, budget_wait};
+use baton_model::node::record::NodeRecord;
+use baton_model::state::ClusterState;
+use std::borrow::Cow;
+use std::time::Duration;
+
+/// How long a node waits for another node of its BMC to try a new password. That takes a second,
+/// unless the other node is not read at all.
+const TURN_MAX: Duration = Duration::from_secs(30);
+
+/// Returns the record, with the previous password in `driver_info` if `previous` is set. Only for
+/// connections to the BMC.
+#[must_use]
+pub fn with_password(node: &NodeRecord, previous: bool) -> Cow<'_, NodeRecord> {
+    let mut used = Cow::Borrowed(node);
+    if let Some(previous) = node.previous_password().filter(|_| previous) {
+        let mut info = node.driver_info.to_map();
+        info.extend(previous.entry.to_map());
+        used.to_mut().driver_info = info.into();
+    }
+    used
+}
+
+/// How to reach the BMC of a node, with the previous password if `previous` says so.
+///
+/// # Errors
+/// Those of [`bmc_target`].
+pub fn target(node: &NodeRecord, previous: bool) -> Result<BmcTarget, DriverInfoError> {
+    bmc_target(&with_password(node, previous))
+}
+
+/// Address, user name and password.
+fn account(target: &BmcTarget) -> (String, &str, &str) {
+    match target {
+        BmcTarget::Ipmi(ipmi) => (
+            format!("{}:{}", ipmi.address, ipmi.port),
+            &ipmi.username,
+            ipmi.password.expose(),
+        ),
+        BmcTarget::Redfish(redfish) => (
+            redfish.origin.to_string(),
+            redfish.username.as_deref().unwrap_or_default(),
+            redfish.password.expose(),
+        ),
+        BmcTarget::Fake => Default::default(),
+    }
+}
+
+fn refusals(node: &NodeRecord) -> &[WallMs] {
+    node.logins.as_ref().map_or(&[], |logins| &logins.refused)
+}
+
+/// A call that may begin with a login.
+#[derive(Clone, Copy, Debug)]
+pub struct Attempt<'a> {
+    /// The node that it is for.
+    pub node: &'a NodeRecord,
+    /// The call.
+    pub call: &'a Call,
+    /// The BMC of the node.
+    pub bmc: BmcKey,
+    /// The address of the BMC, with the credentials that the call uses.
+    pub target: &'a BmcTarget,
+    /// The wall clock.
+    pub now: WallMs,
+    /// `auth_breaker_open`
+    pub window: Duration,
+}
+
+impl Attempt<'_> {
+    /// Checks whether the call may be made. For a BMC without refusals or a previous password, this
+    /// is one lookup in an index that is usually empty.
+    ///
+    /// # Errors
+    /// The error to return to the caller instead of making the call.
+    pub fn admit(&self, state: &ClusterState) -> Result<(), CallError> {
+        let nodes: Vec<&NodeRecord> = state.with_logins(self.bmc).map(AsRef::as_ref).collect();
+        if nodes.is_empty() {
+            return Ok(());
+        }
+        if let Some(error) = nodes.iter().find_map(|other| self.refused_to(other)) {
+            return Err(error);
+        }
+        // The credentials of a node without refusals of its own are presumed valid.
+        if self.node.logins.is_none() {
+            return Ok(());
+        }
+        if nodes.iter().any(|other| self.waits_for(other)) {
+            let message = "another node of the same BMC tries the new password first";
+            return Err(CallError::QueueFull(message.into()));
+        }
+        let refused = nodes.iter().flat_map(|node| refusals(node)).copied();
+        let Some(wait) = budget_wait(refused, 0, self.now, self.window) else {
+            return Ok(());
+        };
+        let (bmc, username, _) = account(self.target);
+        let logins = nodes.iter().filter_map(|node| node.logins.as_deref());
+        let newest = logins.max_by_key(|one| one.refused.last().copied());
+        let last = BmcError::Refused {
+            bmc: bmc.into(),
+            username: username.into(),
+            reason: newest.map(|one| one.reason.clone()).unwrap_or_default(),
+        };
+        let message = format!(
+            "{last}. baton does not log in again for {} s, also with new credentials, so that the BMC \
+             does not lock the account",
+            wait.as_secs() + 1
+        );
+        Err(CallError::BreakerOpen {
+            last,
+            words: message.into(),
+        })
+    }
+
+    /// Returns an error if the BMC has refused these credentials to `other`, which may be the node
+    /// itself, and no repair has been reported since.
+    fn refused_to(&self, other: &NodeRecord) -> Option<CallError> {
+        let (refusal, logins) = (other.login_refused.as_ref()?, other.logins.as_ref()?);
+        let retry_in = self
+            .window
+            .checked_sub(age(*logins.refused.last()?, self.now))?;
+        let has_same_account = || {
+            let (_, username, password) = account(self.target);
+            bmc_target(other).is_ok_and(|target| {
+                let theirs = account(&target);
+                (theirs.1, theirs.2) == (username, password)
+            })
+        };
+        let applies = self.node.login_reason <= logins.refused_index
+            && (other.id == self.node.id || has_same_account());
+        applies.then(|| {
+            let last = BmcError::from(&**refusal);
+            let refusal = PoolRefusal::AuthBroken {
+                last: Box::new(last.clone()),
+                retry_in,
+            };
+            let message = refusal.to_string().into();
+            CallError::BreakerOpen {
+                last,
+                words: message,
+            }
+        })
+    }
+
+    /// Whether `other` must try its login first. Nodes of one BMC can have different conductors,
+    /// and would otherwise all be refused before any refusal is recorded.
+    fn waits_for(&self, other: &NodeRecord) -> bool {
+        let (Some(mine), Some(theirs)) = (self.node.previous_password(), other.previous_password())
+        else {
+            return false;
+        };
+        let is_trying = |node: &NodeRecord, stage| {
+            node.login_refused.is_none() && (stage != Stage::InUse || !refusals(node).is_empty())
+        };
+        let rank = |node: &NodeRecord, index| (refusals(node).is_empty(), index, node.id);
+        let last_step = refusals(other).last().copied().unwrap_or_default();
+        let is_recent = age(last_step.max(theirs.since), self.now) < TURN_MAX;
+        if is_trying(self.node, mine.stage) {
+            is_trying(other, theirs.stage)
+                && is_recent
+                && rank(other, theirs.index) < rank(self.node, mine.index)
+        } else {
+            // One node is enough to find out whether the previous password still works.
+            *self.call == Call::LogIn
+                && other.login_refused.is_none()
+                && !other.maintenance
+                && (theirs.index, other.id) < (mine.index, self.node.id)
+        }
+    }
+}

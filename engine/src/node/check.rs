@@ -1,0 +1,72 @@
+//! Validation of requests for a node, with Ironic's error messages.
+//!
+//! The checks are pure functions, so a conductor can run them before it forwards a request to the
+//! owner. The owner runs them when the request arrives, and again when the request leaves the
+//! queue, because the node may have changed meanwhile.
+
+use super::query;
+use crate::relatives::parent_in_maintenance;
+use crate::work::{self, Rules, safety};
+use baton_model::apply::illegal;
+use baton_model::node::edit::Refused;
+use baton_model::node::hold_rules;
+use baton_model::node::power::{Caller, PowerRequest};
+use baton_model::node::provision::Verb;
+use baton_model::node::record::NodeRecord;
+use baton_model::port::node::NodeRequest;
+
+/// Checks whether the node's record allows the request.
+///
+/// # Errors
+/// The HTTP status and the message with which Ironic refuses the request.
+pub fn check_request(
+    node: &NodeRecord,
+    request: &NodeRequest,
+    rules: Rules,
+) -> Result<(), Refused> {
+    match request {
+        NodeRequest::SyncNow
+        | NodeRequest::Inspect
+        | NodeRequest::Probe(_)
+        | NodeRequest::Console(_)
+        | NodeRequest::Heartbeat(_)
+        | NodeRequest::Seen(_) => return Ok(()),
+        NodeRequest::Ask(call) => return query::check(node, call),
+        NodeRequest::Provision { verb, .. } => check_verb(node, *verb)?,
+        // A child node must not power on a parent in maintenance: a technician may be working on
+        // it.
+        NodeRequest::Power {
+            request: PowerRequest::On,
+            caller: Caller::Relative,
+            ..
+        } if node.maintenance => return Err(parent_in_maintenance(node.id)),
+        NodeRequest::Power { .. }
+        | NodeRequest::PacedPower(_)
+        | NodeRequest::Command(_)
+        | NodeRequest::Connect(_) => {}
+    }
+    match work::of_request(node, request) {
+        Some((_, work)) => work.check(node, rules),
+        None => Ok(()),
+    }
+}
+
+/// Runs the checks that are common to all provision verbs.
+fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
+    let state = node.provision_state;
+    if !verb.is_for_users(state) || state.after(verb).is_none() {
+        return Err(illegal(node, verb));
+    }
+    hold_rules::check_verb(node, verb)?;
+    if !matches!(verb, Verb::Manage | Verb::Adopt) {
+        safety::check_not_writing(node, None)?;
+    }
+    if matches!(verb, Verb::Delete | Verb::Rebuild) && node.protected {
+        let text = format!(
+            "Node {} is protected and cannot be undeployed, rebuilt or deleted",
+            node.id
+        );
+        return Err(Refused::new(403, text));
+    }
+    Ok(())
+}

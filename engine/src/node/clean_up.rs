@@ -1,0 +1,140 @@
+//! Schedules the clean-up after work that has ended early, and after a previous holder of the lock.
+//!
+//! Neutron, Cinder and switches cannot refuse the request of a conductor that was paused and has
+//! lost its lock. So after a takeover or a broken lock, the owner sets up the machine's networks
+//! and volumes again, several times. Each such *repair* undoes the effect of a late request.
+
+use super::{AfterCommit, NodeCore, Phase, WorkEvent};
+use crate::interface::{Context, Effect};
+use crate::work::CleanUp;
+use baton_model::command::NodeChange;
+use baton_model::env::Mono;
+use baton_model::node::cleanup;
+use baton_model::node::intent::{IntentKind, Rewiring};
+use baton_model::node::record::NodeRecord;
+use baton_model::node::unfinished::Unfinished;
+use std::time::Duration;
+
+/// The delay between two clean-up attempts. If a service hangs, each attempt keeps the node locked
+/// for 30 s.
+const CLEAN_UP_PAUSE: Duration = Duration::from_secs(120);
+
+/// The delay before the first repair. It doubles each time, so a request that is late by some time
+/// is undone within about the same time again.
+const REPAIR_FIRST: Duration = Duration::from_secs(10);
+
+/// The number of repairs after one takeover. The last one runs after 2.8 hours; a conductor that is
+/// paused for longer has lost its connections to the services.
+const REPAIRS_MAX: u32 = 10;
+
+/// The schedule of the clean-up. It is not replicated, so a new owner starts it from the beginning.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Schedule {
+    /// The earliest retry of the clean-up of networks and volumes; `None` during an attempt.
+    retry_at: Option<Mono>,
+    repair_at: Mono,
+    repairs: u32,
+    /// No clean-up of any kind starts before this time.
+    paused_until: Mono,
+}
+
+impl Schedule {
+    pub(super) fn new(now: Mono) -> Self {
+        Self {
+            retry_at: Some(now),
+            repair_at: now + REPAIR_FIRST,
+            repairs: 0,
+            paused_until: now,
+        }
+    }
+}
+
+impl NodeCore {
+    /// Returns when the next repair of late requests is due.
+    pub(super) fn repair_due(&self) -> Option<Mono> {
+        let node = &self.record;
+        let is_wanted = node.unfinished.late_requests && !node.provision_state.is_working();
+        is_wanted.then(|| self.clean_up.repair_at.max(self.clean_up.paused_until))
+    }
+
+    /// Restarts the schedule after a takeover or a broken lock has begun a new epoch. `old` is the
+    /// previous record.
+    pub(super) fn restart_clean_up(&mut self, now: Mono, old: &NodeRecord) {
+        self.clean_up = Schedule::new(now);
+        let held_for = old.intent.as_ref().map(|intent| &intent.kind);
+        if held_for == Some(&IntentKind::Connect(Rewiring::CleanUp)) && !self.record.is_locked() {
+            // An administrator has broken the lock of the clean-up to use the node, so do not lock
+            // it again at once.
+            self.clean_up.paused_until = now + CLEAN_UP_PAUSE;
+        }
+    }
+
+    /// Returns when the next clean-up attempt is due.
+    pub(super) fn clean_up_due(&self, context: Context<'_>) -> Option<Mono> {
+        // The cluster grants no lock while the parent or a child of the node has a firmware update.
+        let needs_bmc = self.record.unfinished.needs_bmc() && !context.relative_flashes;
+        let machine = needs_bmc.then_some(context.now);
+        let networks = self.clean_up.retry_at;
+        let networks = networks.filter(|_| cleanup::is_due(&self.record));
+        let due = [machine, networks, self.repair_due()];
+        let due = due.into_iter().flatten().min()?;
+        Some(due.max(self.clean_up.paused_until))
+    }
+
+    /// Starts the clean-up if it is due. Returns whether it was started.
+    pub(super) fn clean_up(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+        let now = context.now;
+        if cleanup::is_due(&self.record) {
+            self.clean_up.retry_at.get_or_insert(now + CLEAN_UP_PAUSE);
+        } else {
+            self.clean_up.retry_at = Some(now);
+        }
+        if self.clean_up_due(context).is_none_or(|due| now < due) {
+            return false;
+        }
+        // If the commands to the BMC fail, networks and volumes follow without a pause.
+        if !self.record.unfinished.needs_bmc() || context.relative_flashes {
+            self.clean_up.retry_at = None;
+        }
+        let mut changes = Vec::new();
+        if self.repair_due().is_some_and(|due| due <= now) {
+            changes = self.begin_repair(context);
+        }
+        self.lock_requested_at = now;
+        let kind = IntentKind::Connect(Rewiring::CleanUp);
+        changes.extend(self.open_intent(context, kind, &CleanUp, None));
+        let then = AfterCommit::Start {
+            caller: None,
+            is_awaited: true,
+        };
+        self.propose(None, changes, then, out);
+        true
+    }
+
+    /// Returns the changes that start a repair, and schedules the next one. A repair is a clean-up
+    /// of networks and volumes, and is retried in the same way.
+    fn begin_repair(&mut self, context: Context<'_>) -> Vec<NodeChange> {
+        let (node, schedule) = (&self.record, &mut self.clean_up);
+        schedule.repairs = (schedule.repairs + 1).min(REPAIRS_MAX);
+        schedule.repair_at = context.now + REPAIR_FIRST * (1 << schedule.repairs);
+        let left = Unfinished {
+            late_requests: schedule.repairs < REPAIRS_MAX
+                && context.settings.provided.connects(node),
+            ..node.unfinished
+        };
+        let mark = NodeChange::InternalInfo(cleanup::marked(&node.driver_internal_info, true));
+        let last = left.change(node, context.level);
+        [mark].into_iter().chain(last).collect()
+    }
+
+    /// Makes work that waits for the machine's networks poll at once. Called for each reported
+    /// observation, which may mean that the switch port has been configured.
+    pub(super) fn poll_networks(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        match std::mem::take(&mut self.phase) {
+            Phase::Working(work) if work.is_connecting() => {
+                self.drive_work(context, work, WorkEvent::PollNow, out)
+            }
+            other => self.phase = other,
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! The changes that power sync proposes for a machine whose power state differs from its record, or
+//! that may have lost power.
+
+use super::{AfterCommit, NodeCore};
+use crate::interface::{Context, Effect};
+use baton_model::command::NodeChange;
+use baton_model::corrections::{self, Correction, Limit};
+use baton_model::node::held::{Held, HoldReason};
+use baton_model::node::power::PowerState;
+use baton_model::node::queued::Queued;
+
+impl NodeCore {
+    /// Proposes a correction after two reads have both differed from `expected`. `apply` decides
+    /// whether the machine is switched.
+    pub(super) fn correct(
+        &mut self,
+        context: Context<'_>,
+        expected: PowerState,
+        out: &mut Vec<Effect>,
+    ) {
+        if context.level < corrections::LEVEL {
+            let change = Queued {
+                request: expected.into(),
+                timeout_s: None,
+                caller: None,
+                rack: None,
+                serial: 0,
+            };
+            return self.switch(context, &change, out);
+        }
+        let safeguards = context.settings.safeguards;
+        let is_outage = std::mem::take(&mut self.was_unreachable) && expected == PowerState::On;
+        let limit = safeguards
+            .limit
+            .filter(|_| !(is_outage && safeguards.starts_after_outage));
+        let change = self.correction(context, expected, limit);
+        self.propose(
+            Some(self.record.revision),
+            vec![change],
+            AfterCommit::Idle,
+            out,
+        );
+    }
+
+    pub(super) fn correction(
+        &self,
+        context: Context<'_>,
+        expected: PowerState,
+        limit: Option<Limit>,
+    ) -> NodeChange {
+        NodeChange::Correct(Correction {
+            expected,
+            limit,
+            is_paced: context.has_safeguards(),
+            fault: self.blocking_fault(context, expected),
+            notify: context.settings.notify,
+        })
+    }
+
+    pub(super) fn blocking_fault(
+        &self,
+        context: Context<'_>,
+        expected: PowerState,
+    ) -> Option<Box<str>> {
+        let applies = expected == PowerState::On && context.has_safeguards();
+        applies.then(|| self.start_fault(context)).flatten()
+    }
+
+    /// Returns the change that updates the fault of a held machine to match the last read.
+    pub(super) fn update_fault(&self, context: Context<'_>) -> Option<NodeChange> {
+        let held = self.record.held.as_deref()?;
+        let fault = self.blocking_fault(context, held.expected);
+        let is_known = fault.is_some() || !self.awaits_sensors();
+        (is_known && fault != held.fault).then(|| {
+            NodeChange::Hold(Box::new(Held {
+                fault,
+                ..held.clone()
+            }))
+        })
+    }
+
+    /// Returns the hold that records that the machine was running, for use before another power
+    /// state is stored.
+    pub(super) fn remember_running(&self, context: Context<'_>) -> Option<NodeChange> {
+        let applies = context.has_safeguards()
+            && self.record.power_state == Some(PowerState::On)
+            // A failed request may have been meant to switch the machine off.
+            && !self.may_be_late(context)
+            && self.record.held.is_none();
+        let held = Held::new(PowerState::On, HoldReason::Outage, context.wall);
+        applies.then(|| NodeChange::Hold(Box::new(held)))
+    }
+
+    /// Returns the changes for a machine that is found off after failed reads, and that power sync
+    /// does not correct.
+    pub(super) fn after_short_outage(&mut self, context: Context<'_>) -> Vec<NodeChange> {
+        let was_unreachable = std::mem::take(&mut self.was_unreachable);
+        let Some(hold) = self.remember_running(context).filter(|_| was_unreachable) else {
+            return Vec::new();
+        };
+        let starts = context.settings.safeguards.starts_after_outage;
+        let start = starts.then(|| self.correction(context, PowerState::On, None));
+        [hold].into_iter().chain(start).collect()
+    }
+
+    /// Returns the change that follows from the first successful read after a power fault.
+    pub(super) fn after_outage(
+        &self,
+        context: Context<'_>,
+        actual: PowerState,
+    ) -> Option<NodeChange> {
+        let starts = actual == PowerState::Off
+            && context.settings.safeguards.starts_after_outage
+            && self.record.is_held_for(HoldReason::Outage);
+        if starts {
+            Some(self.correction(context, PowerState::On, None))
+        } else {
+            self.update_fault(context)
+        }
+    }
+}

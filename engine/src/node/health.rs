@@ -1,0 +1,318 @@
+//! Schedules the reads of sensors and of the event log, and derives the node's `health`.
+//!
+//! These reads run independently of the core's phase. Their success or failure does not affect the
+//! decisions of power sync or of work.
+
+use super::{NodeCore, READ_LOST_AFTER};
+use crate::event_log::EventLog;
+use crate::interface::{CallError, Context, Effect};
+use crate::pool::Priority;
+use crate::sensors::Readings;
+use baton_model::command::NodeChange;
+use baton_model::env::Mono;
+use baton_model::hardware::PowerDriver;
+use baton_model::ids::Ticket;
+use baton_model::machine::{
+    BmcCommand, BmcError, Call, CallResponse, Health, LogPart, Sensor, SensorCounts, SensorDigest,
+    SensorKind, SensorPart, SensorReport,
+};
+use baton_model::node::edit::NodeEdit;
+use baton_model::node::held::CRITICAL_HEALTH;
+use baton_model::node::kept::Kept;
+use baton_model::node::provision::ProvisionState;
+use baton_model::node::record::NodeRecord;
+use std::time::Duration;
+
+/// The minimum time between two rounds of on-demand reads, however many users view the machine.
+const ON_DEMAND_INTERVAL: Duration = Duration::from_secs(30);
+/// Readings that are not refreshed are dropped after this time, so that viewing each machine once
+/// does not use memory forever.
+const KEEP_FOR: Duration = Duration::from_secs(3600);
+/// The minimum time between two searches for new sensors, such as that of a hot-plugged disk.
+/// Jitter makes it up to twice as long: a search takes many requests, so the searches of a fleet
+/// must not fall into the same minute.
+const SEARCH_EVERY_MS: u64 = 3_600_000;
+
+/// The sensor state of a machine that a user has viewed, or whose sensors are read periodically.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SensorState {
+    readings: Readings,
+    /// The event log, which each round reads after the sensors.
+    log: EventLog,
+    /// Whether the running round is a periodic one.
+    is_periodic: bool,
+    /// The call in flight, and when it was made.
+    in_flight: Option<(Ticket, Mono)>,
+    /// When the last call ended.
+    last_response_at: Option<Mono>,
+    /// When the next periodic round begins.
+    due: Option<Mono>,
+    /// Whether the BMC has refused the login. Only a power state read retries the login, because
+    /// BMCs lock accounts.
+    is_refused: bool,
+}
+
+impl NodeCore {
+    /// Returns a summary of the last readings, if the sensors are read periodically.
+    #[must_use]
+    pub fn sensor_digest(&self) -> Option<SensorDigest> {
+        let sensing = self.sensor_state.as_ref().filter(|one| one.due.is_some())?;
+        sensing.readings.digest()
+    }
+
+    /// Returns the last readings.
+    #[must_use]
+    pub fn sensors(&self) -> &[Sensor] {
+        self.sensor_state
+            .as_ref()
+            .map_or(&[], |one| one.readings.sensors())
+    }
+
+    /// Returns the time between periodic reads; `None` if this node has none.
+    fn sensor_interval(&self, context: Context<'_>) -> Option<Duration> {
+        let (node, knobs) = (&self.record, context.settings);
+        knobs.sensor_interval.filter(|_| {
+            (knobs.sensors_of_undeployed || node.provision_state == ProvisionState::Active)
+                && !node.maintenance
+                && PowerDriver::of(node).has_bmc()
+        })
+    }
+
+    /// Returns the reason why the sensors cannot be read now, if there is one.
+    fn sensor_pause_reason(&self) -> Option<&'static str> {
+        let is_refused = self.sensor_state.as_ref().is_some_and(|one| one.is_refused);
+        if is_refused || self.record.login_refused.is_some() {
+            Some("the BMC has refused the login")
+        } else if self.record.provision_state == ProvisionState::Enroll {
+            Some("sensors are read once the node is manageable")
+        } else if self.record.is_locked() {
+            Some("sensors are not read while work is running on the node")
+        } else {
+            None
+        }
+    }
+
+    /// Returns the cached readings for a user, and starts a new round if they are old.
+    pub(super) fn sensor_report(&mut self, context: Context<'_>) -> SensorReport {
+        let (now, pause) = (context.now, self.sensor_pause_reason());
+        let sensing = self.sensor_state.get_or_insert_default();
+        if pause.is_none()
+            && sensing
+                .last_response_at
+                .is_none_or(|at| now.since(at) >= ON_DEMAND_INTERVAL)
+        {
+            sensing.begin(context);
+        }
+        let mut report = sensing.readings.report();
+        (report.is_reading, report.log) = (sensing.is_reading(), sensing.log.report.clone());
+        if let Some(pause) = pause {
+            (report.is_reading, report.problem) = (false, Some(pause.into()));
+        }
+        report
+    }
+
+    /// Makes the next sensor call, if one is due. Returns the time of the next periodic round.
+    pub(super) fn poll_sensors(
+        &mut self,
+        context: Context<'_>,
+        out: &mut Vec<Effect>,
+    ) -> Option<Mono> {
+        let (now, interval) = (context.now, self.sensor_interval(context));
+        if interval.is_none() {
+            let sensing = self.sensor_state.as_ref()?;
+            let is_old = sensing
+                .last_response_at
+                .is_none_or(|at| now.since(at) >= KEEP_FOR);
+            if is_old && !sensing.is_reading() {
+                self.sensor_state = None;
+                return None;
+            }
+        }
+        let may_call = context.is_owner && self.sensor_pause_reason().is_none();
+        let sensing = self.sensor_state.get_or_insert_default();
+        sensing.due = interval.map(|interval| match sensing.due {
+            Some(due) if due > now => due.min(now + interval),
+            Some(due) => {
+                sensing.begin(context);
+                sensing.is_periodic = true;
+                // A late timer does not make the interval longer.
+                if due + interval > now {
+                    due + interval
+                } else {
+                    now + interval
+                }
+            }
+            // Spread the first rounds of a fleet over one interval.
+            None => {
+                let millis = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
+                now + Duration::from_millis(context.randomness[0] % millis.max(1))
+            }
+        });
+        let is_free = sensing
+            .in_flight
+            .is_none_or(|(_, at)| now.since(at) >= READ_LOST_AFTER);
+        if may_call
+            && is_free
+            && let Some(call) = sensing.call()
+        {
+            sensing.in_flight = Some((self.contact.call(call, Priority::Sensors, out), now));
+        }
+        sensing.due
+    }
+
+    /// Returns the sensor state if `ticket` belongs to its call in flight.
+    pub(super) fn sensor_state_for(&mut self, ticket: Ticket) -> Option<&mut SensorState> {
+        let sensing = self.sensor_state.as_deref_mut()?;
+        (sensing.in_flight?.0 == ticket).then_some(sensing)
+    }
+
+    /// Updates the sensor state after the record has changed.
+    pub(super) fn update_sensor_state(&mut self, old: &NodeRecord) {
+        let sent = old.intent.as_ref().and_then(|intent| intent.write.as_ref());
+        if sent.is_some_and(|write| write.command == BmcCommand::ClearLog) {
+            // Start a round after the work, even if no user views the machine. The round finds the
+            // log empty, which ends the log alarm.
+            let sensing = self.sensor_state.get_or_insert_default();
+            (sensing.log, sensing.in_flight) = (EventLog::new_reading(), None);
+            sensing.readings.begin(Mono(0), Mono(0));
+        }
+        let (node, Some(sensing)) = (&self.record, &mut self.sensor_state) else {
+            return;
+        };
+        sensing.is_refused &= old.login_reason == node.login_reason;
+        // Redfish lists memory modules only while one of them is unhealthy. The sensor records of
+        // IPMI do not depend on health.
+        let has_other_sensors = old.health() != node.health()
+            && old.health().max(node.health()) > Some(Health::Ok)
+            && PowerDriver::of(node) == PowerDriver::Redfish;
+        if old.power_state != node.power_state || has_other_sensors {
+            sensing.readings.search_again();
+        }
+    }
+
+    /// Keeps the health from a successful power state read, which also shows that the login works.
+    pub(super) fn set_health(&mut self, health: Option<Health>) {
+        self.health = health;
+        if let Some(sensing) = &mut self.sensor_state {
+            sensing.is_refused = false;
+        }
+    }
+
+    /// Whether sensors are read periodically, and the readings are missing or being renewed.
+    pub(super) fn awaits_sensors(&self) -> bool {
+        let periodic = self.sensor_state.as_ref().filter(|one| one.due.is_some());
+        periodic.is_some_and(|one| one.last_response_at.is_none() || one.is_reading())
+    }
+
+    /// Returns the known fault that forbids power sync to start the machine. Overall critical
+    /// health counts too, because it does not show which part has failed.
+    pub(super) fn start_fault(&self, context: Context<'_>) -> Option<Box<str>> {
+        /// Substrings of the messages with which BMCs log cooling and power faults.
+        const KEYWORDS: [&str; 7] = ["temp", "therm", "fan", "cool", "leak", "power", "volt"];
+        let sensor = self.sensors().iter().find(|sensor| {
+            sensor.health == Some(Health::Critical)
+                && !matches!(sensor.kind, SensorKind::Disk | SensorKind::Memory)
+        });
+        let recorded = self.record.log_alarm.as_deref();
+        let sensing = self.sensor_state.as_ref();
+        let read = sensing.and_then(|sensing| sensing.log.alarm(recorded, context.wall));
+        let alarm = read.as_ref().or(recorded).filter(|alarm| {
+            let text = alarm.text.to_lowercase();
+            alarm.is_open && KEYWORDS.iter().any(|word| text.contains(word))
+        });
+        let is_critical = self.health.max(self.record.health()) == Some(Health::Critical);
+        sensor
+            .map(|sensor| format!("the sensor {} is critical", sensor.name).into())
+            .or_else(|| alarm.map(|alarm| format!("the BMC has logged: {}", alarm.text).into()))
+            .or_else(|| is_critical.then(|| CRITICAL_HEALTH.into()))
+    }
+
+    /// Returns the change that updates `health` to match the last read. Only power sync calls this,
+    /// so a flapping part causes at most one write per interval.
+    pub(super) fn health_change(&self, context: Context<'_>) -> Option<NodeChange> {
+        let recorded = self.record.health();
+        let mut health = self.health;
+        // IPMI reports no overall health, so use the worst sensor.
+        if let Some(sensing) = self.sensor_state.as_ref().filter(|one| one.due.is_some())
+            && PowerDriver::of(&self.record) == PowerDriver::Ipmi
+        {
+            health = health.max(sensing.readings.worst(recorded));
+        }
+        let health = health.filter(|_| context.settings.health);
+        (health != recorded).then(|| {
+            let field = Kept::field("health", &health.map(Health::as_str).into());
+            NodeChange::Edit(NodeEdit::Keep(field))
+        })
+    }
+
+    /// Returns the change that raises or ends the alarm for a critical entry in the event log. Only
+    /// power sync calls this.
+    pub(super) fn log_alarm_change(&self, context: Context<'_>) -> Option<NodeChange> {
+        let unread = EventLog::default();
+        let sensing = self
+            .sensor_state
+            .as_ref()
+            .filter(|_| context.settings.health && context.level >= 2);
+        let log = sensing.map_or(&unread, |one| &one.log);
+        let alarm = log.alarm(self.record.log_alarm.as_deref(), context.wall)?;
+        Some(NodeChange::LogAlarm(Box::new(alarm)))
+    }
+}
+
+impl SensorState {
+    fn is_reading(&self) -> bool {
+        self.readings.source().is_some() || self.log.source().is_some()
+    }
+
+    /// Begins a round, unless one is running.
+    fn begin(&mut self, context: Context<'_>) {
+        if !self.is_reading() {
+            let pause =
+                Duration::from_millis(SEARCH_EVERY_MS + context.randomness[0] % SEARCH_EVERY_MS);
+            self.readings.begin(context.now, context.now + pause);
+            self.log.begin(context.now, context.now + pause);
+        }
+    }
+
+    /// Returns the next call of the round.
+    fn call(&self) -> Option<Call> {
+        let sensors = self.readings.source().cloned().map(Call::ReadSensors);
+        sensors.or_else(|| Some(Call::ReadLog(Box::new(self.log.source()?.clone()))))
+    }
+
+    pub(super) fn on_response(
+        &mut self,
+        context: Context<'_>,
+        result: Result<CallResponse, CallError>,
+        out: &mut Vec<Effect>,
+    ) {
+        (self.in_flight, self.last_response_at) = (None, Some(context.now));
+        self.is_refused = matches!(result, Err(CallError::Bmc(BmcError::Refused { .. })));
+        let mut counts = SensorCounts::default();
+        if self.readings.source().is_some() {
+            let sensor_part = result.map(|response| match response {
+                CallResponse::SensorPart(part) => part,
+                _ => SensorPart::default(),
+            });
+            self.readings.handle_response(context.wall, sensor_part);
+        } else {
+            let log_part = result.map(|response| match response {
+                CallResponse::LogPart(part) => *part,
+                _ => LogPart::default(),
+            });
+            counts.entries =
+                self.log
+                    .handle_response(context.wall, log_part, self.readings.sensors());
+        }
+        if !self.is_reading() {
+            counts.complete = self.readings.is_whole().into();
+            counts.incomplete = 1 - counts.complete;
+            let is_to_send =
+                std::mem::take(&mut self.is_periodic) && self.readings.digest().is_some();
+            out.push(Effect::SensorsRead {
+                counts,
+                should_publish: is_to_send,
+            });
+        }
+    }
+}

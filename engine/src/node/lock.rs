@@ -1,0 +1,110 @@
+//! Log events for changes of a node's lock, power state and provision state. Operators use them to
+//! find out why a node is stuck. The lock purposes have Ironic's wording.
+
+use super::{NodeCore, Phase};
+use crate::interface::{Context, Effect, LogEvent};
+use crate::work;
+use baton_model::node::provision::{ProvisionState, Verb};
+use baton_model::node::record::NodeRecord;
+use baton_model::port::node::NodeRequest;
+use std::time::Duration;
+
+/// Returns the purpose for which the request needs the lock; `None` if it takes only one Raft
+/// entry, or needs no lock.
+pub(super) fn purpose_of(node: &NodeRecord, request: &NodeRequest) -> Option<&'static str> {
+    let (kind, _) = work::of_request(node, request)?;
+    Some(kind.purpose())
+}
+
+impl NodeCore {
+    /// Returns the log event for a request that timed out waiting for the lock, or found the queue
+    /// full.
+    pub(super) fn lock_refused(&self, request: &NodeRequest) -> Effect {
+        let holder = self.record.intent.as_ref();
+        Effect::Log(LogEvent::LockRefused {
+            purpose: purpose_of(&self.record, request).unwrap_or("provision action"),
+            held_for: holder.map(|intent| intent.kind.purpose()),
+        })
+    }
+
+    /// Logs that the lock was taken or released, by comparing the intents of the old and the
+    /// current record.
+    pub(super) fn log_lock_change(
+        &self,
+        context: Context<'_>,
+        old: &NodeRecord,
+        out: &mut Vec<Effect>,
+    ) {
+        let id = |node: &NodeRecord| node.intent.as_ref().map(|intent| intent.id);
+        if id(old) == id(&self.record) {
+            return;
+        }
+        if let Some(intent) = &old.intent {
+            out.push(Effect::Log(LogEvent::LockReleased {
+                purpose: intent.kind.purpose(),
+                held: Duration::from_millis(context.wall.0.saturating_sub(intent.since.0)),
+            }));
+        }
+        if let Some(intent) = &self.record.intent {
+            out.push(Effect::Log(LogEvent::LockTaken {
+                purpose: intent.kind.purpose(),
+                waited: context.now.since(self.lock_requested_at),
+            }));
+        }
+    }
+
+    /// Logs a change of the recorded power state.
+    pub(super) fn log_power_change(&self, old: &NodeRecord, out: &mut Vec<Effect>) {
+        let (from, to) = (old.power_state, self.record.power_state);
+        if let Some(source) = self.record.power_source.filter(|_| from != to) {
+            let cause = source.cause;
+            out.push(Effect::Log(LogEvent::PowerChanged { from, to, cause }));
+            if let Some(held) = self.record.awaiting_decision() {
+                let (expected, reason) = (held.expected, held.reason);
+                out.push(Effect::Log(LogEvent::Held { expected, reason }));
+            }
+        }
+    }
+
+    /// Logs each transition from `from` to the current provision state: those that this core has
+    /// proposed, or else a single direct transition.
+    pub(super) fn log_transitions(&self, from: ProvisionState, out: &mut Vec<Effect>) {
+        let to = self.record.provision_state;
+        let ours = if let Phase::Proposing {
+            transitions: moves, ..
+        } = &self.phase
+        {
+            path(from, moves)
+        } else {
+            Vec::new()
+        };
+        let leads_there = |verb: &Verb| from.after(*verb) == Some(to);
+        let transitions = match ours.last() {
+            Some((_, _, end)) if *end == to => ours,
+            _ if from == to => Vec::new(),
+            _ => vec![(from, Verb::ALL.into_iter().find(leads_there), to)],
+        };
+        out.extend(
+            transitions
+                .into_iter()
+                .map(|(from, event, to)| Effect::Log(LogEvent::Moved { from, event, to })),
+        );
+    }
+}
+
+/// Returns the transitions that the verbs cause, starting at `from`; empty if one of them is not
+/// allowed.
+fn path(
+    mut from: ProvisionState,
+    moves: &[Verb],
+) -> Vec<(ProvisionState, Option<Verb>, ProvisionState)> {
+    let mut path = Vec::new();
+    for verb in moves {
+        let Some(to) = from.after(*verb) else {
+            return Vec::new();
+        };
+        path.push((from, Some(*verb), to));
+        from = to;
+    }
+    path
+}

@@ -1,0 +1,73 @@
+//! Stores a refused BMC login in the record, so that no other conductor has to try the same
+//! credentials.
+//!
+//! Many BMCs lock an account for minutes after a few refused logins, and restart that time with
+//! each further attempt. So the first refusal is stored, and the next owner of the node passes it
+//! to its sync pool before it makes any call. Each sign of a repair removes the refusal from the
+//! record, which allows one real attempt on any conductor: `apply` does that for new `driver_info`
+//! and at the end of maintenance, and this module for a user's request for work. All attempts share
+//! the login budget of the BMC ([`crate::login`]).
+
+use super::{AfterCommit, NodeCore};
+use crate::interface::{CallError, Effect};
+use baton_model::command::NodeChange;
+use baton_model::machine::CallResponse;
+use baton_model::node::record::RefusedLogin;
+
+/// The result of the last login that this core has observed.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) enum LoginStatus {
+    /// No result yet, so the record stays as it is.
+    #[default]
+    Unknown,
+    /// The BMC has accepted the credentials.
+    Accepted,
+    /// The BMC has refused the credentials.
+    Refused(RefusedLogin),
+    /// The credentials were refused, but are worth another attempt: for example, a user has
+    /// requested work, perhaps after repairing the BMC.
+    RetryAllowed,
+}
+
+impl NodeCore {
+    pub(super) fn update_login_status(&mut self, result: &Result<CallResponse, CallError>) {
+        match result {
+            Ok(CallResponse::Power(_)) => self.login = LoginStatus::Accepted,
+            Err(CallError::Bmc(error)) => {
+                if let Some(refusal) = RefusedLogin::of(error) {
+                    self.login = LoginStatus::Refused(refusal);
+                    self.login_was_refused();
+                }
+            }
+            // Other responses may come from the deploy agent, and an open circuit breaker only
+            // repeats a known error.
+            Ok(_) | Err(_) => {}
+        }
+    }
+
+    /// Proposes a login result that no other proposal has carried, so that other conductors do not
+    /// retry a refused login. Returns whether anything was proposed.
+    pub(super) fn store_login_status(&mut self, out: &mut Vec<Effect>) -> bool {
+        let has_changed = self.login_refusal_change().is_some() || self.logins_change().is_some();
+        if has_changed {
+            self.propose(None, Vec::new(), AfterCommit::Idle, out);
+        }
+        has_changed
+    }
+
+    /// Returns the change that stores the last login result; `None` if the record is up to date.
+    /// The change is added to the next proposal.
+    pub(super) fn login_refusal_change(&self) -> Option<NodeChange> {
+        match (&self.login, &self.record.login_refused) {
+            (LoginStatus::Refused(refusal), None) => {
+                Some(NodeChange::LoginRefused(Some(Box::new(refusal.clone()))))
+            }
+            (LoginStatus::Accepted | LoginStatus::RetryAllowed, Some(_)) => {
+                Some(NodeChange::LoginRefused(None))
+            }
+            (LoginStatus::Unknown, _)
+            | (LoginStatus::Refused(_), Some(_))
+            | (LoginStatus::Accepted | LoginStatus::RetryAllowed, None) => None,
+        }
+    }
+}

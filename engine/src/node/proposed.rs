@@ -1,0 +1,163 @@
+//! Handles the result of a proposal: applied, refused by `apply`, or failed.
+
+use super::{AfterCommit, NodeCore, Phase, RETRY_AFTER, WorkEvent};
+use crate::interface::{Context, Effect, LogEvent};
+use baton_model::command::{Refusal, Reply};
+use baton_model::ids::Ticket;
+use baton_model::port::cluster::ProposeError;
+use baton_model::port::node::{NodeError, NodeResponse};
+
+impl NodeCore {
+    pub(super) fn on_proposed(
+        &mut self,
+        context: Context<'_>,
+        ticket: Ticket,
+        result: Result<Reply, ProposeError>,
+        out: &mut Vec<Effect>,
+    ) {
+        let then = match std::mem::take(&mut self.phase) {
+            Phase::Proposing {
+                ticket: expected,
+                then,
+                ..
+            } if expected == ticket => then,
+            other => {
+                self.phase = other;
+                out.push(Effect::Log(LogEvent::LateResponse { ticket }));
+                return;
+            }
+        };
+        self.phase = Phase::Idle;
+        match result {
+            Ok(Reply::Done { .. }) => self.on_applied(context, then, out),
+            Ok(Reply::Refused(refusal)) => self.on_refused(context, then, refusal, out),
+            Err(error) => self.on_propose_error(context, then, &error, out),
+        }
+    }
+
+    fn on_applied(&mut self, context: Context<'_>, then: AfterCommit, out: &mut Vec<Effect>) {
+        match then {
+            AfterCommit::Idle => self.due = self.next_due(context),
+            AfterCommit::Start {
+                caller,
+                is_awaited: true,
+            } => self.begin_work(context, false, caller, out),
+            AfterCommit::Start { caller, .. } => {
+                match caller {
+                    Some(caller) => out.push(Effect::Respond {
+                        caller,
+                        response: Ok(NodeResponse::Accepted),
+                    }),
+                    // Count each correction by power sync as a failure, until a read matches the
+                    // record.
+                    None => self.failures = self.failures.saturating_add(1),
+                }
+                self.begin_work(context, false, None, out);
+            }
+            AfterCommit::Respond { caller } => {
+                out.push(Effect::Respond {
+                    caller,
+                    response: Ok(NodeResponse::Accepted),
+                });
+            }
+            AfterCommit::Resume => {
+                self.contact.reset_fencing();
+                self.begin_work(context, true, None, out);
+            }
+            AfterCommit::ContinueWork(work) => {
+                self.drive_work(context, work, WorkEvent::Saved, out)
+            }
+            AfterCommit::FinishWork(work) => {
+                out.extend(work.response_effect());
+                self.due = self.next_due(context);
+            }
+        }
+    }
+
+    fn on_refused(
+        &mut self,
+        context: Context<'_>,
+        then: AfterCommit,
+        refusal: Refusal,
+        out: &mut Vec<Effect>,
+    ) {
+        let respond = |caller, error| Effect::Respond {
+            caller,
+            response: Err(error),
+        };
+        if let (AfterCommit::Start { caller: None, .. }, Refusal::Rule(refused)) = (&then, &refusal)
+            && self.record.queued.is_some()
+        {
+            // A retry would block the queue of the rack for as long as the rule applies.
+            return self.cancel_turn(&refused.text, out);
+        }
+        if let AfterCommit::FinishWork(work) = &then {
+            out.extend(work.response_effect());
+        }
+        if let AfterCommit::Start {
+            caller: Some(asker),
+            ..
+        }
+        | AfterCommit::Respond { caller: asker } = then
+        {
+            let error = match refusal {
+                Refusal::Rule(refused) => NodeError::Refused(refused),
+                Refusal::NoSuchNode => NodeError::Refused(
+                    baton_model::node::edit::Refused::no_such_node(self.record.id),
+                ),
+                Refusal::Locked { host } => NodeError::Refused(
+                    baton_model::node::edit::Refused::locked(self.record.id, &host),
+                ),
+                Refusal::Moved { .. } => NodeError::Unavailable {
+                    reason: "the node was modified concurrently".into(),
+                    retry_after_s: 1,
+                },
+                Refusal::Fenced { .. } | Refusal::SessionOver | Refusal::HostTaken => {
+                    NodeError::NotOwner(None)
+                }
+            };
+            out.push(respond(asker, error));
+        }
+        // The record that caused the refusal is delivered separately, if it has not been already.
+        // Retry soon.
+        self.back_off(context);
+    }
+
+    fn on_propose_error(
+        &mut self,
+        context: Context<'_>,
+        then: AfterCommit,
+        error: &ProposeError,
+        out: &mut Vec<Effect>,
+    ) {
+        if let AfterCommit::Start {
+            caller: Some(asker),
+            ..
+        }
+        | AfterCommit::Respond { caller: asker } = then
+        {
+            let reason = error.to_string().into();
+            let error = NodeError::Unavailable {
+                reason,
+                retry_after_s: 1,
+            };
+            out.push(Effect::Respond {
+                caller: asker,
+                response: Err(error),
+            });
+        }
+        match then {
+            // Nothing else may happen to the node until this proposal is committed.
+            AfterCommit::ContinueWork(mut work) | AfterCommit::FinishWork(mut work) => {
+                work.try_again_at(context.now + RETRY_AFTER);
+                self.phase = Phase::Working(work);
+            }
+            AfterCommit::Start { .. }
+            | AfterCommit::Respond { .. }
+            | AfterCommit::Idle
+            | AfterCommit::Resume => {
+                self.back_off(context);
+            }
+        }
+    }
+}

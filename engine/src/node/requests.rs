@@ -1,0 +1,414 @@
+//! User requests: validates them, queues them while the node is locked, and opens an intent for
+//! each.
+
+use super::lock::purpose_of;
+use super::login::LoginStatus;
+use super::suspend::suspends;
+use super::{AfterCommit, NodeCore, Phase, QUEUE_MAX, check_request};
+use crate::interface::{CallerId, Context, Effect, LogEvent};
+use crate::pool::Priority;
+use crate::work::steps;
+use crate::work::{self, NodeView, Rules, WorkKind, early_end};
+use baton_model::command::NodeChange;
+use baton_model::env::Mono;
+use baton_model::hardware::PowerDriver;
+use baton_model::ids::{ConductorId, Epoch, Incarnation, IntentId, RequestId};
+use baton_model::machine::Call;
+use baton_model::node::edit::Refused;
+use baton_model::node::intent::{BmcWrite, Intent, IntentKind};
+use baton_model::node::provision::{ProvisionState, Verb};
+use baton_model::node::record::NodeRecord;
+use baton_model::node::unfinished;
+use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// How long a power request waits for its initial read before the intent is opened without the
+/// result. On a management network a BMC responds within a few milliseconds; a slower one must not
+/// keep the caller waiting.
+const INITIAL_READ_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// A conductor that gets no response retries a request for as long as the request may wait for the
+/// lock, plus a few seconds. This is the margin for those seconds.
+const RETRY_MARGIN: Duration = Duration::from_secs(30);
+
+/// A request that waits for the lock.
+#[derive(Clone, Debug)]
+pub(super) struct QueuedRequest {
+    caller: CallerId,
+    id: RequestId,
+    request: NodeRequest,
+    since: Mono,
+    /// When the request times out with 409.
+    pub(super) deadline: Mono,
+    /// Whether the request justifies retrying a refused login: the BMC has refused no login since
+    /// the request arrived.
+    retries_login: bool,
+}
+
+impl NodeCore {
+    pub(super) fn on_request(
+        &mut self,
+        context: Context<'_>,
+        caller: CallerId,
+        id: RequestId,
+        request: NodeRequest,
+        out: &mut Vec<Effect>,
+    ) {
+        match request {
+            NodeRequest::Inspect => {
+                let live = NodeResponse::Live(self.live(context.now));
+                out.push(Effect::Respond {
+                    caller,
+                    response: Ok(live),
+                });
+            }
+            NodeRequest::SyncNow => {
+                if matches!(self.phase, Phase::Idle) {
+                    self.due = context.now;
+                }
+                out.push(Effect::Respond {
+                    caller,
+                    response: Ok(NodeResponse::Accepted),
+                });
+            }
+            // The actor manages the console and handles these requests before they reach the core.
+            NodeRequest::Console(_) => {
+                let response = Err(Refused::no_console(self.record.id).into());
+                out.push(Effect::Respond { caller, response });
+            }
+            // Probes are meant for conductors that have no actor for the node.
+            NodeRequest::Probe(_) => {
+                let response = Err(NodeError::NotOwner(None));
+                out.push(Effect::Respond { caller, response });
+            }
+            NodeRequest::Ask(call) => self.query_for_caller(context, caller, call, out),
+            NodeRequest::Heartbeat(heartbeat) => {
+                self.on_heartbeat(context, caller, &heartbeat, out)
+            }
+            NodeRequest::Seen(observation) => {
+                self.timeline.observe(context.wall, observation);
+                self.poll_networks(context, out);
+                let response = Ok(NodeResponse::Accepted);
+                out.push(Effect::Respond { caller, response });
+            }
+            NodeRequest::Power { .. }
+            | NodeRequest::PacedPower(_)
+            | NodeRequest::Provision { .. }
+            | NodeRequest::Command(_)
+            | NodeRequest::Connect(_) => {
+                if self.record.requests.contains(&id) {
+                    // This is a retry after a lost response. The work has already been started.
+                    let response = Ok(NodeResponse::Accepted);
+                    out.push(Effect::Respond { caller, response });
+                } else if !context.is_owner {
+                    // The new owner handles the request once the lock is free, so release the lock
+                    // if possible. Exception: an owner that runs the previous release would not
+                    // resume a step that cannot be aborted.
+                    let is_resumed = context.level >= unfinished::LEVEL
+                        || !matches!(
+                            request,
+                            NodeRequest::Provision {
+                                verb: Verb::Abort,
+                                ..
+                            }
+                        )
+                        || steps::defer_abort(&self.record).is_none();
+                    if suspends(&request, context.level)
+                        && is_resumed
+                        && self.check(context, &request).is_ok()
+                    {
+                        self.suspend(context, out);
+                    }
+                    let response = Err(NodeError::NotOwner(None));
+                    out.push(Effect::Respond { caller, response });
+                } else if let Err(refused) = self.check(context, &request) {
+                    out.push(Effect::Respond {
+                        caller,
+                        response: Err(refused.into()),
+                    });
+                } else if self.queue.len() >= QUEUE_MAX {
+                    out.push(self.lock_refused(&request));
+                    let response = Err(Refused::locked(self.record.id, context.host).into());
+                    out.push(Effect::Respond { caller, response });
+                } else {
+                    if let Some(purpose) = purpose_of(&self.record, &request) {
+                        out.push(Effect::Log(LogEvent::LockRequested { purpose }));
+                    }
+                    self.queue.push_back(QueuedRequest {
+                        caller,
+                        id,
+                        request,
+                        since: context.now,
+                        deadline: context.now + context.settings.lock_wait,
+                        retries_login: true,
+                    });
+                    // A scheduled read yields to a user request. Its response then only refreshes
+                    // the cached reading.
+                    match self.phase {
+                        Phase::Reading { ticket, .. } => {
+                            self.contact.detach_read(ticket);
+                            self.phase = Phase::Idle;
+                        }
+                        Phase::Confirming { .. } => self.phase = Phase::Idle,
+                        Phase::Idle
+                        | Phase::InitialRead { .. }
+                        | Phase::Proposing { .. }
+                        | Phase::Working(_) => {}
+                    }
+                }
+            }
+        }
+    }
+
+    /// Stops queued requests from retrying a login that the BMC has just refused. They were made
+    /// before the refusal, so they are no sign of a repair, and BMCs lock accounts after a few
+    /// attempts.
+    pub(super) fn login_was_refused(&mut self) {
+        for waiting in &mut self.queue {
+            waiting.retries_login = false;
+        }
+    }
+
+    /// Whether a queued request makes waiting work release its lock.
+    pub(super) fn is_lock_wanted(&self, context: Context<'_>) -> bool {
+        let mut queued = self.queue.iter();
+        queued.any(|waiting| suspends(&waiting.request, context.level))
+    }
+
+    /// Responds with 409 to the queued requests whose deadline has passed.
+    pub(super) fn expire_waiting(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        let waits = |waiting: &QueuedRequest| waiting.deadline > context.now;
+        if self.queue.iter().all(waits) {
+            return;
+        }
+        let (waiting, expired) = self.queue.drain(..).partition::<VecDeque<_>, _>(waits);
+        self.queue = waiting;
+        for waiting in expired {
+            out.push(self.lock_refused(&waiting.request));
+            let response = Err(Refused::locked(self.record.id, context.host).into());
+            out.push(Effect::Respond {
+                caller: waiting.caller,
+                response,
+            });
+        }
+    }
+
+    /// Responds with `NotOwner` to all queued requests, so that they are retried at the new owner.
+    pub(super) fn dismiss_waiting(&mut self, out: &mut Vec<Effect>) {
+        out.extend(self.queue.drain(..).map(|waiting| Effect::Respond {
+            caller: waiting.caller,
+            response: Err(NodeError::NotOwner(None)),
+        }));
+    }
+
+    /// Starts the first valid queued request. Returns `false` if there is none.
+    pub(super) fn serve_waiting(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+        while let Some(waiting) = self.queue.pop_front() {
+            if self.record.requests.contains(&waiting.id) {
+                out.push(Effect::Respond {
+                    caller: waiting.caller,
+                    response: Ok(NodeResponse::Accepted),
+                });
+                continue;
+            }
+            // The node may have changed while the request waited.
+            if let Err(refused) = self.check(context, &waiting.request) {
+                out.push(Effect::Respond {
+                    caller: waiting.caller,
+                    response: Err(refused.into()),
+                });
+                continue;
+            }
+            if self.needs_initial_read(context, &waiting) {
+                let ticket = self.contact.call(Call::ReadPower, Priority::User, out);
+                self.contact.detach_read(ticket);
+                let deadline = context.now + INITIAL_READ_TIMEOUT;
+                self.phase = Phase::InitialRead {
+                    request: waiting,
+                    deadline,
+                };
+                return true;
+            }
+            self.start_request(context, waiting, out);
+            if !matches!(self.phase, Phase::Idle) {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Opens the intent once the initial read has returned or timed out.
+    pub(super) fn end_initial_read(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        let Phase::InitialRead {
+            request: waiting, ..
+        } = std::mem::take(&mut self.phase)
+        else {
+            return;
+        };
+        if self.record.intent.is_some() {
+            // Other work has taken the lock meanwhile, so the request returns to the queue.
+            self.queue.push_front(waiting);
+            return;
+        }
+        match self.check(context, &waiting.request) {
+            Ok(()) => self.start_request(context, waiting, out),
+            Err(refused) => out.push(Effect::Respond {
+                caller: waiting.caller,
+                response: Err(refused.into()),
+            }),
+        }
+    }
+
+    /// Whether to read the power state before the lock is proposed. A power request needs a reading
+    /// before its first command, and a BMC session that the Raft entry of the intent can name. One
+    /// read before the proposal provides both.
+    fn needs_initial_read(&self, context: Context<'_>, waiting: &QueuedRequest) -> bool {
+        let needs_session = matches!(
+            waiting.request,
+            NodeRequest::Power { .. } | NodeRequest::PacedPower(_) | NodeRequest::Command(_)
+        ) && self.paced(context, &waiting.request).is_none();
+        // A refused login is retried only after the intent has been committed.
+        needs_session
+            && PowerDriver::of(&self.record).has_bmc()
+            && self.record.login_refused.is_none()
+            && self.contact.reading(context.now).is_none()
+    }
+
+    pub(super) fn check(&self, context: Context<'_>, request: &NodeRequest) -> Result<(), Refused> {
+        let rules = Rules {
+            allows_unmanaged: context.settings.inspection.allows_unmanaged,
+            parent: context.parent,
+            wait_step_max: Some(context.settings.limits.wait_step_seconds),
+            provided: context.settings.provided,
+        };
+        check_request(&self.record, request, rules)
+    }
+
+    /// Starts a request. A single Raft entry records its id, takes the lock, and announces the
+    /// first command if that is known.
+    fn start_request(
+        &mut self,
+        context: Context<'_>,
+        waiting: QueuedRequest,
+        out: &mut Vec<Effect>,
+    ) {
+        let QueuedRequest {
+            caller,
+            id,
+            request,
+            retries_login,
+            since,
+            ..
+        } = waiting;
+        self.lock_requested_at = since;
+        if retries_login && self.record.login_refused.is_some() && self.has_login_to_spare(context)
+        {
+            self.login = LoginStatus::RetryAllowed;
+        }
+        let mut changes = vec![self.record_request_id(context, &id)];
+        let mut then = AfterCommit::Respond { caller };
+        if let Some(queued) = self.paced(context, &request) {
+            changes.extend([NodeChange::Queue(Some(queued)), NodeChange::LastError(None)]);
+        } else if let Some((kind, work)) = work::of_request(&self.record, &request) {
+            changes.extend(self.open_intent(context, kind, &*work, Some(id)));
+            then = AfterCommit::Start {
+                caller: Some(caller),
+                is_awaited: work.is_awaited(),
+            };
+        }
+        let mut expect = None;
+        if let NodeRequest::Provision { verb, .. } = request {
+            expect = Some(self.record.revision);
+            match transitions_of(&self.record, verb, context) {
+                Ok(moves) => changes.extend(moves),
+                Err(refused) => {
+                    let response = Err(refused.into());
+                    out.push(Effect::Respond { caller, response });
+                    return;
+                }
+            }
+        }
+        self.propose(expect, changes, then, out);
+    }
+
+    /// Returns the change that records the request id for deduplication. Earlier ids are dropped if
+    /// their requests can no longer be retried.
+    fn record_request_id(&mut self, context: Context<'_>, id: &RequestId) -> NodeChange {
+        let before = std::mem::replace(&mut self.last_request, context.now);
+        let retry_window = context.settings.lock_wait + RETRY_MARGIN;
+        NodeChange::Asked {
+            id: id.clone(),
+            alone: context.now.since(before) > retry_window,
+        }
+    }
+
+    /// Returns the changes that take the lock for this work.
+    pub(super) fn open_intent(
+        &self,
+        context: Context<'_>,
+        kind: IntentKind,
+        work: &dyn WorkKind,
+        request: Option<RequestId>,
+    ) -> Vec<NodeChange> {
+        let opening = work.lock_entry(NodeView {
+            node: &self.record,
+            context,
+            reading: self.contact.reading(context.now),
+            last_heartbeat: self.contact.last_heartbeat,
+            taken_over: false,
+        });
+        let session = self.contact.session(context.now);
+        let write = opening
+            .first
+            .zip(session)
+            .filter(|_| self.record.unfenced.is_none())
+            .map(|(command, session)| BmcWrite {
+                session,
+                command,
+                accepted: false,
+            });
+        let mut changes = vec![self.intent(context, kind, opening.limit, request, write)];
+        changes.extend(opening.changes);
+        changes
+    }
+
+    pub(super) fn intent(
+        &self,
+        context: Context<'_>,
+        kind: IntentKind,
+        limit: Duration,
+        request: Option<RequestId>,
+        write: Option<BmcWrite>,
+    ) -> NodeChange {
+        NodeChange::OpenIntent(Box::new(Intent {
+            kind,
+            since: context.wall,
+            limit_s: u32::try_from(limit.as_secs()).unwrap_or(u32::MAX),
+            request,
+            write,
+            // Filled in by `apply`.
+            id: IntentId(0),
+            holder: ConductorId(0),
+            incarnation: Incarnation(0),
+            epoch: Epoch(0),
+        }))
+    }
+}
+
+/// Returns the provision state transitions that a verb causes.
+fn transitions_of(
+    node: &NodeRecord,
+    verb: Verb,
+    context: Context<'_>,
+) -> Result<Vec<NodeChange>, Refused> {
+    let by = |verb, target| NodeChange::Provision { verb, target };
+    Ok(match verb {
+        Verb::Abort => early_end::abort(node, context.environment())?,
+        // Manual cleaning ends where it began.
+        Verb::Clean => vec![by(verb, Some(ProvisionState::Manageable))],
+        // No external callback is needed before the steps continue.
+        Verb::Unhold => vec![by(verb, None), by(Verb::Resume, None)],
+        _ => vec![by(verb, None)],
+    })
+}

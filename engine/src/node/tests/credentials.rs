@@ -1,0 +1,273 @@
+//! A refused login is stored once, and the vendor is looked up once.
+
+use super::*;
+use baton_model::json::Json;
+use baton_model::settings::RandomDelay;
+
+fn refused() -> BmcError {
+    BmcError::Refused {
+        bmc: "10.0.0.1:623".into(),
+        username: "admin".into(),
+        reason: "RAKP 2 HMAC is invalid".into(),
+    }
+}
+
+/// Returns the error of the sync pool while its circuit breaker is open after a refused login.
+fn breaker_open() -> Result<PowerReading, CallError> {
+    Err(CallError::BreakerOpen {
+        last: refused(),
+        words: "BMC 10.0.0.1:623 refused user `admin`; baton asks no more".into(),
+    })
+}
+
+#[test]
+fn a_refused_login_is_in_the_record_once_and_gone_when_it_works_again() {
+    let mut world = World::new(|_| {});
+    world.bmc = Err(CallError::Bmc(refused()));
+    world.interval();
+    let refusal = world.record().login_refused.clone().expect("written down");
+    assert_eq!(
+        (&*refusal.bmc, &*refusal.reason),
+        ("10.0.0.1:623", "RAKP 2 HMAC is invalid")
+    );
+    world.bmc = breaker_open();
+    for _ in 0..3 {
+        world.interval();
+    }
+    let record = world.record().clone();
+    assert_eq!(record.fault, Some(Fault::Power));
+    let error = record.last_error.as_deref().unwrap_or_default();
+    assert!(
+        error.contains("refused user `admin`; baton asks no more"),
+        "{error}"
+    );
+    // Recovery keeps reading the node during the fault, and nothing is written.
+    let index = world.index;
+    world.advance(Duration::from_secs(3000));
+    assert_eq!(world.index, index);
+    world.bmc = Ok(PowerReading::On);
+    world.advance(Duration::from_secs(300));
+    assert_eq!(
+        (
+            world.record().login_refused.is_none(),
+            world.record().maintenance
+        ),
+        (true, false)
+    );
+}
+
+#[test]
+fn a_refusal_that_recovery_meets_first_is_written_down_too() {
+    let mut world = World::new(|_| {});
+    world.bmc = dead();
+    for _ in 0..4 {
+        world.interval();
+    }
+    assert!(world.record().maintenance && world.record().login_refused.is_none());
+    world.bmc = Err(CallError::Bmc(refused()));
+    world.advance(Duration::from_secs(300));
+    assert!(world.record().login_refused.is_some());
+    let index = world.index;
+    world.advance(Duration::from_secs(3000));
+    assert_eq!(world.index, index, "once");
+}
+
+#[test]
+fn new_driver_info_takes_the_refusal_out_of_the_record_at_once() {
+    let mut world = World::new(|_| {});
+    world.bmc = Err(CallError::Bmc(refused()));
+    world.interval();
+    assert!(world.record().login_refused.is_some());
+    world.bmc = Ok(PowerReading::On);
+    let info = Json::parse(r#"{"ipmi_password":"new"}"#).expect("valid");
+    world.edit(NodeEdit::DriverInfo(info));
+    assert!(world.record().login_refused.is_none());
+    assert_eq!(world.failures(), 0, "it was read at once");
+}
+
+/// Runs `act`, and returns 1 if the record has got a new reason to log in, else 0.
+fn reasons(world: &mut World, act: impl FnOnce(&mut World)) -> usize {
+    let before = world.record().login_reason;
+    let reads = world.reads;
+    act(world);
+    assert!(world.reads > reads, "the BMC is asked at once");
+    usize::from(world.record().login_reason > before)
+}
+
+#[test]
+fn each_sign_that_somebody_repaired_something_is_a_reason_to_log_in() {
+    let refuses = Err(CallError::Bmc(refused()));
+    let maintenance = |on| NodeEdit::Maintenance { on, reason: None };
+    let unset = |world: &mut World| {
+        world.edit(maintenance(true));
+        world.edit(maintenance(false));
+    };
+    let requested = |world: &mut World| {
+        world.power(1, PowerRequest::Off);
+        world.advance(Duration::from_secs(5));
+    };
+    let configured = |world: &mut World| {
+        let info = format!(r#"{{"ipmi_password":"new {}"}}"#, world.index);
+        world.edit(NodeEdit::DriverInfo(Json::parse(&info).expect("valid")));
+    };
+    for sign in [&unset as &dyn Fn(&mut World), &requested, &configured] {
+        let mut world = World::new(|_| {});
+        world.bmc = refuses.clone();
+        world.interval();
+        assert_eq!(world.record().reason_to_log_in(), LogIndex(0));
+        assert_eq!(reasons(&mut world, sign), 1);
+        // The login is refused again, which uses up the reason.
+        world.advance(Duration::from_secs(1));
+        assert_eq!(world.record().reason_to_log_in(), LogIndex(0));
+        world.bmc = Ok(PowerReading::Off);
+        assert_eq!(reasons(&mut world, sign), 1);
+        world.advance(Duration::from_secs(1));
+        assert_ne!(world.record().reason_to_log_in(), LogIndex(0));
+    }
+}
+
+#[test]
+fn requests_that_waited_while_the_login_was_refused_are_no_reason_to_try_again() {
+    let mut world = World::new(|_| {});
+    world.bmc = Err(CallError::Bmc(refused()));
+    world.interval();
+    world.delays_reads = true;
+    for caller in 1..=5 {
+        world.power(caller, PowerRequest::Off);
+    }
+    world.advance(Duration::from_secs(1));
+    let reason = world.record().login_reason;
+    let ticket = world.unanswered.pop().expect("the first one's read");
+    world.delays_reads = false;
+    world.bmc = breaker_open();
+    world.respond_to_read(ticket, Err(CallError::Bmc(refused())));
+    world.advance(Duration::from_secs(5));
+    assert_eq!(world.responses.len(), 5);
+    let record = world.record();
+    assert_eq!(record.login_reason, reason);
+    assert!(record.login_refused.is_some() && !record.is_locked());
+}
+
+#[test]
+fn the_vendor_is_looked_up_once_and_an_existing_value_is_kept() {
+    let mut world = World::new(|_| {});
+    world.vendor = Some("dell inc".into());
+    for _ in 0..5 {
+        world.interval();
+    }
+    assert_eq!(world.identified, 1);
+    assert_eq!(
+        world.record().properties.as_str(),
+        r#"{"vendor":"dell inc"}"#
+    );
+    let index = world.index;
+    world.rebuild();
+    for _ in 0..5 {
+        world.interval();
+    }
+    assert_eq!(
+        (world.identified, world.index),
+        (1, index),
+        "nor by its next owner"
+    );
+
+    let mut world = World::new(|node| {
+        node.properties = Json::parse(r#"{"cpus":"8","vendor":"acme"}"#).expect("valid");
+    });
+    world.vendor = Some("dell inc".into());
+    world.interval();
+    assert_eq!(world.identified, 0);
+    assert_eq!(
+        world.record().properties.as_str(),
+        r#"{"cpus":"8","vendor":"acme"}"#
+    );
+}
+
+#[test]
+fn a_machine_that_does_not_say_who_made_it_is_asked_again_only_after_an_hour() {
+    let mut world = World::new(|_| {});
+    for _ in 0..25 {
+        world.interval();
+    }
+    assert_eq!(world.identified, 1);
+    for _ in 0..10 {
+        world.interval();
+    }
+    assert_eq!(world.identified, 2);
+}
+
+#[test]
+fn a_fake_delay_lies_between_its_bounds_and_is_mostly_short() {
+    let (shortest, longest) = (Duration::from_secs(1), Duration::from_secs(5));
+    let delay = RandomDelay { shortest, longest };
+    let draws: Vec<_> = (0..1000u64)
+        .map(|n| delay.sample(n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32))
+        .collect();
+    assert!(draws.iter().all(|draw| (shortest..=longest).contains(draw)));
+    // A triangular distribution with its peak at the minimum has three quarters of its samples in
+    // the lower half.
+    let short = draws
+        .iter()
+        .filter(|draw| **draw <= Duration::from_secs(3))
+        .count();
+    assert!((700..=800).contains(&short), "{short}");
+    let fixed = RandomDelay {
+        shortest: longest,
+        longest,
+    };
+    assert_eq!(fixed.sample(7), longest);
+}
+
+#[test]
+fn a_machine_whose_firmware_is_written_is_looked_at_and_left_alone() {
+    let busy = r#"{"redfish_fw_updates":[{"url":"x"}]}"#;
+    let mut world =
+        World::new(|node| node.driver_internal_info = Json::parse(busy).expect("valid"));
+    let index = world.index;
+    for reading in [Ok(PowerReading::Off), dead(), Ok(PowerReading::Unknown)] {
+        world.bmc = reading;
+        for _ in 0..5 {
+            world.interval();
+        }
+    }
+    assert!((14..=16).contains(&world.reads), "{} reads", world.reads);
+    assert_eq!((world.index, world.commands.len()), (index, 0));
+    assert_eq!(world.core.confirmed_at(), None);
+    world.bmc = Ok(PowerReading::On);
+    world.interval();
+    assert!(
+        world.core.confirmed_at().is_some(),
+        "agreement is agreement"
+    );
+}
+
+#[test]
+fn a_node_that_was_never_reached_and_is_not_set_up_yet_is_passed_by() {
+    let mut world = World::new(|node| node.power_state = None);
+    world.bmc = Err(CallError::Bmc(BmcError::Misconfigured {
+        bmc: "in driver_info".into(),
+        reason: "Missing the following IPMI credentials".into(),
+    }));
+    let index = world.index;
+    for _ in 0..6 {
+        world.interval();
+    }
+    assert_eq!((world.index, world.record().maintenance), (index, false));
+}
+
+#[test]
+fn a_recorded_state_has_its_cause_and_conductor() {
+    let mut world = World::new(|_| {});
+    world.settings.force = false;
+    world.bmc = Ok(PowerReading::Off);
+    world.interval();
+    let source = world.record().power_source.expect("recorded");
+    assert_eq!(
+        (source.cause, source.conductor),
+        (PowerCause::Sync, ME.conductor)
+    );
+    world.power(1, PowerRequest::On);
+    world.advance(Duration::from_secs(5));
+    let source = world.record().power_source.expect("recorded");
+    assert_eq!(source.cause, PowerCause::User);
+}

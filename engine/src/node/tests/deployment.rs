@@ -1,0 +1,766 @@
+//! Work with a scripted deploy agent, from the boot of the ramdisk to its shutdown.
+
+use super::*;
+use baton_model::machine::{
+    AgentCall, AgentFailure, AgentSteps, BootDevice, Flow, Inventory, Network,
+};
+use baton_model::node::ramdisk::{Heartbeat, Ramdisk};
+use baton_model::object::ObjectCommand;
+use baton_model::settings::CleaningRunbooks;
+use serde_json::json;
+
+/// How long each step of the agent takes.
+pub(super) const STEP: Duration = Duration::from_secs(40);
+
+/// A scripted deploy agent that runs each step once.
+#[derive(Default)]
+pub(super) struct Agent {
+    pub(super) done: Vec<String>,
+    /// Steps that it offers besides the usual ones.
+    pub(super) offers: Vec<serde_json::Value>,
+    /// The version of its list of steps.
+    pub(super) version: u32,
+    /// When the most recently started step ends.
+    ends: Mono,
+    prepared: u32,
+    finished: u32,
+    pub(super) rescued: u32,
+    /// The number of HTTP requests of inspection rules.
+    pub(super) web_calls: u32,
+    /// The step that fails.
+    pub(super) fails: Option<&'static str>,
+    /// The networks that the machine was connected to, in order.
+    pub(super) connected: Vec<Network>,
+    /// Neutron is unreachable until this time.
+    pub(super) neutron_down_until: Mono,
+}
+
+impl Agent {
+    fn list(&self, flow: Flow) -> AgentSteps {
+        let step = |name: &str, priority: u32| {
+            // These steps run by default only in cleaning.
+            let priority = if flow == Flow::Clean { priority } else { 0 };
+            let interface = if name.ends_with("_configuration") {
+                "raid"
+            } else {
+                "deploy"
+            };
+            object(json!({
+                "interface": interface, "step": name, "priority": priority, "abortable": true,
+            }))
+        };
+        let usual = [
+            step("erase_devices", 10),
+            step("erase_devices_metadata", 99),
+            step("write_image", 0),
+            step("create_configuration", 0),
+        ];
+        AgentSteps {
+            steps: usual
+                .into_iter()
+                .chain(self.offers.iter().cloned().map(object))
+                .collect(),
+            version: object(json!({"manager": self.version})),
+        }
+    }
+
+    pub(super) fn respond(
+        &mut self,
+        now: Mono,
+        call: &AgentCall,
+    ) -> Result<CallResponse, CallError> {
+        match call {
+            AgentCall::PrepareImage if self.fails == Some("prepare") => {
+                return Err(AgentFailure::permanent("no such image").into());
+            }
+            AgentCall::PrepareImage => self.prepared += 1,
+            AgentCall::FinishDisk => self.finished += 1,
+            AgentCall::Rescue => self.rescued += 1,
+            AgentCall::Connect(_) if now < self.neutron_down_until => {
+                let text = "Neutron: connection refused".into();
+                let is_final = false;
+                return Err(CallError::Agent(AgentFailure { text, is_final }));
+            }
+            AgentCall::Connect(network) => self.connected.push(*network),
+            AgentCall::FindVif(_) | AgentCall::LockDown => {}
+            AgentCall::CallWeb(_) => {
+                self.web_calls += 1;
+                match self.fails {
+                    Some("web") => return Err(AgentFailure::permanent("HTTP 500").into()),
+                    Some("slow web") => return Ok(CallResponse::Running("no answer yet".into())),
+                    _ => {}
+                }
+            }
+            AgentCall::PrepareFirmware(_) => {
+                return Ok(CallResponse::FirmwareFile(Default::default()));
+            }
+            AgentCall::ReadInventory => {
+                return Ok(CallResponse::Inventory(Box::new(Inventory {
+                    memory_mb: Some(4096),
+                    cpu_arch: Some("x86_64".into()),
+                    ports: vec!["52:54:00:00:00:01".into()],
+                    ..Inventory::default()
+                })));
+            }
+            AgentCall::ListSteps(flow) => return Ok(CallResponse::Steps(self.list(*flow))),
+            AgentCall::RunStep { flow, version, .. } if *version != self.list(*flow).version => {
+                return Ok(CallResponse::Steps(self.list(*flow)));
+            }
+            AgentCall::RunStep { number, step, .. } => {
+                let name = baton_model::node::steps::name_of(step);
+                let number = usize::try_from(*number).expect("few");
+                if number == self.done.len() {
+                    self.done.push(name.clone());
+                    self.ends = now + STEP;
+                }
+                assert_eq!(
+                    self.done.get(number),
+                    Some(&name),
+                    "it asks for another step"
+                );
+                if now < self.ends {
+                    return Ok(CallResponse::Running("writing".into()));
+                }
+                if self.fails.is_some_and(|fails| name.contains(fails)) {
+                    let text = "the disk is broken".into();
+                    let is_final = true;
+                    return Err(CallError::Agent(AgentFailure { text, is_final }));
+                }
+                if name.starts_with("raid.") {
+                    let volume = json!({"size_gb": 99, "raid_level": "1", "is_root_volume": true});
+                    return Ok(CallResponse::Raid(object(
+                        json!({"logical_disks": [volume]}),
+                    )));
+                }
+            }
+        }
+        Ok(CallResponse::Done)
+    }
+}
+
+fn machine(node: &mut NodeRecord) {
+    node.driver = "redfish".into();
+    node.interfaces.power = "redfish".into();
+    node.interfaces.management = "redfish".into();
+    node.interfaces.boot = "redfish-virtual-media".into();
+    node.interfaces.network = "noop".into();
+    node.driver_info = object(json!({
+        "redfish_address": "https://192.0.2.1", "redfish_username": "a", "redfish_password": "b",
+        "deploy_kernel": "http://h/k", "deploy_ramdisk": "http://h/r",
+    }));
+    node.instance_info = object(json!({"image_source": "file:///a.raw"}));
+    node.provision_state = ProvisionState::Available;
+    node.power_state = Some(PowerState::Off);
+}
+
+pub(super) fn object(value: serde_json::Value) -> Json {
+    Json::from_map(value.as_object().expect("an object"))
+}
+
+impl World {
+    pub(super) fn deployable(edit: impl FnOnce(&mut NodeRecord)) -> Self {
+        let mut world = Self::new(|node| {
+            machine(node);
+            edit(node);
+        });
+        world.bmc = Ok(PowerReading::Off);
+        world.settings.files_url = Some("http://192.0.2.9:8089".into());
+        world
+    }
+
+    fn heartbeat(&mut self, caller: CallerId, token: &str) -> Result<NodeResponse, NodeError> {
+        self.request(
+            caller,
+            NodeRequest::Heartbeat(Heartbeat {
+                token: token.into(),
+                url: "https://192.0.2.1:9999".into(),
+                version: "13.0.0".into(),
+                certificate: Some("pem".into()),
+            }),
+        );
+        let found = self.responses.iter().rfind(|(who, _)| *who == caller);
+        found.map(|(_, answer)| answer.clone()).expect("an answer")
+    }
+
+    /// Sends the heartbeat of the agent, as after a boot of the ramdisk.
+    pub(super) fn send_heartbeat(&mut self) {
+        let ramdisk = Ramdisk::of(self.record()).expect("it boots a ramdisk");
+        let token = ramdisk.token().to_owned();
+        assert_eq!(self.heartbeat(500, &token), Ok(NodeResponse::Accepted));
+    }
+
+    pub(super) fn operations(&self) -> Vec<&'static str> {
+        self.commands.iter().map(BmcCommand::operation).collect()
+    }
+}
+
+#[test]
+fn a_deployment_writes_its_image_once_and_boots_the_disk() {
+    let mut world = World::deployable(|_| {});
+    assert_eq!(
+        world.verb(Verb::Deploy, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
+    world.advance(Duration::from_secs(5));
+    assert_eq!(world.state(), ProvisionState::WaitCallBack);
+    assert_eq!(world.agent.prepared, 1);
+    let token = Ramdisk::of(world.record())
+        .expect("it boots")
+        .files_token()
+        .to_owned();
+    let medium = format!("http://192.0.2.9:8089/{NODE}/{token}/boot.iso");
+    assert!(
+        world
+            .commands
+            .contains(&BmcCommand::InsertMedia(medium.into()))
+    );
+    // A wrong token is refused, and a repeated heartbeat writes nothing.
+    assert!(
+        matches!(world.heartbeat(7, "wrong"), Err(NodeError::Refused(refused)) if refused.status == 400)
+    );
+    world.send_heartbeat();
+    assert_eq!(world.state(), ProvisionState::WaitCallBack);
+    let index = world.index;
+    world.send_heartbeat();
+    assert_eq!(world.index, index);
+    world.advance(STEP + Duration::from_secs(15));
+    assert_eq!(
+        world.state(),
+        ProvisionState::Active,
+        "{}",
+        world.last_error()
+    );
+    assert_eq!(world.agent.done, ["deploy.write_image"]);
+    assert_eq!(world.agent.finished, 1);
+    assert_eq!(
+        world.operations(),
+        [
+            "power off",
+            "insert virtual media",
+            "set boot device",
+            "power on",
+            "power off",
+            "eject virtual media",
+            "set boot device",
+            "power on",
+        ]
+    );
+    assert!(matches!(
+        world.commands.get(6),
+        Some(BmcCommand::SetBootDevice(order)) if order.device == BootDevice::Disk
+    ));
+    assert_eq!(world.record().power_state, Some(PowerState::On));
+    assert!(Ramdisk::of(world.record()).is_none());
+    assert!(world.record().intent.is_none());
+}
+
+#[test]
+fn a_new_owner_goes_on_wherever_the_former_one_was() {
+    for after in [0, 1, 4, 20, 39, 41, 45] {
+        let mut world = World::deployable(|_| {});
+        assert_eq!(
+            world.verb(Verb::Deploy, json!({})),
+            Ok(NodeResponse::Accepted)
+        );
+        world.advance(Duration::from_millis(100 * after));
+        if after < 4 {
+            world.rebuild();
+        }
+        world.advance(Duration::from_secs(30));
+        world.send_heartbeat();
+        world.advance(Duration::from_secs(after));
+        world.rebuild();
+        world.advance(Duration::from_secs(120));
+        assert_eq!(
+            world.state(),
+            ProvisionState::Active,
+            "{after}: {}",
+            world.last_error()
+        );
+        assert_eq!(world.agent.done, ["deploy.write_image"], "{after}");
+    }
+}
+
+#[test]
+fn a_boot_that_takes_longer_than_usual_is_tried_again_soon() {
+    let mut world = World::deployable(|_| {});
+    world.usual_boot = Some(Duration::from_secs(100));
+    assert_eq!(
+        world.verb(Verb::Deploy, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
+    let boots = |world: &World| {
+        let operations = world.operations();
+        operations
+            .iter()
+            .filter(|told| **told == "power on")
+            .count()
+    };
+    world.advance(Duration::from_secs(150));
+    assert_eq!(boots(&world), 1);
+    let waits = world.core.live(world.now).waiting_for.unwrap_or_default();
+    assert!(waits.ends_with("such machines took up to 100 s"), "{waits}");
+    world.advance(Duration::from_secs(30));
+    assert_eq!(boots(&world), 2);
+    // The second boot gets its full share of the configured time, because a machine may be slow
+    // once.
+    world.advance(Duration::from_secs(800));
+    assert_eq!(world.state(), ProvisionState::WaitCallBack);
+    world.advance(Duration::from_secs(200));
+    assert_eq!(world.state(), ProvisionState::DeployFailed);
+}
+
+#[test]
+fn a_machine_whose_agent_never_calls_is_booted_once_more_and_then_given_up_with_its_last_sign() {
+    let mut world = World::deployable(|_| {});
+    assert_eq!(
+        world.verb(Verb::Deploy, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
+    world.advance(Duration::from_secs(60));
+    world.request(8, NodeRequest::Seen("fetched boot.iso".into()));
+    world.advance(Duration::from_secs(1000));
+    assert_eq!(world.state(), ProvisionState::WaitCallBack);
+    assert_eq!(
+        world
+            .operations()
+            .iter()
+            .filter(|operation| **operation == "power on")
+            .count(),
+        2
+    );
+    world.request(9, NodeRequest::Seen("fetched half of boot.iso".into()));
+    world.advance(Duration::from_secs(1000));
+    assert_eq!(world.state(), ProvisionState::DeployFailed);
+    assert!(
+        world.last_error().contains("fetched half of boot.iso"),
+        "{}",
+        world.last_error()
+    );
+    assert!(
+        world
+            .last_error()
+            .contains("Timeout reached while waiting for callback")
+    );
+}
+
+#[test]
+fn automated_cleaning_runs_what_the_agent_offers_and_switches_the_machine_off() {
+    let mut world = World::deployable(|node| node.provision_state = ProvisionState::Manageable);
+    world.settings.clean_priorities = [("deploy.erase_devices".into(), 0)].into();
+    assert_eq!(
+        world.verb(Verb::Provide, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
+    world.advance(Duration::from_secs(5));
+    assert_eq!(world.state(), ProvisionState::CleanWait);
+    world.send_heartbeat();
+    assert_eq!(
+        world.record().clean_step.to_map()["step"],
+        "erase_devices_metadata"
+    );
+    world.advance(STEP + Duration::from_secs(15));
+    assert_eq!(
+        world.state(),
+        ProvisionState::Available,
+        "{}",
+        world.last_error()
+    );
+    assert_eq!(world.agent.done, ["deploy.erase_devices_metadata"]);
+    assert_eq!(world.record().power_state, Some(PowerState::Off));
+    assert!(
+        world
+            .record()
+            .driver_internal_info
+            .to_map()
+            .keys()
+            .all(|key| !key.contains("agent"))
+    );
+}
+
+/// Covers the option `automated_cleaning_step_source`.
+#[test]
+fn a_runbook_cleans_instead_of_what_the_agent_would_do() {
+    let runbooks = CleaningRunbooks {
+        required: true,
+        by_class: [("gold".into(), "CUSTOM_GENTLE".into())].into(),
+        checks_traits: true,
+        ..CleaningRunbooks::default()
+    };
+    let cleaned = |edit: &dyn Fn(&mut NodeRecord)| {
+        let mut world = World::deployable(|node| {
+            node.provision_state = ProvisionState::Manageable;
+            edit(node);
+        });
+        let mut runbook = Object::new(Kind::Runbook, uuid::Uuid::from_u128(1), WallMs(0));
+        runbook.name = Some("CUSTOM_GENTLE".into());
+        let steps = json!([{"interface": "deploy", "step": "erase_devices_metadata", "args": {}, "order": 1}]);
+        runbook.body = object(json!({ "steps": steps }));
+        world.commit(Command::Object(ObjectCommand::Create(Box::new(runbook))));
+        world.settings.cleaning_runbooks = Some(runbooks.clone());
+        assert_eq!(
+            world.verb(Verb::Provide, json!({})),
+            Ok(NodeResponse::Accepted)
+        );
+        world.advance(Duration::from_secs(5));
+        world
+    };
+    let mut world = cleaned(&|node| {
+        node.resource_class = Some("gold".into());
+        node.traits = vec!["CUSTOM_GENTLE".into()];
+    });
+    world.send_heartbeat();
+    world.advance(STEP + Duration::from_secs(15));
+    assert_eq!(
+        world.state(),
+        ProvisionState::Available,
+        "{}",
+        world.last_error()
+    );
+    assert_eq!(world.agent.done, ["deploy.erase_devices_metadata"]);
+
+    for (class, reason) in [
+        ("gold", "is not approved"),
+        ("iron", "none is set for this node"),
+    ] {
+        let world = cleaned(&|node| node.resource_class = Some(class.into()));
+        assert_eq!(world.state(), ProvisionState::CleanFailed);
+        assert!(
+            world.last_error().contains(reason),
+            "{}",
+            world.last_error()
+        );
+        assert!(world.commands.is_empty(), "the machine is left alone");
+    }
+}
+
+/// Covers the option `fast_track`.
+#[test]
+fn the_agent_that_cleaned_a_machine_deploys_it_too_while_it_calls() {
+    for silence in [60, 400] {
+        let mut world = World::deployable(|node| node.provision_state = ProvisionState::Manageable);
+        world.settings.fast_track = Some(Duration::from_secs(300));
+        let began = world.verb(Verb::Provide, json!({}));
+        assert_eq!(began, Ok(NodeResponse::Accepted));
+        world.advance(Duration::from_secs(5));
+        world.send_heartbeat();
+        world.advance(STEP * 2 + Duration::from_secs(30));
+        assert_eq!(
+            world.state(),
+            ProvisionState::Available,
+            "{}",
+            world.last_error()
+        );
+        assert_eq!(world.record().power_state, Some(PowerState::On));
+        world.send_heartbeat();
+        assert_eq!(world.state(), ProvisionState::Available);
+        world.advance(Duration::from_secs(silence));
+        world.commands.clear();
+        let began = world.verb(Verb::Deploy, json!({}));
+        assert_eq!(began, Ok(NodeResponse::Accepted));
+        world.advance(Duration::from_secs(5));
+        let boots = world.operations().contains(&"insert virtual media");
+        assert_eq!(boots, silence > 300);
+        if boots {
+            world.agent = Agent::default();
+            world.send_heartbeat();
+        }
+        world.advance(STEP + Duration::from_secs(15));
+        assert_eq!(
+            world.state(),
+            ProvisionState::Active,
+            "{}",
+            world.last_error()
+        );
+        assert!(Ramdisk::of(world.record()).is_none());
+    }
+}
+
+#[test]
+fn work_that_was_held_goes_on_with_the_same_agent() {
+    let mut world = World::deployable(|node| node.provision_state = ProvisionState::Manageable);
+    let steps = json!({"clean_steps": [
+        {"interface": "deploy", "step": "erase_devices"}, {"step": "hold"},
+    ]});
+    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeResponse::Accepted));
+    world.advance(Duration::from_secs(5));
+    world.send_heartbeat();
+    world.advance(STEP + Duration::from_secs(15));
+    assert_eq!(world.state(), ProvisionState::CleanHold);
+    let went_on = world.verb(Verb::Unhold, json!({}));
+    assert_eq!(went_on, Ok(NodeResponse::Accepted));
+    world.advance(Duration::from_secs(15));
+    assert_eq!(world.state(), ProvisionState::Manageable);
+    assert_eq!(world.record().power_state, Some(PowerState::Off));
+    assert!(world.operations().contains(&"eject virtual media"));
+}
+
+#[test]
+fn raid_volumes_that_the_agent_has_made_are_recorded_and_images_go_there() {
+    let mut world = World::deployable(|node| {
+        node.provision_state = ProvisionState::Manageable;
+        node.interfaces.raid = "agent".into();
+    });
+    let steps = json!({"clean_steps": [{"interface": "raid", "step": "create_configuration"}]});
+    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeResponse::Accepted));
+    world.advance(Duration::from_secs(5));
+    world.send_heartbeat();
+    world.advance(STEP + Duration::from_secs(15));
+    assert_eq!(
+        world.state(),
+        ProvisionState::Manageable,
+        "{}",
+        world.last_error()
+    );
+    assert_eq!(
+        world.record().raid_config.to_map()["logical_disks"][0]["size_gb"],
+        99
+    );
+    let properties = world.record().properties.to_map();
+    assert_eq!(properties["local_gb"], 99);
+    assert_eq!(properties["capabilities"], "raid_level:1");
+}
+
+#[test]
+fn a_step_that_fails_in_the_machine_says_why() {
+    let mut world = World::deployable(|_| {});
+    world.agent.fails = Some("write_image");
+    assert_eq!(
+        world.verb(Verb::Deploy, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
+    world.advance(Duration::from_secs(5));
+    world.send_heartbeat();
+    world.advance(STEP + Duration::from_secs(15));
+    assert_eq!(world.state(), ProvisionState::DeployFailed);
+    assert!(
+        world
+            .last_error()
+            .contains("deploy.write_image failed: the disk is broken")
+    );
+}
+
+#[test]
+fn inspection_by_the_agent_stores_the_inventory_and_powers_off() {
+    for is_taken_over in [false, true] {
+        let mut world = World::deployable(|node| {
+            node.provision_state = ProvisionState::Manageable;
+            node.interfaces.inspect = "agent".into();
+        });
+        assert_eq!(
+            world.verb(Verb::Inspect, json!({})),
+            Ok(NodeResponse::Accepted)
+        );
+        world.advance(Duration::from_secs(5));
+        assert_eq!(world.state(), ProvisionState::InspectWait);
+        if is_taken_over {
+            world.rebuild();
+            world.advance(Duration::from_secs(60));
+        }
+        world.send_heartbeat();
+        world.advance(Duration::from_secs(5));
+        assert_eq!(
+            world.state(),
+            ProvisionState::Manageable,
+            "{}",
+            world.last_error()
+        );
+        assert_eq!(world.record().properties.to_map()["memory_mb"], 4096);
+        assert_eq!(world.record().power_state, Some(PowerState::Off));
+        assert!(Ramdisk::of(world.record()).is_none());
+    }
+}
+
+#[test]
+fn a_rescued_machine_runs_the_ramdisk_until_it_boots_its_disk_again() {
+    let mut world = World::deployable(|node| {
+        node.provision_state = ProvisionState::Active;
+        node.interfaces.rescue = "agent".into();
+    });
+    let hash = json!({"hashed_rescue_password": "$6$x"});
+    assert_eq!(world.verb(Verb::Rescue, hash), Ok(NodeResponse::Accepted));
+    world.advance(Duration::from_secs(5));
+    assert_eq!(world.state(), ProvisionState::RescueWait);
+    let info = &world.record().instance_info;
+    assert!(info.as_str().contains("$6$x"), "the agent is to be told");
+    world.send_heartbeat();
+    world.advance(Duration::from_secs(5));
+    assert_eq!(
+        world.state(),
+        ProvisionState::Rescue,
+        "{}",
+        world.last_error()
+    );
+    assert_eq!(world.agent.rescued, 1);
+    let info = &world.record().instance_info;
+    assert!(!info.as_str().contains("rescue"), "nobody needs it now");
+    assert_eq!(world.record().power_state, Some(PowerState::On));
+
+    world.commands.clear();
+    assert_eq!(
+        world.verb(Verb::Unrescue, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
+    world.advance(Duration::from_secs(5));
+    assert_eq!(
+        world.state(),
+        ProvisionState::Active,
+        "{}",
+        world.last_error()
+    );
+    assert_eq!(
+        world.operations(),
+        [
+            "power off",
+            "eject virtual media",
+            "set boot device",
+            "power on"
+        ]
+    );
+}
+
+#[test]
+fn an_inspection_survives_a_takeover_at_any_time() {
+    for after in [0, 20, 300, 320, 340, 400, 700] {
+        let mut world = World::deployable(|node| {
+            node.provision_state = ProvisionState::Manageable;
+            node.interfaces.inspect = "agent".into();
+        });
+        assert_eq!(
+            world.verb(Verb::Inspect, json!({})),
+            Ok(NodeResponse::Accepted)
+        );
+        world.advance(Duration::from_secs(5));
+        world.send_heartbeat();
+        world.advance(Duration::from_millis(after));
+        world.rebuild();
+        world.advance(Duration::from_secs(60));
+        if world.state() == ProvisionState::InspectWait {
+            world.send_heartbeat();
+            world.advance(Duration::from_secs(5));
+        }
+        assert_eq!(
+            world.state(),
+            ProvisionState::Manageable,
+            "{after}: {}",
+            world.last_error()
+        );
+    }
+}
+
+#[test]
+fn a_machine_that_a_failure_has_left_off_is_not_switched_on() {
+    let mut world = World::deployable(|node| {
+        node.provision_state = ProvisionState::Active;
+        node.power_state = Some(PowerState::On);
+        node.interfaces.rescue = "agent".into();
+    });
+    world.bmc = Ok(PowerReading::On);
+    // The BMC accepts the power-off, and declines the medium.
+    world.command_results = [Ok(()), Err(declined())].into();
+    assert_eq!(
+        world.verb(Verb::Rescue, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
+    world.advance(Duration::from_secs(600));
+    assert_eq!(world.state(), ProvisionState::RescueFailed);
+    assert_eq!(world.record().power_state, Some(PowerState::Off));
+    assert_eq!(
+        world.operations(),
+        ["power off", "insert virtual media"],
+        "nobody asked for more"
+    );
+}
+
+#[test]
+fn a_live_medium_is_booted_from_until_the_instance_is_gone() {
+    let mut world = World::deployable(|node| {
+        node.interfaces.deploy = "ramdisk".into();
+        node.interfaces.rescue = "agent".into();
+        node.instance_info = object(json!({"boot_iso": "http://h/live.iso"}));
+        node.automated_clean = Some(false);
+    });
+    assert_eq!(
+        world.verb(Verb::Deploy, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
+    world.advance(Duration::from_secs(5));
+    assert_eq!(
+        world.state(),
+        ProvisionState::Active,
+        "{}",
+        world.last_error()
+    );
+    let medium = BmcCommand::InsertMedia("http://h/live.iso".into());
+    assert!(world.commands.contains(&medium));
+    assert!(matches!(
+        world.commands.get(2),
+        Some(BmcCommand::SetBootDevice(order)) if order.device == BootDevice::Cdrom && order.persistent
+    ));
+    assert_eq!(world.record().power_state, Some(PowerState::On));
+    world.commands.clear();
+    assert_eq!(
+        world.verb(Verb::Rescue, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
+    world.advance(Duration::from_secs(5));
+    world.send_heartbeat();
+    world.advance(Duration::from_secs(5));
+    assert_eq!(world.state(), ProvisionState::Rescue);
+    assert_eq!(
+        world.verb(Verb::Unrescue, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
+    world.advance(Duration::from_secs(5));
+    assert_eq!(
+        world.state(),
+        ProvisionState::Active,
+        "{}",
+        world.last_error()
+    );
+    assert!(world.commands.contains(&medium), "it runs from there again");
+    world.commands.clear();
+    assert_eq!(
+        world.verb(Verb::Delete, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
+    world.advance(Duration::from_secs(5));
+    assert_eq!(world.state(), ProvisionState::Available);
+    assert_eq!(world.operations(), ["power off", "eject virtual media"]);
+
+    let mut world = World::deployable(|node| node.interfaces.deploy = "ramdisk".into());
+    let refused = world.refused(Verb::Deploy, json!({}));
+    assert!(refused.text.contains("boot_iso"), "{}", refused.text);
+}
+
+#[test]
+fn a_user_can_end_the_wait_at_any_time() {
+    for (verb, end) in [
+        (Verb::Abort, ProvisionState::DeployFailed),
+        (Verb::Delete, ProvisionState::CleanWait),
+    ] {
+        for is_writing in [false, true] {
+            let mut world = World::deployable(|_| {});
+            assert_eq!(
+                world.verb(Verb::Deploy, json!({})),
+                Ok(NodeResponse::Accepted)
+            );
+            world.advance(Duration::from_secs(5));
+            if is_writing {
+                world.send_heartbeat();
+                world.advance(Duration::from_secs(5));
+            }
+            assert_eq!(world.verb(verb, json!({})), Ok(NodeResponse::Accepted));
+            world.advance(Duration::from_secs(5));
+            assert_eq!(world.state(), end, "{}", world.last_error());
+        }
+    }
+}
+
+#[test]
+fn a_deployment_without_an_image_is_refused_at_once() {
+    let mut world = World::deployable(|node| node.instance_info = Json::EMPTY);
+    let refused = world.refused(Verb::Deploy, json!({}));
+    assert_eq!(refused.status, 400);
+    assert!(refused.text.contains("image_source"), "{}", refused.text);
+}

@@ -1,0 +1,316 @@
+//! Health, sensors, and the onset times of a node's problems.
+
+use super::*;
+use crate::sensors::{HISTORY_MAX, SENSORS_MAX, SOURCES_MAX};
+use baton_model::machine::{
+    Health, LogEntry, LogPart, LogSource, Measure, Sensor, SensorCounts, SensorKind, SensorPart,
+    SensorReport, SensorSource, Unit,
+};
+use baton_model::node::record::Onsets;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// The scripted health, sensors and event log of the BMC.
+#[derive(Default)]
+pub(super) struct Hardware {
+    /// The health that comes with each power state read.
+    pub(super) health: Option<Health>,
+    pub(super) fan: Option<Health>,
+    has_no_end: bool,
+    error: Option<CallError>,
+    calls: usize,
+    entries: Vec<LogEntry>,
+    pub(super) counts: SensorCounts,
+}
+
+impl Hardware {
+    pub(super) fn log(&self) -> CallResponse {
+        CallResponse::LogPart(Box::new(LogPart {
+            changed: Some((self.entries.len() as u64, LogSource::Summary(0))),
+            entries: self.entries.clone(),
+            next: None,
+        }))
+    }
+
+    pub(super) fn logs(&mut self, text: &str, at: Option<WallMs>) {
+        let mark = self.entries.len() as u64;
+        self.entries.push(LogEntry {
+            mark,
+            at,
+            severity: Health::Critical,
+            text: text.into(),
+            sensor: None,
+        });
+    }
+
+    pub(super) fn respond(&mut self, source: &SensorSource) -> Result<CallResponse, CallError> {
+        self.calls += 1;
+        self.error.clone().map_or(Ok(()), Err)?;
+        let mut part = SensorPart::default();
+        let mut next = 0;
+        if let SensorSource::Record(id) = source {
+            next = id + u16::from(self.has_no_end);
+            part.sensors.push(Sensor {
+                kind: SensorKind::Fan,
+                name: "Fan".into(),
+                id: None,
+                measure: Measure::new(4200.0, Unit::Rpm),
+                health: self.fan,
+            });
+        }
+        part.more.push(SensorSource::Record(next));
+        Ok(CallResponse::SensorPart(part))
+    }
+}
+
+fn world() -> World {
+    let mut world = World::new(|_| {});
+    world.commit(Command::RaiseLevel(2));
+    world
+}
+
+fn view_sensors(world: &mut World) -> SensorReport {
+    world.request(9, NodeRequest::Ask(Call::ReadSensors(SensorSource::All)));
+    match world.responses.pop() {
+        Some((9, Ok(NodeResponse::Machine(response)))) => match *response {
+            CallResponse::Sensors(report) => *report,
+            other => panic!("{other:?}"),
+        },
+        other => panic!("{other:?}"),
+    }
+}
+
+fn wrong_password() -> CallError {
+    CallError::Bmc(BmcError::Refused {
+        bmc: "192.0.2.1:623".into(),
+        username: "admin".into(),
+        reason: "HTTP 401".into(),
+    })
+}
+
+#[test]
+fn a_repeated_failure_does_not_change_the_onset_time() {
+    for (bmc, minutes) in [
+        (dead(), 10),
+        (Err(wrong_password()), 1),
+        (Err(wrong_password()), 10),
+    ] {
+        let mut world = world();
+        world.bmc = bmc;
+        world.advance(MINUTE * minutes);
+        let (began, requested_at) = (Onsets::of(world.record()), WallMs(world.now.0));
+        assert_ne!(began, Onsets::default());
+        world.power(1, PowerRequest::On);
+        world.advance(MINUTE * 2);
+        assert!(world.record().updated_at >= Some(requested_at));
+        assert_eq!(Onsets::of(world.record()), began);
+        world.bmc = Ok(PowerReading::On);
+        world.advance(MINUTE * 10);
+        assert_eq!(world.record().onsets, None);
+    }
+}
+
+#[test]
+fn beside_an_older_version_only_what_it_knows_is_stored() {
+    let mut world = World::new(|_| {});
+    world.hardware.health = Some(Health::Critical);
+    world.hardware.logs("DIMM", Some(WallMs(0)));
+    view_sensors(&mut world);
+    world.advance(MINUTE);
+    assert_eq!(world.record().log_alarm, None);
+    assert_eq!(world.record().health(), Some(Health::Critical));
+    assert_eq!((&world.record().onsets, world.history()), (&None, vec![]));
+}
+
+#[test]
+fn health_comes_with_power_sync_and_only_its_changes_are_written() {
+    let mut world = world();
+    for health in [Health::Ok, Health::Critical, Health::Ok] {
+        let before = world.index;
+        world.hardware.health = Some(health);
+        world.advance(MINUTE * 20);
+        assert_eq!(
+            (world.record().health(), world.index),
+            (Some(health), before + 1)
+        );
+    }
+    assert_eq!((world.history().len(), world.hardware.calls), (2, 0));
+    world.settings.health = false;
+    world.advance(MINUTE * 2);
+    assert_eq!(world.record().health(), None);
+}
+
+#[test]
+fn sensors_are_read_while_somebody_looks_and_forgotten_afterwards() {
+    let mut world = world();
+    let written = world.index;
+    assert!(view_sensors(&mut world).is_reading);
+    assert_eq!(
+        (view_sensors(&mut world).sensors.len(), world.hardware.calls),
+        (1, 2)
+    );
+    world.advance(MINUTE * 10);
+    view_sensors(&mut world);
+    // The second round goes straight to the fan.
+    assert_eq!(
+        (view_sensors(&mut world).history.len(), world.hardware.calls),
+        (2, 3)
+    );
+    world.advance(MINUTE * 63);
+    assert!(world.core.sensor_state.is_none());
+    assert_eq!(world.index, written);
+}
+
+#[test]
+fn a_bmc_that_was_never_verified_is_left_alone() {
+    let mut world = World::new(|node| node.provision_state = ProvisionState::Enroll);
+    assert!(view_sensors(&mut world).problem.is_some());
+    assert_eq!(world.hardware.calls, 0);
+}
+
+#[test]
+fn sensors_wait_for_work() {
+    let mut world = world();
+    world.power(1, PowerRequest::Off);
+    assert!(
+        view_sensors(&mut world)
+            .problem
+            .is_some_and(|text| text.contains("work"))
+    );
+    assert_eq!(world.hardware.calls, 0);
+}
+
+#[test]
+fn sensors_that_cannot_be_read_leave_the_node_alone() {
+    // A refused login is retried only after a successful power state read.
+    for (error, calls_max) in [(dead().unwrap_err(), 121), (wrong_password(), 11)] {
+        let mut world = world();
+        world.settings.sensor_interval = Some(MINUTE / 6);
+        world.hardware.error = Some(error);
+        let written = world.index;
+        world.advance(MINUTE * 20);
+        assert!((10..=calls_max).contains(&world.hardware.calls));
+        assert_eq!(
+            (world.index, world.failures(), world.reads),
+            (written, 0, 10)
+        );
+        assert!(view_sensors(&mut world).problem.is_some());
+    }
+}
+
+#[test]
+fn periodic_reads_give_an_ipmi_node_a_health_that_survives_a_takeover() {
+    let mut world = world();
+    world.settings.sensor_interval = Some(MINUTE);
+    world.hardware.fan = Some(Health::Critical);
+    world.advance(MINUTE * 200);
+    assert_eq!(view_sensors(&mut world).history.len(), HISTORY_MAX);
+    world.hardware.error = dead().err();
+    world.rebuild();
+    world.advance(MINUTE);
+    assert_eq!(world.record().health(), Some(Health::Critical));
+    world.advance(MINUTE * 5);
+    assert_eq!(
+        world.record().health(),
+        None,
+        "nothing confirms it any more"
+    );
+    (world.hardware.error, world.hardware.fan) = (None, Some(Health::Ok));
+    world.advance(MINUTE * 5);
+    assert_eq!(world.record().health(), Some(Health::Ok));
+}
+
+#[test]
+fn a_bmc_with_endless_sensors_is_read_up_to_the_limit() {
+    let mut world = world();
+    world.hardware.has_no_end = true;
+    view_sensors(&mut world);
+    let report = view_sensors(&mut world);
+    assert_eq!(
+        (report.sensors.len(), world.hardware.calls),
+        (SENSORS_MAX, SOURCES_MAX)
+    );
+    assert!(report.problem.is_some_and(|text| text.contains("at most")));
+}
+
+fn alarm(world: &World) -> Option<&str> {
+    let alarm = world.record().log_alarm.as_ref()?;
+    alarm.is_open.then_some(&*alarm.text)
+}
+
+#[test]
+fn a_new_critical_entry_is_reported_once_and_needs_attention_for_a_day() {
+    let mut world = world();
+    world.settings.sensor_interval = Some(MINUTE * 10);
+    let written = world.index;
+    world.hardware.logs("no time", None);
+    world.hardware.logs("another year", Some(WallMs(1 << 40)));
+    world.advance(MINUTE * 30);
+    assert_eq!(world.index, written);
+    // The entry is logged while no conductor reads the log.
+    world.hardware.logs("DIMM", Some(WallMs(world.now.0)));
+    for wanted in [Some("DIMM"), Some("DIMM"), None, None] {
+        world.rebuild();
+        world.advance(MINUTE * 600);
+        assert_eq!(alarm(&world), wanted);
+    }
+    assert_eq!((world.index, world.history().len()), (written + 2, 1));
+    assert_eq!(
+        (world.record().health(), world.hardware.counts.entries),
+        (None, [0; 3])
+    );
+}
+
+#[test]
+fn a_chatty_bmc_causes_few_writes_until_its_log_is_cleared() {
+    for (texts, writes) in [(1, 1), (1000, 3)] {
+        let mut world = world();
+        world.settings.sensor_interval = Some(MINUTE);
+        world.advance(MINUTE * 2);
+        let written = world.index;
+        for number in 0..170 {
+            world
+                .hardware
+                .logs(&format!("DIMM {}", number % texts), None);
+            world.advance(MINUTE);
+        }
+        assert_eq!(
+            (world.index, world.hardware.counts.entries),
+            (written + writes, [0, 0, 170])
+        );
+        assert_eq!(view_sensors(&mut world).log.entries.len(), 30);
+        world.hardware.entries.clear();
+        world.advance(MINUTE * 90);
+        assert_eq!((alarm(&world), world.index), (None, written + writes + 1));
+    }
+}
+
+#[test]
+fn a_repeated_entry_hides_no_other() {
+    let mut world = world();
+    world.settings.sensor_interval = Some(MINUTE);
+    for text in ["AC lost", "ECC error", "AC lost"] {
+        world.hardware.logs(text, Some(WallMs(world.now.0)));
+        world.advance(MINUTE * 25);
+    }
+    assert_eq!(alarm(&world), Some("ECC error"));
+    world.rebuild();
+    world.advance(MINUTE * 300);
+    assert_eq!(world.history().len(), 3);
+}
+
+#[test]
+fn an_old_entry_that_moves_among_the_newest_is_not_new() {
+    let mut world = world();
+    world.settings.sensor_interval = Some(MINUTE);
+    for _ in 0..40 {
+        world.hardware.logs("DIMM", None);
+    }
+    world.advance(MINUTE * 5);
+    world.hardware.entries.remove(20);
+    world.advance(MINUTE * 5);
+    assert_eq!(
+        (alarm(&world), world.hardware.counts.entries),
+        (None, [0; 3])
+    );
+}

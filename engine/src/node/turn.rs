@@ -1,0 +1,131 @@
+//! Queues a start, waits for its turn in the rack, and begins it; see [`baton_model::node::queued`].
+
+use super::{AfterCommit, NodeCore};
+use crate::interface::{Context, Effect, LogEvent};
+use crate::work;
+use baton_model::command::NodeChange;
+use baton_model::corrections;
+use baton_model::env::Mono;
+use baton_model::hardware::PowerDriver;
+use baton_model::node::power::{Caller, PowerState};
+use baton_model::node::queued::{QueueStatus, Queued};
+use baton_model::port::node::NodeRequest;
+
+/// How often per start interval the second node in a queue checks whether it has become first. This
+/// polling slows the queue by 5 % on average.
+const CHECKS_PER_INTERVAL: u32 = 10;
+
+impl NodeCore {
+    /// Returns the queue entry if the request has to wait for its turn in the rack.
+    pub(super) fn paced(&self, context: Context<'_>, request: &NodeRequest) -> Option<Queued> {
+        let node = &self.record;
+        let (request, timeout_s, caller) = match *request {
+            NodeRequest::PacedPower((request, timeout_s)) => (request, timeout_s, Caller::Operator),
+            NodeRequest::Power {
+                request,
+                timeout_s,
+                caller,
+            } if context.settings.safeguards.paces_requests => (request, timeout_s, caller),
+            _ => return None,
+        };
+        let is_paced = context.level >= corrections::LEVEL
+            && request.target() == PowerState::On
+            && PowerDriver::of(node).has_bmc()
+            // The child node that sends this request has already waited for its turn.
+            && caller != Caller::Relative
+            // Waiting work takes its lock again as soon as the request has been served.
+            && !node.provision_state.is_waiting();
+        is_paced.then(|| Queued {
+            request,
+            timeout_s,
+            caller: Some(caller),
+            rack: Some(node.rack()),
+            serial: 0,
+        })
+    }
+
+    /// Tracks since when the node is first in its queue.
+    pub(super) fn track_queue_position(&mut self, context: Context<'_>) {
+        let since = self.first_since.unwrap_or(context.now);
+        self.first_since = (context.turn == Some(QueueStatus::Behind(0))).then_some(since);
+    }
+
+    /// Returns when the queued change may begin, or when to check its position again.
+    pub(super) fn turn_due(&self, context: Context<'_>) -> Option<Mono> {
+        let queued = self.record.queued.as_ref()?;
+        let interval = context.settings.safeguards.start_interval;
+        Some(match context.turn? {
+            QueueStatus::Behind(0) if queued.rack.is_some() => self.first_since? + interval,
+            QueueStatus::Behind(0) | QueueStatus::Held => context.now,
+            QueueStatus::Behind(1) => context.now + interval / CHECKS_PER_INTERVAL,
+            QueueStatus::Behind(ahead) => context.now + interval * (ahead - 1),
+        })
+    }
+
+    /// Begins the queued change if it is due. Returns `false` only if no change is queued, so power
+    /// sync pauses while one waits, and a slow BMC does not hold up the queue.
+    pub(super) fn take_turn(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+        let Some(queued) = self.record.queued.as_deref().cloned() else {
+            return false;
+        };
+        if self.turn_due(context).is_none_or(|due| due > context.now) {
+            return true;
+        }
+        let (expect, expected) = (Some(self.record.revision), queued.request.target());
+        let is_correction = queued.caller.is_none();
+        let has_fault = is_correction && self.blocking_fault(context, expected).is_some();
+        if context.turn == Some(QueueStatus::Held) || has_fault {
+            let change = self.correction(context, expected, None);
+            self.propose(expect, vec![change], AfterCommit::Idle, out);
+            return true;
+        }
+        let waits_for_parent = context.parent.is_some_and(|parent| parent.is_starting);
+        if is_correction && waits_for_parent && queued.rack.is_some() {
+            // Power sync does not start a child until its parent is on.
+            let requeue = vec![NodeChange::Queue(Some(queued))];
+            self.first_since = None;
+            self.propose(expect, requeue, AfterCommit::Idle, out);
+            return true;
+        }
+        if let Some(caller) = queued.caller {
+            let request = NodeRequest::Power {
+                request: queued.request,
+                timeout_s: queued.timeout_s,
+                caller,
+            };
+            if let Err(refused) = self.check(context, &request) {
+                self.cancel_turn(&refused.text, out);
+                return true;
+            }
+        }
+        self.switch(context, &queued, out);
+        true
+    }
+
+    /// Removes a queued change that is no longer allowed, and stores the reason in `last_error`.
+    pub(super) fn cancel_turn(&mut self, cause: &str, out: &mut Vec<Effect>) {
+        let error = self.record.queued.as_ref().map(|one| one.failure(cause));
+        let changes = vec![NodeChange::Queue(None), NodeChange::LastError(error)];
+        self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
+    }
+
+    /// Takes the lock for a power change whose caller does not wait.
+    pub(super) fn switch(&mut self, context: Context<'_>, change: &Queued, out: &mut Vec<Effect>) {
+        let is_correction = change.caller.is_none();
+        if is_correction {
+            let recorded = change.request.target();
+            let actual = recorded.opposite();
+            out.push(Effect::Log(LogEvent::Forcing { actual, recorded }));
+        }
+        let kind = change.work();
+        let purpose = kind.purpose();
+        out.push(Effect::Log(LogEvent::LockRequested { purpose }));
+        self.lock_requested_at = context.now;
+        let changes = self.open_intent(context, kind, &*work::of_queued(change), None);
+        let then = AfterCommit::Start {
+            caller: None,
+            is_awaited: !is_correction,
+        };
+        self.propose(Some(self.record.revision), changes, then, out);
+    }
+}

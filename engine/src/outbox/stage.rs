@@ -1,0 +1,148 @@
+//! The delivery stage of each event, and indexes that find the events which are due.
+
+use crate::outbox::EventDuty;
+use baton_model::command::EventOutcome;
+use baton_model::env::Mono;
+use baton_model::port::compute::PowerUpdate;
+use std::collections::{BTreeMap, BTreeSet};
+use uuid::Uuid;
+
+/// The delivery stage of an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// Has to be claimed from a previous sender that is gone, but may have a request in flight.
+    Foreign,
+    /// The live sender should hand it over. It is claimed if that has not happened by this time.
+    Awaited(Mono),
+    /// Has to be handed over: the node has another owner, and no request is in flight.
+    Leaving,
+    /// To be sent, not before this.
+    Later(Mono),
+    /// To be sent.
+    Ready,
+    /// To be sent separately, because a batch with this event failed as a whole.
+    Suspect,
+    /// In a request that is in flight.
+    Sent,
+    /// Accepted; the server's state is read back at this time.
+    Check(Mono),
+    /// The server's state is being read back.
+    Checking,
+    /// Finished, but the outcome is not committed yet.
+    Finished(EventOutcome),
+    /// No longer tracked by this conductor.
+    Over,
+}
+
+/// One tracked event and its delivery attempts.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pending {
+    pub(super) update: PowerUpdate,
+    pub(super) seq: u64,
+    pub(super) known_since: Mono,
+    /// This conductor's duty for the event, according to the replicated state.
+    pub(super) duty: EventDuty,
+    /// The earliest time to send, because a previous sender's request may still arrive.
+    pub(super) held_until: Mono,
+    /// The deadline for the sender to hand the event over.
+    pub(super) handover_deadline: Mono,
+    /// Failures of this very event.
+    pub(super) attempts: u32,
+    /// Failures of the event alone, each after a success of other events. They show that the event
+    /// is at fault, not Nova.
+    pub(super) strikes: u32,
+    /// The outbox's count of successes when this event last failed alone.
+    pub(super) seen_successes: Option<u64>,
+    /// How often the event was resent because the read-back differed.
+    pub(super) repeats: u32,
+    /// The number of inconclusive read-backs.
+    pub(super) inconclusive_checks: u32,
+    pub(super) stage: Stage,
+}
+
+/// The events, findable by stage.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Stages {
+    pending: BTreeMap<Uuid, Pending>,
+    pub(super) ready: BTreeSet<(u64, Uuid)>,
+    pub(super) later: BTreeSet<(Mono, Uuid)>,
+    pub(super) checks: BTreeSet<(Mono, Uuid)>,
+    pub(super) foreign: BTreeSet<Uuid>,
+    pub(super) awaited: BTreeSet<(Mono, Uuid)>,
+    pub(super) leaving: BTreeSet<Uuid>,
+    pub(super) finished: BTreeSet<Uuid>,
+}
+
+impl Stages {
+    pub(super) fn get(&self, instance: Uuid) -> Option<&Pending> {
+        self.pending.get(&instance)
+    }
+
+    pub(super) fn all(&self) -> impl ExactSizeIterator<Item = &Pending> {
+        self.pending.values()
+    }
+
+    /// Stores the event under its current stage, or removes it if the stage is `Over`.
+    pub(super) fn put(&mut self, pending: Pending) {
+        let instance = pending.update.instance;
+        let old = if pending.stage == Stage::Over {
+            self.pending.remove(&instance)
+        } else {
+            self.pending.insert(instance, pending)
+        };
+        if let Some(old) = old {
+            self.list(&old, false);
+        }
+        self.list(&pending, true);
+    }
+
+    fn list(&mut self, pending: &Pending, add: bool) {
+        fn set<K: Ord>(list: &mut BTreeSet<K>, key: K, add: bool) {
+            if add {
+                list.insert(key);
+            } else {
+                list.remove(&key);
+            }
+        }
+        let instance = pending.update.instance;
+        match pending.stage {
+            Stage::Ready => set(&mut self.ready, (pending.seq, instance), add),
+            Stage::Later(at) => set(&mut self.later, (at, instance), add),
+            Stage::Check(at) => set(&mut self.checks, (at, instance), add),
+            Stage::Foreign => set(&mut self.foreign, instance, add),
+            Stage::Awaited(at) => set(&mut self.awaited, (at, instance), add),
+            Stage::Leaving => set(&mut self.leaving, instance, add),
+            Stage::Finished(_) => set(&mut self.finished, instance, add),
+            Stage::Suspect | Stage::Sent | Stage::Checking | Stage::Over => {}
+        }
+    }
+}
+
+impl Pending {
+    /// Returns the event in the waiting stage that follows from `duty`.
+    pub(super) fn requeued(mut self, now: Mono) -> Self {
+        self.stage = match self.duty {
+            EventDuty::Claim => Stage::Foreign,
+            EventDuty::Await => Stage::Awaited(self.handover_deadline),
+            EventDuty::HandOver => Stage::Leaving,
+            EventDuty::Send if now < self.held_until => Stage::Later(self.held_until),
+            EventDuty::Send => Stage::Ready,
+            EventDuty::Elsewhere => Stage::Over,
+        };
+        self
+    }
+
+    /// Returns the event unchanged, unless it is unfinished and no longer this conductor's to send.
+    pub(super) fn or_leave(self, now: Mono) -> Self {
+        if self.duty == EventDuty::Send || matches!(self.stage, Stage::Finished(_)) {
+            self
+        } else {
+            self.requeued(now)
+        }
+    }
+
+    /// Whether a request or read-back for the event is in flight.
+    pub(super) const fn is_busy(&self) -> bool {
+        matches!(self.stage, Stage::Sent | Stage::Checking)
+    }
+}

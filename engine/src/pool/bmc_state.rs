@@ -1,0 +1,504 @@
+//! The pool's state for one BMC: its round-trip time, its breaker, and its waiting jobs.
+//!
+//! There can be 100,000 of these, so a healthy idle one is a flat struct without allocations; only
+//! a failing BMC has a box. Invariant: `in_flight` is the only running call to this BMC.
+
+use super::concurrency_limit::QUICK;
+use super::job::{Class, Job, JobId, Lane, PoolRefusal, Priority};
+use baton_model::endpoint::{BlockKey, Endpoint, Protocol};
+use baton_model::env::Mono;
+use baton_model::ids::{LogIndex, NodeId};
+use baton_model::machine::{BmcError, Call};
+use baton_model::settings::{FIRST_CONTACT, PoolSettings};
+use std::time::Duration;
+
+/// One BMC.
+#[derive(Clone, Debug)]
+pub(super) struct BmcState {
+    /// The node that submitted the last job; shown to operators.
+    pub(super) node: NodeId,
+    pub(super) block: BlockKey,
+    protocol: Protocol,
+    /// Smoothed round-trip time and its mean deviation in microseconds (RFC 6298); 0 if the BMC has
+    /// never responded.
+    srtt_us: u32,
+    deviation_us: u32,
+    /// The best round trip, drifting towards the smoothed one.
+    best_us: u32,
+    answered_at: Mono,
+    /// End of the last read and of the last write; 0 if there was none.
+    read_at: Mono,
+    write_at: Mono,
+    pub(super) touched_at: Mono,
+    pub(super) in_flight: Option<JobId>,
+    /// The job that this BMC has in its block's ready set, and the class of that set.
+    pub(super) offer: Option<(Class, JobId)>,
+    /// When the waiting jobs are checked again; also listed in the pool's `holds`.
+    pub(super) hold: Option<Mono>,
+    /// Waiting jobs, most urgent first, in order of arrival.
+    pub(super) queue: Vec<(Priority, JobId)>,
+    /// Starts of more urgent jobs while a less urgent one waited here.
+    passed_over: u8,
+    pub(super) failure: Option<Box<BmcFailure>>,
+}
+
+/// The failure state of a BMC, which delays or blocks calls.
+#[derive(Clone, Debug)]
+pub(super) struct BmcFailure {
+    pub(super) kind: BmcFailureKind,
+    /// The last error.
+    pub(super) last: BmcError,
+    pub(super) since: Mono,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum BmcFailureKind {
+    /// The BMC did not respond `failures` times in a row. The probe times apply once the breaker is
+    /// open.
+    Silent {
+        failures: u32,
+        probe_at: Mono,
+        user_at: Mono,
+    },
+    /// The BMC refused the credentials in a login with this `login_reason`.
+    Auth { until: Mono, reason: LogIndex },
+    /// The BMC asked for a pause.
+    Busy { until: Mono },
+}
+
+/// Whether a job may be sent to this BMC now, later, or not at all.
+#[derive(Debug)]
+pub(super) enum Gate {
+    Open(Lane),
+    Later(Mono),
+    Shut(PoolRefusal),
+}
+
+/// Starts of more urgent jobs at one BMC before a less urgent one is let through; the per-BMC part
+/// of the starvation guard.
+const PASSED_OVER_MAX: u8 = 7;
+/// The minimum time after which a call counts as late and frees its slot. Shorter delays may be
+/// scheduling noise of a busy conductor.
+const LATE_MIN: Duration = Duration::from_millis(100);
+/// The time after which a call is late, for a BMC that has never responded.
+const LATE_UNKNOWN: Duration = Duration::from_millis(500);
+/// The timeout of one sensor call, and so the longest that another call waits behind it. It allows
+/// for an IPMI login.
+const SENSORS_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl BmcState {
+    pub(super) const fn new(node: NodeId, endpoint: Endpoint, now: Mono) -> Self {
+        Self {
+            node,
+            block: endpoint.block,
+            protocol: endpoint.protocol,
+            srtt_us: 0,
+            deviation_us: 0,
+            best_us: 0,
+            answered_at: Mono(0),
+            read_at: Mono(0),
+            write_at: Mono(0),
+            touched_at: now,
+            in_flight: None,
+            offer: None,
+            hold: None,
+            queue: Vec::new(),
+            passed_over: 0,
+            failure: None,
+        }
+    }
+
+    // --- Waiting jobs ----------------------------------------------------------------------------
+
+    pub(super) fn enqueue(&mut self, priority: Priority, id: JobId) {
+        let at = self
+            .queue
+            .partition_point(|(waiting, _)| *waiting <= priority);
+        self.queue.insert(at, (priority, id));
+    }
+
+    pub(super) fn dequeue(&mut self, id: JobId) {
+        self.queue.retain(|(_, waiting)| *waiting != id);
+        if self.queue.is_empty() {
+            self.queue = Vec::new();
+        }
+    }
+
+    /// The waiting jobs in the order in which they are to be tried.
+    pub(super) fn candidates(&self) -> impl Iterator<Item = (Priority, JobId)> + '_ {
+        let first = self.queue.first().map(|(priority, _)| *priority);
+        let overdue = self.passed_over >= PASSED_OVER_MAX;
+        let favoured = self.queue.iter().find(|(priority, _)| {
+            overdue && Some(*priority) != first && *priority != Priority::Sensors
+        });
+        favoured.into_iter().chain(self.queue.iter()).copied()
+    }
+
+    /// Moves job `id` from the queue into flight.
+    pub(super) fn launch(&mut self, priority: Priority, id: JobId, now: Mono) {
+        self.dequeue(id);
+        let passes = self.queue.last().is_some_and(|(last, _)| *last > priority);
+        self.passed_over = if passes {
+            self.passed_over.saturating_add(1)
+        } else {
+            0
+        };
+        self.in_flight = Some(id);
+        self.touched_at = now;
+    }
+
+    // --- Breakers and pacing ---------------------------------------------------------------------
+
+    pub(super) fn gate(
+        &self,
+        job: &Job,
+        submitted: Mono,
+        now: Mono,
+        settings: &PoolSettings,
+    ) -> Gate {
+        let mut lane = Lane::Healthy;
+        match self.failure.as_deref() {
+            None => {}
+            Some(BmcFailure { kind, last, .. }) => match *kind {
+                BmcFailureKind::Auth { until, reason }
+                    if now < until && job.login_reason <= reason =>
+                {
+                    return Gate::Shut(PoolRefusal::AuthBroken {
+                        last: Box::new(last.clone()),
+                        retry_in: until.since(now),
+                    });
+                }
+                BmcFailureKind::Auth { .. } => lane = Lane::Suspect,
+                BmcFailureKind::Silent {
+                    failures,
+                    probe_at,
+                    user_at,
+                } => {
+                    lane = Lane::Suspect;
+                    let opens = if job.priority == Priority::User {
+                        user_at
+                    } else {
+                        probe_at
+                    };
+                    // For sensors, a single timeout opens the breaker.
+                    let is_open =
+                        failures >= settings.open_after || job.priority == Priority::Sensors;
+                    if is_open && now < opens {
+                        return Gate::Shut(PoolRefusal::Silent {
+                            last: Box::new(last.clone()),
+                            failures,
+                            retry_in: opens.since(now),
+                        });
+                    }
+                }
+                BmcFailureKind::Busy { until } if now < until => {
+                    if until + settings.left_min > job.deadline {
+                        return Gate::Shut(PoolRefusal::Busy {
+                            last: Box::new(last.clone()),
+                            retry_in: until.since(now),
+                        });
+                    }
+                    return Gate::Later(until);
+                }
+                BmcFailureKind::Busy { .. } => {}
+            },
+        }
+        let free_at = self.free_at(job, settings);
+        if free_at <= now {
+            Gate::Open(lane)
+        } else if free_at + settings.left_min > job.deadline {
+            Gate::Shut(PoolRefusal::Late {
+                operation: job.call.operation(),
+                waited: now.since(submitted),
+                reason: "the BMC is given [ipmi]min_command_interval between two commands",
+            })
+        } else {
+            Gate::Later(free_at)
+        }
+    }
+
+    /// Returns when the required pause between two calls ends.
+    fn free_at(&self, job: &Job, settings: &PoolSettings) -> Mono {
+        if self.protocol != Protocol::Ipmi {
+            return Mono(0);
+        }
+        let after = |ended: Mono, pause: Duration| {
+            if ended == Mono(0) {
+                ended
+            } else {
+                ended + pause
+            }
+        };
+        let after_read = after(self.read_at, settings.read_interval);
+        if job.call.is_write() {
+            after_read.max(after(self.write_at, settings.write_interval))
+        } else {
+            after_read
+        }
+    }
+
+    pub(super) fn is_open(&self, settings: &PoolSettings) -> bool {
+        matches!(self.failure.as_deref(), Some(BmcFailure { kind: BmcFailureKind::Silent { failures, .. }, .. })
+            if *failures >= settings.open_after)
+    }
+
+    pub(super) fn is_suspect(&self) -> bool {
+        match self.failure.as_deref() {
+            Some(trouble) => !matches!(trouble.kind, BmcFailureKind::Busy { .. }),
+            None => false,
+        }
+    }
+
+    pub(super) fn auth_broken(&self) -> Option<(&BmcFailure, Mono)> {
+        match self.failure.as_deref() {
+            Some(trouble) => match trouble.kind {
+                BmcFailureKind::Auth { until, .. } => Some((trouble, until)),
+                BmcFailureKind::Silent { .. } | BmcFailureKind::Busy { .. } => None,
+            },
+            None => None,
+        }
+    }
+
+    // ---
+    // Learning ---------------------------------------------------------------------------------
+
+    /// Records the end of a call, whatever its outcome.
+    pub(super) fn end_call(&mut self, write: bool, now: Mono) {
+        self.in_flight = None;
+        self.touched_at = now;
+        if write {
+            self.write_at = stamp(now);
+        } else {
+            self.read_at = stamp(now);
+        }
+    }
+
+    /// Records a response in a BMC session, so that the next call is not charged the packets of a
+    /// login.
+    pub(super) const fn used_session(&mut self, now: Mono) {
+        self.answered_at = stamp(now);
+    }
+
+    /// Records a response. Returns the ratio of its round-trip time to the best one in thousandths,
+    /// if that is known. Both times count as at least [`QUICK`].
+    pub(super) fn record_response(&mut self, rtt: Option<Duration>, now: Mono) -> Option<u64> {
+        self.failure = None;
+        self.answered_at = stamp(now);
+        let sample = u32::try_from(rtt?.as_micros()).unwrap_or(u32::MAX).max(1);
+        if self.srtt_us == 0 {
+            self.srtt_us = sample;
+            self.deviation_us = sample / 2;
+            self.best_us = sample;
+            return None;
+        }
+        let slow = |us: u32| Duration::from_micros(us.into()).max(QUICK).as_micros();
+        let inflation = slow(sample) * 1000 / slow(self.best_us);
+        let error = sample.abs_diff(self.srtt_us);
+        self.deviation_us = self.deviation_us - self.deviation_us / 4 + error / 4;
+        self.srtt_us = (self.srtt_us - self.srtt_us / 8)
+            .saturating_add(sample / 8)
+            .max(1);
+        let drift = self.srtt_us.saturating_sub(self.best_us) / 64;
+        self.best_us = self.best_us.saturating_add(drift).min(sample);
+        u64::try_from(inflation).ok()
+    }
+
+    /// Records that the BMC did not respond. `jitter` is a random number for the backoff.
+    pub(super) fn silent(
+        &mut self,
+        last: BmcError,
+        now: Mono,
+        jitter: u64,
+        settings: &PoolSettings,
+    ) {
+        let (failures, since) = match self.failure.as_deref() {
+            Some(BmcFailure {
+                kind: BmcFailureKind::Silent { failures, .. },
+                since,
+                ..
+            }) => (failures.saturating_add(1), *since),
+            Some(_) | None => (1, now),
+        };
+        let doublings = failures.saturating_sub(settings.open_after).min(16);
+        let pause = settings
+            .probe_backoff_min
+            .saturating_mul(1 << doublings)
+            .min(settings.probe_backoff_max);
+        self.failure = Some(Box::new(BmcFailure {
+            kind: BmcFailureKind::Silent {
+                failures,
+                probe_at: now + jittered(pause, jitter),
+                user_at: now + settings.user_probe_interval,
+            },
+            last,
+            since,
+        }));
+    }
+
+    /// Resets the breakers after a change of credentials.
+    pub(super) fn credentials_changed(&mut self) {
+        self.failure = None;
+        self.answered_at = Mono(0);
+    }
+
+    /// Opens the auth breaker after a refused login with this `reason`. Only a job with a later
+    /// reason passes before the backoff ends.
+    pub(super) fn refused(
+        &mut self,
+        last: BmcError,
+        reason: LogIndex,
+        now: Mono,
+        settings: &PoolSettings,
+    ) {
+        let since = self.auth_broken().map_or(now, |(trouble, _)| trouble.since);
+        let reason = self
+            .refused_reason()
+            .map_or(reason, |known| known.max(reason));
+        self.answered_at = Mono(0);
+        self.failure = Some(Box::new(BmcFailure {
+            kind: BmcFailureKind::Auth {
+                until: now + settings.auth_backoff,
+                reason,
+            },
+            last,
+            since,
+        }));
+    }
+
+    /// Opens the auth breaker for a refusal that another conductor or an earlier session recorded,
+    /// unless the BMC has responded to this pool. Returns whether it did.
+    pub(super) fn bar(
+        &mut self,
+        last: BmcError,
+        reason: LogIndex,
+        now: Mono,
+        settings: &PoolSettings,
+    ) -> bool {
+        let is_known = self.refused_reason().is_some_and(|known| reason <= known);
+        if self.answered_at != Mono(0) || is_known {
+            return false;
+        }
+        self.refused(last, reason, now, settings);
+        true
+    }
+
+    /// Returns the `login_reason` of the last refused login.
+    fn refused_reason(&self) -> Option<LogIndex> {
+        match self.failure.as_deref()?.kind {
+            BmcFailureKind::Auth { reason, .. } => Some(reason),
+            BmcFailureKind::Silent { .. } | BmcFailureKind::Busy { .. } => None,
+        }
+    }
+
+    pub(super) fn busy(
+        &mut self,
+        last: BmcError,
+        retry_after: Option<Duration>,
+        now: Mono,
+        settings: &PoolSettings,
+    ) {
+        let pause = retry_after
+            .unwrap_or(settings.busy_pause)
+            .min(settings.busy_pause_max);
+        self.answered_at = stamp(now);
+        self.failure = Some(Box::new(BmcFailure {
+            kind: BmcFailureKind::Busy { until: now + pause },
+            last,
+            since: now,
+        }));
+    }
+
+    // --- Learned numbers -------------------------------------------------------------------------
+
+    pub(super) const fn srtt_us(&self) -> u32 {
+        self.srtt_us
+    }
+
+    /// Returns the timeout for this job, including all retransmissions and logins.
+    pub(super) fn timeout(&self, job: &Job, now: Mono, settings: &PoolSettings) -> Duration {
+        if job.priority == Priority::Sensors {
+            return SENSORS_TIMEOUT;
+        }
+        // A fixed timeout, because the results of different conductors are compared.
+        if job.call == Call::LogIn {
+            return settings.write_timeout_min;
+        }
+        if job.call.is_laborious() {
+            return settings.walk_timeout;
+        }
+        let failures = match self.failure.as_deref() {
+            Some(BmcFailure {
+                kind: BmcFailureKind::Silent { failures, .. },
+                ..
+            }) => *failures,
+            Some(_) | None => 0,
+        };
+        let learned = match (self.srtt_us, job.priority) {
+            (0, Priority::User) => settings.read_timeout_initial * FIRST_CONTACT,
+            (0, _) => settings.read_timeout_initial,
+            (srtt, _) => {
+                let us = u64::from(srtt) * 2 + u64::from(self.deviation_us) * 8;
+                Duration::from_micros(us).max(settings.read_timeout_min)
+            }
+        };
+        let is_warm = self.is_warm(now, settings);
+        let most = settings.read_timeout_max * if is_warm { 1 } else { 2 };
+        let least = if failures >= settings.open_after {
+            settings.probe_timeout
+        } else if self.protocol == Protocol::Ipmi && !is_warm {
+            settings.login_timeout_min
+        } else {
+            settings.read_timeout_min
+        };
+        // Double the timeout after each failure, so that a BMC that became slow is not taken for
+        // dead. A probe is short again.
+        let doublings = if failures >= settings.open_after {
+            0
+        } else {
+            failures.min(3)
+        };
+        let extended = learned.saturating_mul(1 << doublings).max(least).min(most);
+        if job.call.is_long() {
+            let slow = extended.saturating_mul(2);
+            slow.clamp(settings.write_timeout_min, settings.write_timeout_max)
+        } else {
+            extended
+        }
+    }
+
+    /// Returns the duration after which a call counts as late.
+    pub(super) fn late_after(&self) -> Duration {
+        if self.srtt_us == 0 {
+            return LATE_UNKNOWN;
+        }
+        let us = u64::from(self.srtt_us) * 2 + u64::from(self.deviation_us) * 4;
+        Duration::from_micros(us).max(LATE_MIN)
+    }
+
+    /// Returns the estimated number of packets of the next call.
+    pub(super) fn packets(&self, now: Mono, settings: &PoolSettings) -> u64 {
+        if self.is_warm(now, settings) {
+            settings.packets_warm
+        } else {
+            settings.packets_cold
+        }
+    }
+
+    /// Whether its session is likely to be open.
+    fn is_warm(&self, now: Mono, settings: &PoolSettings) -> bool {
+        self.answered_at != Mono(0)
+            && now.since(self.answered_at) <= settings.warm_for
+            && self.failure.is_none()
+    }
+}
+
+/// Returns half to all of `pause`, so that BMCs that failed together are not probed together.
+fn jittered(pause: Duration, jitter: u64) -> Duration {
+    let half = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX) / 2;
+    Duration::from_millis(half + jitter % half.max(1))
+}
+
+/// Returns `now`, but at least 1 ms, because 0 means never.
+const fn stamp(now: Mono) -> Mono {
+    if now.0 == 0 { Mono(1) } else { now }
+}

@@ -1,0 +1,384 @@
+//! Adapts the limit of concurrent calls to the management network: additive increase while
+//! throughput rises, multiplicative decrease on timeouts or growing round-trip times. Every change
+//! is checked against throughput.
+//!
+//! Timeouts alone are a bad signal: a rack without power times out at any load, and lowering the
+//! limit for it would slow down the healthy rest. So each decrease is a *trial*: if throughput
+//! falls with it, our load was not the cause, the limit is restored, and this much loss is
+//! tolerated for a while. Increases are checked in the same way, at milestones.
+//!
+//! Throughput is calculated as the rate of one occupied slot times the limit (Little's law). Power
+//! sync sends its reads in a few bursts and is then idle, so responses per second of wall time
+//! would only measure the demand, which no limit changes, and the limit would only ever go down.
+//!
+//! Invariant: `limit_min <= limit <= limit_max`, and a limit that is not reached is never raised.
+
+use baton_model::env::Mono;
+use baton_model::settings::PoolSettings;
+use std::time::Duration;
+
+/// Round-trip times up to this count as equal: a queue of a few milliseconds delays nobody, and a
+/// limit that avoided it would split each burst of reads into many. With a higher value, a small
+/// switch would lose datagrams before its queue was noticed.
+pub(super) const QUICK: Duration = Duration::from_millis(5);
+/// The minimum time that a call counts as occupying a slot. Shorter times mostly reflect this
+/// process and the resolution of its clock, not the network.
+const SLOT_TIME_MIN: Duration = Duration::from_millis(10);
+/// Shortest window over which throughput is judged: two hundred round trips of 2.5 ms.
+const WINDOW_MIN: Duration = Duration::from_millis(500);
+/// A window with fewer outcomes than this is extended: 100 outcomes put the noise of a rate at 10
+/// %.
+const WINDOW_OUTCOMES: u64 = 100;
+/// After a change of the limit, the next window begins when the earlier calls have returned: about
+/// one round trip later, and at most this long.
+const SETTLE_MAX: Duration = Duration::from_secs(1);
+/// Longest window, so that a slow fleet is judged as well.
+const WINDOW_MAX: Duration = Duration::from_secs(2);
+/// A window of maximum length with fewer outcomes than this is ignored.
+const OUTCOMES_MIN: u64 = 8;
+/// Loss beyond this is a sign of overload: a call fails only after several retransmissions, so on a
+/// network that merely loses 5 % of its packets, fewer than 1 in 10,000 calls time out.
+const LOSS_PERMILLE: u64 = 20;
+/// The minimum number of timeouts in a window to count as loss.
+const SILENCES_MIN: u64 = 3;
+/// Loss beyond this halves the limit.
+const HEAVY_LOSS_PERMILLE: u64 = 200;
+/// Round-trip times this much above the idle baseline mean that half of the calls in flight are in
+/// queues.
+const INFLATION_PERMILLE: u64 = 2000;
+/// Round trips up to here still let the limit grow.
+const GROW_INFLATION_PERMILLE: u64 = 1500;
+/// The cap on one sample, so that a single hang does not dominate the mean.
+const SAMPLE_PERMILLE_MAX: u64 = 8000;
+/// After a plateau, the limit is not raised for this long.
+const PLATEAU_REST: Duration = Duration::from_secs(5);
+/// A limit that was lowered without being reached, and has not been reached for this long since,
+/// was not measured under load. When it is needed again, as in a takeover, slow start begins again.
+const STALE_AFTER: Duration = Duration::from_secs(30);
+/// How long loss that is not caused by our load is first tolerated; doubles up to `TOLERATE_MAX`.
+const TOLERATE_MIN: Duration = Duration::from_secs(30);
+/// The longest time for which such loss is tolerated. One window of 500 ms at 70 % every 4 minutes
+/// costs 0.1 % of throughput.
+const TOLERATE_MAX: Duration = Duration::from_secs(240);
+
+/// The adaptive concurrency limit. It searches for the knee, where more concurrency stops
+/// increasing throughput.
+#[derive(Clone, Debug)]
+pub(super) struct AdaptiveLimit {
+    limit: usize,
+    initial: usize,
+    min: usize,
+    max: usize,
+    /// Whether the limit grows by half per window instead of an eighth, because no overload was
+    /// seen yet.
+    slow_start: bool,
+    window: Window,
+    trial: Option<Trial>,
+    /// The last limit at which growth increased throughput, and the rate there (0: not measured
+    /// yet).
+    milestone: (usize, u64),
+    rest_until: Mono,
+    /// When the limit last delayed a job.
+    bound_at: Mono,
+    /// Whether the limit was lowered while it delayed no job.
+    doubtful: bool,
+    /// When the limit was last lowered. Calls that started earlier reflect the previous load, and
+    /// are ignored.
+    lowered_at: Mono,
+    tolerated: Tolerated,
+    /// The mean inflation of round-trip times without overload: the least one seen, drifting up
+    /// slowly.
+    baseline_permille: u64,
+    /// Calls in flight, and since when.
+    flying: (usize, Mono),
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Window {
+    since: Mono,
+    answers: u64,
+    silences: u64,
+    inflation_sum: u64,
+    samples: u64,
+    rtt_sum: u64,
+    bound: bool,
+    peak: usize,
+    /// The total time for which slots were occupied.
+    taken_ms: u64,
+}
+
+impl Window {
+    /// Returns the responses per thousand seconds that `limit` fully occupied slots would give.
+    fn rate(&self, limit: usize) -> u64 {
+        let limit = u64::try_from(limit).unwrap_or(u64::MAX);
+        let least_ms = self.answers.saturating_mul(millis(SLOT_TIME_MIN));
+        let answers = self.answers.saturating_mul(1_000_000);
+        answers.saturating_mul(limit) / self.taken_ms.max(least_ms).max(1)
+    }
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Trial {
+    limit: usize,
+    rate: u64,
+    cut_permille: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Tolerated {
+    until: Mono,
+    loss_permille: u64,
+    inflation_permille: u64,
+    next: Duration,
+}
+
+impl AdaptiveLimit {
+    pub(super) fn new(settings: &PoolSettings, now: Mono) -> Self {
+        Self {
+            limit: settings.limit_initial,
+            initial: settings.limit_initial,
+            min: settings.limit_min,
+            max: settings.limit_max,
+            slow_start: true,
+            window: Window {
+                since: now,
+                ..Window::default()
+            },
+            trial: None,
+            milestone: (settings.limit_initial, 0),
+            rest_until: now,
+            bound_at: now,
+            doubtful: false,
+            lowered_at: now,
+            tolerated: Tolerated {
+                until: now,
+                loss_permille: 0,
+                inflation_permille: 0,
+                next: TOLERATE_MIN,
+            },
+            baseline_permille: SAMPLE_PERMILLE_MAX,
+            flying: (0, now),
+        }
+    }
+
+    /// Applies new bounds, and clamps the current limit to them.
+    pub(super) fn configure(&mut self, settings: &PoolSettings) {
+        self.initial = settings.limit_initial;
+        self.min = settings.limit_min;
+        self.max = settings.limit_max;
+        self.limit = self.limit.clamp(self.min, self.max);
+        self.trial = None;
+        self.milestone = (self.limit, 0);
+    }
+
+    /// Returns the number of calls that may be in flight.
+    pub(super) const fn limit(&self) -> usize {
+        self.limit
+    }
+
+    /// Records the response to a call that began at `started`. `inflation` is the ratio of its
+    /// round-trip time to the BMC's best one, in thousandths, if known.
+    pub(super) fn answered(&mut self, now: Mono, started: Mono, inflation: Option<u64>) {
+        if now < self.window.since {
+            return;
+        }
+        self.window.answers = self.window.answers.saturating_add(1);
+        self.window.rtt_sum += now.0.saturating_sub(started.0);
+        if let Some(inflation) = inflation.filter(|_| started >= self.lowered_at) {
+            self.window.samples = self.window.samples.saturating_add(1);
+            self.window.inflation_sum += inflation.clamp(1000, SAMPLE_PERMILLE_MAX);
+        }
+    }
+
+    /// Records the timeout of a call to a previously responsive BMC. Calls from before the last
+    /// decrease are ignored: timeouts take seconds, so one overload would otherwise lower the limit
+    /// in many windows.
+    pub(super) fn silent(&mut self, started: Mono) {
+        if started >= self.lowered_at {
+            self.window.silences = self.window.silences.saturating_add(1);
+        }
+    }
+
+    /// Records that a job had to wait because of the limit.
+    pub(super) const fn bound(&mut self) {
+        self.window.bound = true;
+    }
+
+    /// Records the current number of calls in flight.
+    pub(super) fn in_flight(&mut self, now: Mono, count: usize) {
+        let (before, since) = self.flying;
+        let span = millis(now.since(since.max(self.window.since)));
+        let places = u64::try_from(before).unwrap_or(u64::MAX);
+        self.window.taken_ms += span.saturating_mul(places);
+        self.window.peak = self.window.peak.max(count);
+        self.flying = (count, now);
+    }
+
+    /// When the current window may be judged, if there is anything to judge.
+    pub(super) fn due(&self) -> Option<Mono> {
+        let window = &self.window;
+        (window.bound && window.answers + window.silences > 0).then(|| window.since + WINDOW_MAX)
+    }
+
+    /// Judges the window if it is complete.
+    pub(super) fn advance(&mut self, now: Mono) {
+        let elapsed = now.since(self.window.since);
+        let outcomes = self.window.answers + self.window.silences;
+        let full = elapsed >= WINDOW_MIN && outcomes >= WINDOW_OUTCOMES;
+        if !full && elapsed < WINDOW_MAX {
+            return;
+        }
+        self.in_flight(now, self.flying.0);
+        let window = std::mem::take(&mut self.window);
+        self.window.since = now;
+        if outcomes < OUTCOMES_MIN {
+            if !window.bound {
+                self.void_trial();
+            }
+            self.trial = None;
+            return;
+        }
+        let limit = self.limit;
+        self.judge(now, window);
+        if self.limit != limit {
+            let rtt = window.rtt_sum.checked_div(window.answers);
+            self.window.since = now + Duration::from_millis(rtt.unwrap_or(0)).min(SETTLE_MAX);
+        }
+    }
+
+    fn judge(&mut self, now: Mono, window: Window) {
+        if window.answers == 0 {
+            return self.blackout(now);
+        }
+        let rate = window.rate(self.limit);
+        let loss = window.silences * 1000 / (window.answers + window.silences);
+        let inflation = window
+            .inflation_sum
+            .checked_div(window.samples)
+            .map_or(1000, |mean| self.over_baseline(mean));
+
+        if window.bound {
+            if self.doubtful && now.since(self.bound_at) >= STALE_AFTER {
+                self.doubtful = false;
+                self.slow_start = true;
+                self.milestone = (self.limit, 0);
+            }
+            self.bound_at = now;
+        } else {
+            self.void_trial();
+        }
+        if let Some(trial) = self.trial.take() {
+            // Throughput fell by more than 60 % of the cut, so our load was not the cause.
+            let bearable = 1000 - trial.cut_permille * 6 / 10;
+            if rate < trial.rate * bearable / 1000 {
+                self.limit = trial.limit;
+                self.milestone = (self.limit, 0);
+                self.tolerated.until = now + self.tolerated.next;
+                self.tolerated.loss_permille = loss.max(LOSS_PERMILLE) * 3 / 2;
+                self.tolerated.inflation_permille = inflation.max(INFLATION_PERMILLE) * 5 / 4;
+                self.tolerated.next = (self.tolerated.next * 2).min(TOLERATE_MAX);
+                return;
+            }
+            self.slow_start = false;
+            self.milestone = (self.limit, rate);
+        }
+
+        let tolerant = now < self.tolerated.until;
+        let (loss_max, inflation_max) = if tolerant {
+            let tolerated = self.tolerated;
+            (
+                tolerated.loss_permille.max(LOSS_PERMILLE),
+                tolerated.inflation_permille.max(INFLATION_PERMILLE),
+            )
+        } else {
+            (LOSS_PERMILLE, INFLATION_PERMILLE)
+        };
+        let lossy = window.silences >= SILENCES_MIN && loss > loss_max;
+        let slow = window.bound && inflation > inflation_max;
+        if lossy || slow {
+            let cut = match (lossy, loss > HEAVY_LOSS_PERMILLE) {
+                (true, true) => 500,
+                (true, false) => 300,
+                (false, _) => 200,
+            };
+            self.cut(now, window, cut);
+        } else if window.bound && (inflation <= GROW_INFLATION_PERMILLE || tolerant) {
+            self.grow(now, rate);
+        }
+    }
+
+    /// Handles a window without any response: restarts the search from at most the initial limit.
+    fn blackout(&mut self, now: Mono) {
+        self.limit = self.initial.min(self.limit);
+        self.slow_start = true;
+        self.trial = None;
+        self.milestone = (self.limit, 0);
+        self.rest_until = now;
+        self.tolerated.until = now;
+    }
+
+    /// Cancels a trial and restores the limit, because demand was too low to test the lower one.
+    fn void_trial(&mut self) {
+        if let Some(trial) = self.trial.take() {
+            self.limit = trial.limit;
+            self.milestone = (self.limit, 0);
+        }
+    }
+
+    fn cut(&mut self, now: Mono, window: Window, cut_permille: u64) {
+        let from = if window.bound {
+            self.limit
+        } else {
+            self.limit.min(window.peak)
+        };
+        let kept = usize::try_from(1000 - cut_permille).unwrap_or(1000);
+        let to = (from * kept / 1000).clamp(self.min, self.max);
+        // A limit that stays above what was in flight would change nothing, and so prove nothing.
+        if to < self.limit.min(window.peak) {
+            self.trial = Some(Trial {
+                limit: self.limit,
+                rate: window.rate(from),
+                cut_permille,
+            });
+            self.limit = to;
+            self.lowered_at = now;
+            self.doubtful |= !window.bound;
+        }
+    }
+
+    fn grow(&mut self, now: Mono, rate: u64) {
+        let (limit, measured) = self.milestone;
+        if measured == 0 || self.limit < limit {
+            self.milestone = (self.limit, rate);
+        } else if self.limit * 4 >= limit * 5 {
+            // Growth has to bring 30 % of the gain that it would bring on an idle network.
+            let gain = (self.limit - limit) * 300 / limit;
+            let wanted = 1000 + u64::try_from(gain).unwrap_or(1000);
+            if rate < measured * wanted / 1000 {
+                self.limit = limit;
+                self.milestone = (limit, 0);
+                self.slow_start = false;
+                self.rest_until = now + PLATEAU_REST;
+                return;
+            }
+            self.milestone = (self.limit, rate);
+            self.tolerated.next = TOLERATE_MIN;
+        }
+        if now >= self.rest_until {
+            let share = if self.slow_start { 2 } else { 8 };
+            self.limit = (self.limit + (self.limit / share).max(1)).min(self.max);
+        }
+    }
+
+    /// Returns `inflation` relative to its baseline without overload. The round-trip times of some
+    /// BMCs always vary; only a change of that variation indicates load.
+    fn over_baseline(&mut self, inflation: u64) -> u64 {
+        let drifted = self.baseline_permille + self.baseline_permille / 500;
+        self.baseline_permille = drifted.min(inflation).max(1000);
+        inflation * 1000 / self.baseline_permille
+    }
+}

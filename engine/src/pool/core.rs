@@ -1,0 +1,435 @@
+//! The pool itself: queues, limits and the order in which jobs start.
+//!
+//! Jobs wait per BMC. The best job of each free BMC is in the *ready set* of its address block, by
+//! class (lane and priority) and arrival; the first jobs of the blocks with free slots are in
+//! `eligible`. A start therefore costs a few searches in ordered sets, however many jobs wait, and
+//! full blocks and paused BMCs are never scanned.
+//!
+//! There are two lanes with separate limits. A call to a BMC that did not respond last time, or a
+//! call that takes much longer than usual, occupies its slot for seconds and sends almost nothing.
+//! It counts as *suspect*, so that dead BMCs do not take the slots of healthy ones.
+
+mod dispatch;
+#[cfg(test)]
+mod invariants;
+mod learn;
+mod ready;
+mod statistics;
+
+use super::bmc_state::BmcState;
+use super::concurrency_limit::AdaptiveLimit;
+use super::job::{CLASSES, Class, Failure, Job, JobId, LANES, Lane, PoolRefusal, Priority};
+use super::pace::TokenBucket;
+use super::stats::Counters;
+use baton_model::endpoint::{BlockKey, BmcKey, Endpoint};
+use baton_model::env::Mono;
+use baton_model::ids::{LogIndex, NodeId};
+use baton_model::machine::{BmcError, CallResponse};
+use baton_model::settings::PoolSettings;
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
+use std::time::Duration;
+
+/// The usual order, and the two orders of the starvation guard.
+const STRICT: [Class; CLASSES] = Class::all([Priority::User, Priority::Recovery, Priority::Sync]);
+const SYNC_FIRST: [Class; CLASSES] =
+    Class::all([Priority::Sync, Priority::Recovery, Priority::User]);
+const RECOVERY_FIRST: [Class; CLASSES] =
+    Class::all([Priority::Recovery, Priority::Sync, Priority::User]);
+
+/// An action for the pool's actor to carry out.
+#[derive(Debug)]
+pub enum Effect<T> {
+    /// Make the call of this job now; it ends within `budget`. Then report to
+    /// [`SyncPool::finished`].
+    Start {
+        /// The job; see [`SyncPool::job`].
+        id: JobId,
+        /// The longest that the call may take.
+        budget: Duration,
+    },
+    /// Report to the caller that the job was not started.
+    Reject {
+        /// The job as it was submitted.
+        job: Job,
+        /// What was submitted with it.
+        payload: T,
+        /// The reason for the rejection.
+        refusal: PoolRefusal,
+    },
+}
+
+/// How a started call ended.
+#[derive(Clone, Copy, Debug)]
+pub enum Outcome<'a> {
+    /// The BMC responded.
+    Answered,
+    /// The BMC call failed.
+    Failed(&'a BmcError),
+    /// The call was never made (the lease was over).
+    NotMade,
+    /// The call was made, but its outcome is unknown.
+    Lost,
+}
+
+impl<'a> Outcome<'a> {
+    /// Classifies the result of a call.
+    #[must_use]
+    pub const fn of(result: &'a Result<CallResponse, Failure>) -> Self {
+        match result {
+            Ok(_) => Self::Answered,
+            Err(Failure::Bmc(error)) => Self::Failed(error),
+            Err(Failure::Refused(_)) => Self::NotMade,
+            Err(Failure::Lost { .. }) => Self::Lost,
+        }
+    }
+}
+
+/// A job that ended.
+#[derive(Debug)]
+pub struct Ended<T> {
+    /// The job.
+    pub job: Job,
+    /// What was submitted with it.
+    pub payload: T,
+    /// When the call started.
+    pub started: Mono,
+}
+
+struct Entry<T> {
+    job: Job,
+    payload: T,
+    submitted: Mono,
+    flight: Option<Flight>,
+}
+
+#[derive(Clone, Copy)]
+struct Flight {
+    started: Mono,
+    lane: Lane,
+    late_at: Mono,
+    /// Whether the budget was long enough for a timeout to count against the BMC.
+    timeout_counts: bool,
+    /// Whether the credentials have changed since the start, so that a refusal is ignored.
+    outdated: bool,
+}
+
+#[derive(Default)]
+struct Block {
+    in_flight: [usize; LANES],
+    ready: [BTreeSet<(JobId, BmcKey)>; CLASSES],
+    /// The entries of this block in `eligible`.
+    listed: [Option<JobId>; CLASSES],
+}
+
+/// First quota of the suspect lane; see `learn`.
+const SUSPECT_QUOTA_INITIAL: usize = 64;
+
+/// The pool. `T` is a payload that is returned with each job.
+pub struct SyncPool<T> {
+    pub(super) settings: PoolSettings,
+    pub(super) concurrency: AdaptiveLimit,
+    /// A separate limit for sensor calls. They adapt only this one, because they never use the
+    /// whole main limit.
+    sensor_concurrency: AdaptiveLimit,
+    sensors_in_flight: usize,
+    bucket: TokenBucket,
+    rng_state: u64,
+    next_job: NonZeroU64,
+    jobs: BTreeMap<JobId, Entry<T>>,
+    pub(super) bmcs: BTreeMap<BmcKey, BmcState>,
+    blocks: BTreeMap<BlockKey, Block>,
+    eligible: [BTreeSet<(JobId, BlockKey)>; CLASSES],
+    deadlines: BTreeSet<(Mono, JobId)>,
+    holds: BTreeSet<(Mono, BmcKey)>,
+    lates: BTreeSet<(Mono, JobId)>,
+    pub(super) in_flight: [usize; LANES],
+    pub(super) waiting: [usize; Priority::COUNT],
+    starts: u64,
+    suspect_quota: usize,
+    tokens_at: Option<Mono>,
+    sweep_from: BmcKey,
+    pub(super) counters: Counters,
+}
+
+impl<T> SyncPool<T> {
+    /// An empty pool. `seed` feeds the jitter.
+    #[must_use]
+    pub fn new(settings: PoolSettings, seed: u64, now: Mono) -> Self {
+        let settings = settings.clamped();
+        Self {
+            concurrency: AdaptiveLimit::new(&settings, now),
+            sensor_concurrency: AdaptiveLimit::new(&settings, now),
+            sensors_in_flight: 0,
+            bucket: TokenBucket::new(settings.packets_per_second, settings.packets_burst, now),
+            rng_state: seed,
+            next_job: NonZeroU64::MIN,
+            jobs: BTreeMap::new(),
+            bmcs: BTreeMap::new(),
+            blocks: BTreeMap::new(),
+            eligible: Default::default(),
+            deadlines: BTreeSet::new(),
+            holds: BTreeSet::new(),
+            lates: BTreeSet::new(),
+            in_flight: [0; LANES],
+            waiting: [0; Priority::COUNT],
+            starts: 0,
+            suspect_quota: settings.suspects_max.min(SUSPECT_QUOTA_INITIAL),
+            tokens_at: None,
+            sweep_from: BmcKey(0),
+            counters: Counters::default(),
+            settings,
+        }
+    }
+
+    /// Returns the current settings.
+    #[must_use]
+    pub const fn settings(&self) -> &PoolSettings {
+        &self.settings
+    }
+
+    /// Applies new settings after a reload. Jobs that are in flight or queued beyond the new limits
+    /// are not affected.
+    pub fn configure(&mut self, now: Mono, settings: PoolSettings, out: &mut Vec<Effect<T>>) {
+        self.settings = settings.clamped();
+        self.concurrency.configure(&self.settings);
+        self.sensor_concurrency.configure(&self.settings);
+        self.suspect_quota = self.suspect_quota.min(self.settings.suspects_max);
+        let (rate, burst) = (
+            self.settings.packets_per_second,
+            self.settings.packets_burst,
+        );
+        self.bucket = TokenBucket::new(rate, burst, now);
+        // `deadlines` holds the time by which each job has to start, which depends on the settings.
+        let waiting = self.jobs.iter().filter(|(_, entry)| entry.flight.is_none());
+        self.deadlines = waiting
+            .map(|(id, entry)| (self.start_by(&entry.job), *id))
+            .collect();
+        let blocks: Vec<BlockKey> = self.blocks.keys().copied().collect();
+        for block in blocks {
+            self.list_lane(block, Lane::Healthy);
+            self.list_lane(block, Lane::Suspect);
+        }
+        self.tick(now, out);
+    }
+
+    /// A job that waits or is in flight, and what was submitted with it.
+    #[must_use]
+    pub fn job(&self, id: JobId) -> Option<(&Job, &T)> {
+        self.jobs.get(&id).map(|entry| (&entry.job, &entry.payload))
+    }
+
+    // ---
+    // Inputs -----------------------------------------------------------------------------------
+
+    /// Takes a job. Its start or its rejection may be among the effects at once.
+    pub fn submit(&mut self, now: Mono, job: Job, payload: T, out: &mut Vec<Effect<T>>) -> JobId {
+        self.advance(now, out);
+        self.counters.submitted += 1;
+        let id = JobId(self.next_job);
+        self.next_job = self.next_job.saturating_add(1);
+        if let Err(refusal) = self.admit(now, &job) {
+            self.counters.refused(&refusal);
+            out.push(Effect::Reject {
+                job,
+                payload,
+                refusal,
+            });
+            return id;
+        }
+        let (node, endpoint, priority) = (job.node, job.endpoint, job.priority);
+        let key = endpoint.bmc;
+        self.waiting[priority.index()] += 1;
+        self.deadlines.insert((self.start_by(&job), id));
+        self.jobs.insert(
+            id,
+            Entry {
+                job,
+                payload,
+                submitted: now,
+                flight: None,
+            },
+        );
+        let state = self
+            .bmcs
+            .entry(key)
+            .or_insert_with(|| BmcState::new(node, endpoint, now));
+        state.node = node;
+        state.touched_at = now;
+        state.enqueue(priority, id);
+        self.offer(now, key, out);
+        self.dispatch(now, out);
+        id
+    }
+
+    /// Handles the end of a started call after `rtt`. Returns `None` for an unknown call.
+    pub fn finished(
+        &mut self,
+        now: Mono,
+        id: JobId,
+        rtt: Duration,
+        outcome: Outcome<'_>,
+        out: &mut Vec<Effect<T>>,
+    ) -> Option<Ended<T>> {
+        self.jobs.get(&id)?.flight?;
+        let Entry {
+            job,
+            payload,
+            flight: Some(flight),
+            ..
+        } = self.jobs.remove(&id)?
+        else {
+            return None;
+        };
+        let key = job.endpoint.bmc;
+        self.lates.remove(&(flight.late_at, id));
+        self.in_flight[flight.lane as usize] -= 1;
+        self.sensors_in_flight -= usize::from(job.priority == Priority::Sensors);
+        self.update_in_flight(now);
+        self.end_call_in_block(job.endpoint.block, flight.lane);
+        self.learn(now, &job, flight, rtt, outcome);
+        self.advance(now, out);
+        self.offer(now, key, out);
+        self.dispatch(now, out);
+        self.sweep(now);
+        Some(Ended {
+            job,
+            payload,
+            started: flight.started,
+        })
+    }
+
+    /// Removes `node` from this BMC: rejects its waiting jobs, and drops the BMC's state unless
+    /// other jobs use it.
+    pub fn forget(&mut self, now: Mono, bmc: BmcKey, node: NodeId, out: &mut Vec<Effect<T>>) {
+        let Some(state) = self.bmcs.get(&bmc) else {
+            return;
+        };
+        let waiting: Vec<JobId> = state.queue.iter().map(|(_, id)| *id).collect();
+        for id in waiting {
+            let of_node = |entry: &Entry<T>| entry.job.node == node;
+            if let Some(operation) = self
+                .jobs
+                .get(&id)
+                .filter(|e| of_node(e))
+                .map(|e| e.job.call.operation())
+            {
+                self.reject(id, PoolRefusal::Forgotten { operation }, out);
+            }
+        }
+        self.offer(now, bmc, out);
+        if let Some(state) = self.bmcs.get(&bmc)
+            && state.in_flight.is_none()
+            && state.queue.is_empty()
+        {
+            self.bmcs.remove(&bmc);
+        }
+        self.dispatch(now, out);
+    }
+
+    /// Changes the payloads of the jobs that `node` has waiting at this BMC.
+    pub fn amend(&mut self, bmc: BmcKey, node: NodeId, mut change: impl FnMut(&mut T)) {
+        let Some(state) = self.bmcs.get(&bmc) else {
+            return;
+        };
+        for (_, id) in &state.queue {
+            if let Some(entry) = self.jobs.get_mut(id).filter(|e| e.job.node == node) {
+                change(&mut entry.payload);
+            }
+        }
+    }
+
+    /// Resets the BMC's breakers after a change of credentials.
+    pub fn credentials_changed(&mut self, now: Mono, bmc: BmcKey, out: &mut Vec<Effect<T>>) {
+        if let Some(state) = self.bmcs.get_mut(&bmc) {
+            state.credentials_changed();
+            let flying = state.in_flight.and_then(|id| self.jobs.get_mut(&id));
+            if let Some(flight) = flying.and_then(|entry| entry.flight.as_mut()) {
+                flight.outdated = true;
+            }
+            self.offer(now, bmc, out);
+            self.dispatch(now, out);
+        }
+    }
+
+    /// Opens the auth breaker for a refusal that another conductor or an earlier session recorded,
+    /// as if this pool's own login with `reason` had been refused.
+    pub fn bar(
+        &mut self,
+        now: Mono,
+        node: NodeId,
+        endpoint: Endpoint,
+        (refusal, reason): (BmcError, LogIndex),
+        out: &mut Vec<Effect<T>>,
+    ) {
+        let is_new = !self.bmcs.contains_key(&endpoint.bmc);
+        if is_new && self.bmcs.len() >= self.settings.bmcs_max {
+            return;
+        }
+        let state = self
+            .bmcs
+            .entry(endpoint.bmc)
+            .or_insert_with(|| BmcState::new(node, endpoint, now));
+        if state.bar(refusal, reason, now, &self.settings) {
+            self.offer(now, endpoint.bmc, out);
+            self.dispatch(now, out);
+        }
+    }
+
+    /// Handles timers. Call it at [`SyncPool::wake_at`]; earlier or later does no harm.
+    pub fn tick(&mut self, now: Mono, out: &mut Vec<Effect<T>>) {
+        self.advance(now, out);
+        self.dispatch(now, out);
+    }
+
+    /// When [`SyncPool::tick`] is due, if nothing else happens before.
+    #[must_use]
+    pub fn wake_at(&self) -> Option<Mono> {
+        let deadline = self.deadlines.first().map(|(at, _)| *at);
+        let hold = self.holds.first().map(|(at, _)| *at);
+        let blocked = self.waits_for_room() && !self.has_room(Lane::Healthy, false);
+        let late = self.lates.first().map(|(at, _)| *at);
+        let late = late.filter(|_| blocked && self.may_move_late());
+        let judged = self.concurrency.due().filter(|_| blocked);
+        [deadline, hold, late, judged, self.tokens_at]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    // ---
+    // Admission --------------------------------------------------------------------------------
+
+    fn admit(&self, now: Mono, job: &Job) -> Result<(), PoolRefusal> {
+        let full = |waiting, scope| PoolRefusal::PoolFull {
+            operation: job.call.operation(),
+            waiting,
+            scope,
+        };
+        // Waiting sensor reads count against the queue limits only for other sensor reads.
+        let last = job.priority.max(Priority::Sync);
+        let queued = |state: &BmcState| state.queue.partition_point(|(one, _)| *one <= last);
+        let waiting: usize = self.waiting[..=last.index()].iter().sum();
+        if waiting >= self.settings.queue_max {
+            return Err(full(waiting, "in this conductor"));
+        }
+        match self.bmcs.get(&job.endpoint.bmc) {
+            Some(state) if queued(state) >= self.settings.queue_per_bmc_max => {
+                Err(full(queued(state), "for this BMC"))
+            }
+            None if self.bmcs.len() >= self.settings.bmcs_max => {
+                Err(full(self.bmcs.len(), "for as many BMCs in this conductor"))
+            }
+            Some(_) | None if now >= self.start_by(job) => Err(PoolRefusal::Late {
+                operation: job.call.operation(),
+                waited: Duration::ZERO,
+                reason: "too little time was left before its deadline",
+            }),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    fn start_by(&self, job: &Job) -> Mono {
+        job.deadline - self.settings.left_min
+    }
+}

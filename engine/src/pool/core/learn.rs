@@ -1,0 +1,141 @@
+//! Updates the BMC's state, the concurrency limit and the suspect quota from the outcome of a call.
+
+use super::{BmcError, BmcKey, Flight, Job, Lane, Mono, Outcome, Priority, SyncPool};
+use baton_model::machine::Call;
+use std::time::Duration;
+
+/// The minimum number of concurrent calls in the suspect lane.
+const SUSPECT_QUOTA_MIN: usize = 32;
+/// BMCs checked for eviction whenever a job ends, so that all are visited within half as many jobs.
+const SWEEP_STEP: usize = 2;
+
+impl<T> SyncPool<T> {
+    pub(super) fn learn(
+        &mut self,
+        now: Mono,
+        job: &Job,
+        flight: Flight,
+        rtt: Duration,
+        outcome: Outcome<'_>,
+    ) {
+        let jitter = self.next_random();
+        let Some(state) = self.bmcs.get_mut(&job.endpoint.bmc) else {
+            return;
+        };
+        let was_suspect = state.is_suspect();
+        if matches!(outcome, Outcome::NotMade) {
+            self.counters.refused_lease += 1;
+            state.in_flight = None;
+            return;
+        }
+        state.end_call(job.call.is_write(), now);
+        let mut answered = false;
+        match outcome {
+            Outcome::NotMade => {}
+            Outcome::Lost => self.counters.lost += 1,
+            Outcome::Answered if job.call.is_about_upload() => self.counters.answered += 1,
+            // A BMC may be slow or fail at its sensors, and still report the power state normally.
+            Outcome::Failed(error) if job.priority == Priority::Sensors => {
+                self.counters.failed += 1;
+                if flight.timeout_counts && matches!(error, BmcError::Silent { .. }) {
+                    self.sensor_concurrency.silent(flight.started);
+                }
+            }
+            Outcome::Answered if job.priority == Priority::Sensors => {
+                answered = true;
+                self.counters.answered += 1;
+                state.used_session(now);
+                self.sensor_concurrency.answered(now, flight.started, None);
+            }
+            Outcome::Failed(BmcError::Refused { .. }) if flight.outdated => {
+                self.counters.auth_refused += 1;
+            }
+            Outcome::Answered
+            | Outcome::Failed(BmcError::Declined { .. } | BmcError::Unsupported { .. }) => {
+                answered = true;
+                let inflation = state.record_response(Some(rtt), now);
+                self.counters.answered += 1;
+                self.counters.rtt.record(rtt);
+                // Only short reads measure the network.
+                self.concurrency.answered(
+                    now,
+                    flight.started,
+                    inflation.filter(|_| !job.call.is_long()),
+                );
+            }
+            Outcome::Failed(error @ (BmcError::Silent { .. } | BmcError::Unreachable { .. })) => {
+                self.counters.silent += 1;
+                if flight.timeout_counts {
+                    state.silent(error.clone(), now, jitter, &self.settings);
+                    let silent = matches!(error, BmcError::Silent { .. });
+                    // A probe for another conductor is expected to fail, so it does not indicate
+                    // overload.
+                    if silent && !was_suspect && job.call != Call::LogIn {
+                        self.concurrency.silent(flight.started);
+                    }
+                }
+            }
+            Outcome::Failed(error @ BmcError::Refused { .. }) => {
+                self.counters.auth_refused += 1;
+                state.refused(error.clone(), job.login_reason, now, &self.settings);
+            }
+            Outcome::Failed(error @ BmcError::Busy { retry_after, .. }) => {
+                self.counters.failed += 1;
+                state.busy(error.clone(), *retry_after, now, &self.settings);
+            }
+            Outcome::Failed(BmcError::Garbled { .. } | BmcError::Tls { .. }) => {
+                // The BMC is reachable, but the time of an incomplete call is not a valid sample.
+                self.counters.failed += 1;
+                state.record_response(None, now);
+            }
+            // No request reached a BMC, so its state stays unchanged.
+            Outcome::Failed(BmcError::Misconfigured { .. } | BmcError::SessionOver { .. }) => {
+                self.counters.failed += 1;
+            }
+        }
+        if flight.lane == Lane::Suspect {
+            self.adapt_suspects(answered);
+        }
+    }
+
+    /// Adapts the quota of the suspect lane. Suspects that time out are dead and cause no load, so
+    /// the quota grows. Suspects that respond indicate a slow network, so it shrinks. One response
+    /// outweighs four timeouts: in an overloaded network most calls may fail, but at dead BMCs all
+    /// do.
+    pub(super) fn adapt_suspects(&mut self, answered: bool) {
+        let least = SUSPECT_QUOTA_MIN.max(self.concurrency.limit() / 4);
+        let quota = if answered {
+            self.suspect_quota.saturating_sub(4)
+        } else {
+            self.suspect_quota.saturating_add(1)
+        };
+        self.suspect_quota = quota.max(least).min(self.settings.suspects_max);
+    }
+
+    /// Drops the state of BMCs that have had no job for a long time.
+    pub(super) fn sweep(&mut self, now: Mono) {
+        for _ in 0..SWEEP_STEP {
+            let Some((key, state)) = self.bmcs.range(self.sweep_from..).next() else {
+                self.sweep_from = BmcKey(0);
+                return;
+            };
+            let key = *key;
+            let idle = state.in_flight.is_none() && state.queue.is_empty();
+            // Keep a BMC with an open auth breaker: dropping it would allow another failed login.
+            let barred = state.auth_broken().is_some_and(|(_, until)| now < until);
+            let old = now.since(state.touched_at) >= self.settings.forget_after;
+            if idle && old && !barred {
+                self.bmcs.remove(&key);
+            }
+            self.sweep_from = BmcKey(key.0.saturating_add(1));
+        }
+    }
+
+    /// splitmix64, for the jitter only.
+    pub(super) const fn next_random(&mut self) -> u64 {
+        self.rng_state = self.rng_state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let z = (self.rng_state ^ (self.rng_state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        z ^ (z >> 31)
+    }
+}

@@ -1,0 +1,153 @@
+//! Tracks which jobs could start: the offer of each BMC, the ready sets of the blocks, and the
+//! first job of each block with free slots.
+
+use super::super::bmc_state::Gate;
+use super::{
+    Block, BlockKey, BmcKey, Class, Effect, Entry, JobId, LANES, Lane, Mono, PoolRefusal, Priority,
+    SyncPool,
+};
+use baton_model::settings::PoolSettings;
+use std::collections::BTreeSet;
+
+impl<T> SyncPool<T> {
+    /// Re-evaluates the jobs of this BMC: rejects those that its breakers block, and offers the
+    /// best job or schedules the next check.
+    pub(super) fn offer(&mut self, now: Mono, key: BmcKey, out: &mut Vec<Effect<T>>) {
+        self.retract(key);
+        let mut shut = Vec::new();
+        let mut hold: Option<Mono> = None;
+        let mut offer = None;
+        let Some(state) = self.bmcs.get(&key) else {
+            return;
+        };
+        if state.in_flight.is_some() {
+            return;
+        }
+        for (priority, id) in state.candidates() {
+            let Some(entry) = self.jobs.get(&id) else {
+                continue;
+            };
+            match state.gate(&entry.job, entry.submitted, now, &self.settings) {
+                Gate::Open(lane) if offer.is_none() => {
+                    offer = Some((Class::new(lane, priority), id, entry.job.endpoint.block));
+                }
+                Gate::Open(_) => {}
+                Gate::Later(at) => hold = Some(hold.map_or(at, |hold| hold.min(at))),
+                // `candidates` yields the job that the starvation guard favours twice.
+                Gate::Shut(_) if shut.iter().any(|(barred, _)| *barred == id) => {}
+                Gate::Shut(refusal) => shut.push((id, refusal)),
+            }
+        }
+        if let Some(state) = self.bmcs.get_mut(&key) {
+            state.offer = offer.map(|(class, id, _)| (class, id));
+            state.hold = hold.filter(|_| offer.is_none());
+            if let Some(at) = state.hold {
+                self.holds.insert((at, key));
+            }
+        }
+        if let Some((class, id, block)) = offer {
+            // Two nodes may place one BMC in blocks of different size; the state keeps the block in
+            // use.
+            if let Some(state) = self.bmcs.get_mut(&key) {
+                state.block = block;
+            }
+            let ready = &mut self.blocks.entry(block).or_default().ready;
+            ready[class.index()].insert((id, key));
+            self.list(block, class);
+        }
+        for (id, refusal) in shut {
+            self.reject(id, refusal, out);
+        }
+    }
+
+    /// Removes the BMC's offer and hold.
+    pub(super) fn retract(&mut self, key: BmcKey) {
+        let Some(state) = self.bmcs.get_mut(&key) else {
+            return;
+        };
+        if let Some(at) = state.hold.take() {
+            self.holds.remove(&(at, key));
+        }
+        if let Some((class, id)) = state.offer.take() {
+            let block = state.block;
+            if let Some(found) = self.blocks.get_mut(&block) {
+                found.ready[class.index()].remove(&(id, key));
+            }
+            self.list(block, class);
+        }
+    }
+
+    /// Updates `eligible` from one ready set of a block.
+    pub(super) fn list(&mut self, key: BlockKey, class: Class) {
+        let Some(block) = self.blocks.get_mut(&key) else {
+            return;
+        };
+        let room = block.has_room(class, &self.settings);
+        let head = block.ready[class.index()].first().filter(|_| room);
+        let head = head.map(|(id, _)| *id);
+        let listed = std::mem::replace(&mut block.listed[class.index()], head);
+        if listed != head {
+            let eligible = &mut self.eligible[class.index()];
+            if let Some(id) = listed {
+                eligible.remove(&(id, key));
+            }
+            if let Some(id) = head {
+                eligible.insert((id, key));
+            }
+        }
+        let idle = |block: &Block| {
+            block.in_flight == [0; LANES] && block.ready.iter().all(BTreeSet::is_empty)
+        };
+        if head.is_none() && idle(block) {
+            self.blocks.remove(&key);
+        }
+    }
+
+    pub(super) fn end_call_in_block(&mut self, key: BlockKey, lane: Lane) {
+        if let Some(block) = self.blocks.get_mut(&key) {
+            block.in_flight[lane as usize] -= 1;
+        }
+        self.list_lane(key, lane);
+    }
+
+    pub(super) fn list_lane(&mut self, key: BlockKey, lane: Lane) {
+        for priority in Priority::ALL {
+            self.list(key, Class::new(lane, priority));
+        }
+    }
+
+    /// Removes a waiting job from every set and reports the refusal to its caller.
+    pub(super) fn reject(&mut self, id: JobId, refusal: PoolRefusal, out: &mut Vec<Effect<T>>) {
+        self.counters.refused(&refusal);
+        let Some(Entry { job, payload, .. }) = self.jobs.remove(&id) else {
+            return;
+        };
+        let key = job.endpoint.bmc;
+        self.waiting[job.priority.index()] -= 1;
+        self.deadlines.remove(&(self.start_by(&job), id));
+        let offered = self.bmcs.get(&key).and_then(|state| state.offer);
+        if offered.is_some_and(|(_, offered)| offered == id) {
+            self.retract(key);
+        }
+        if let Some(state) = self.bmcs.get_mut(&key) {
+            state.dequeue(id);
+        }
+        out.push(Effect::Reject {
+            job,
+            payload,
+            refusal,
+        });
+    }
+}
+
+impl Block {
+    /// Whether a job of this class may start. Sensors leave half of the slots free.
+    pub(super) const fn has_room(&self, class: Class, settings: &PoolSettings) -> bool {
+        let places = match class.lane() {
+            Lane::Healthy if class.is_sensors() => settings.block_max.div_ceil(2),
+            Lane::Healthy => settings.block_max,
+            Lane::Suspect => settings.block_suspects_max,
+        };
+        self.in_flight[class.lane() as usize] < places
+    }
+}

@@ -1,0 +1,61 @@
+//! The statistics of the pool for operators.
+
+use super::super::stats::{AUTH_BROKEN_MAX, AuthBroken, PoolStats, SLOWEST_MAX, SlowBmc};
+use super::SyncPool;
+use baton_model::env::Mono;
+use std::time::Duration;
+
+impl<T> SyncPool<T> {
+    /// Returns the statistics. It walks over all BMCs, about 10 ms for 100,000, so it is for
+    /// operators and metrics, not for decisions.
+    #[must_use]
+    pub fn stats(&self, now: Mono) -> PoolStats {
+        let mut stats = PoolStats {
+            limit: self.concurrency.limit(),
+            in_flight: self.in_flight[0],
+            suspects_in_flight: self.in_flight[1],
+            waiting: self.waiting,
+            bmcs: self.bmcs.len(),
+            silent: 0,
+            breakers_open: 0,
+            auth_broken_total: 0,
+            auth_broken: Vec::new(),
+            slowest: Vec::with_capacity(SLOWEST_MAX + 1),
+            counters: self.counters.clone(),
+        };
+        for (key, state) in &self.bmcs {
+            if let Some((trouble, until)) = state.auth_broken() {
+                stats.auth_broken_total += 1;
+                if stats.auth_broken.len() < AUTH_BROKEN_MAX {
+                    stats.auth_broken.push(AuthBroken {
+                        bmc: *key,
+                        node: state.node,
+                        since: now.since(trouble.since),
+                        retry_in: until.since(now),
+                        error: trouble.last.to_string().into(),
+                    });
+                }
+            } else if state.is_suspect() {
+                stats.silent += 1;
+                stats.breakers_open += usize::from(state.is_open(&self.settings));
+            }
+            let slow = SlowBmc {
+                bmc: *key,
+                node: state.node,
+                rtt: Duration::from_micros(u64::from(state.srtt_us())),
+            };
+            insert_slow(&mut stats.slowest, slow);
+        }
+        stats
+    }
+}
+
+fn insert_slow(slowest: &mut Vec<SlowBmc>, slow: SlowBmc) {
+    let least = slowest.last().map_or(Duration::ZERO, |row| row.rtt);
+    if slow.rtt.is_zero() || (slowest.len() >= SLOWEST_MAX && slow.rtt <= least) {
+        return;
+    }
+    let at = slowest.partition_point(|row| row.rtt >= slow.rtt);
+    slowest.insert(at, slow);
+    slowest.truncate(SLOWEST_MAX);
+}

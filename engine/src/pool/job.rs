@@ -1,0 +1,290 @@
+//! The jobs that are submitted to the pool, and their results.
+
+use baton_model::endpoint::Endpoint;
+use baton_model::env::Mono;
+use baton_model::ids::{Epoch, LogIndex, NodeId, Ticket};
+use baton_model::machine::{BmcError, Call, CallResponse, ErrorClass};
+use std::num::NonZeroU64;
+use std::time::Duration;
+
+/// The priority of a job, most urgent first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub enum Priority {
+    /// A person or service waits for it.
+    User,
+    /// A read of a node with a power fault.
+    Recovery,
+    /// The regular read of the power state.
+    Sync,
+    /// Sensor reads. They use only spare capacity, and their outcome neither opens nor closes a
+    /// breaker.
+    Sensors,
+}
+
+impl Priority {
+    /// How many there are.
+    pub const COUNT: usize = 4;
+    /// All of them, most urgent first.
+    pub const ALL: [Self; Self::COUNT] = [Self::User, Self::Recovery, Self::Sync, Self::Sensors];
+
+    /// Its place in [`Priority::ALL`].
+    #[must_use]
+    pub const fn index(self) -> usize {
+        match self {
+            Self::User => 0,
+            Self::Recovery => 1,
+            Self::Sync => 2,
+            Self::Sensors => 3,
+        }
+    }
+}
+
+/// One call to a BMC, with its scheduling data.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Job {
+    /// The node it is for.
+    pub node: NodeId,
+    /// The BMC, by [`Endpoint::of`].
+    pub endpoint: Endpoint,
+    /// The priority of the job.
+    pub priority: Priority,
+    /// The call to make.
+    pub call: Call,
+    /// When the response is no longer useful. The pool rejects the job when too little time is
+    /// left, and never gives the call a budget beyond this.
+    pub deadline: Mono,
+    /// The caller's id for this job; returned in the [`Report`].
+    pub ticket: Ticket,
+    /// The node's epoch at submission; checked before a write is sent.
+    pub epoch: Epoch,
+    /// The last reason to try the login; see
+    /// [`NodeRecord::reason_to_log_in`](baton_model::node::record::NodeRecord::reason_to_log_in). An auth
+    /// breaker that opened for an earlier reason lets the job through.
+    pub login_reason: LogIndex,
+}
+
+/// The error of a job. The text reaches `last_error`.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Failure {
+    /// The BMC call was made and failed.
+    #[error(transparent)]
+    Bmc(#[from] BmcError),
+    /// The call was never made: nothing was sent to the BMC.
+    #[error(transparent)]
+    Refused(#[from] PoolRefusal),
+    /// The call was made and its outcome was lost by a fault of baton's own; a write may or may not
+    /// have taken effect.
+    #[error("the outcome of `{operation}` was lost inside the conductor; see its log")]
+    Lost {
+        /// What had been started.
+        operation: &'static str,
+    },
+}
+
+impl Failure {
+    /// Returns the class, which decides whether the job is retried and who is notified.
+    #[must_use]
+    pub const fn class(&self) -> ErrorClass {
+        match self {
+            Self::Bmc(error) => error.class(),
+            Self::Refused(refusal) => refusal.class(),
+            Self::Lost { .. } => ErrorClass::Transient,
+        }
+    }
+}
+
+/// The reason why the pool did not start a job.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum PoolRefusal {
+    /// The circuit breaker of this BMC is open: it did not respond several times in a row.
+    #[error("{last} ({failures} failures in a row; baton tries again within {} s)", ceil_secs(.retry_in))]
+    Silent {
+        /// The last error of a real call.
+        last: Box<BmcError>,
+        /// The number of consecutive failures.
+        failures: u32,
+        /// When a job of the same priority will be let through as a probe.
+        retry_in: Duration,
+    },
+    /// The auth breaker of this BMC is open: it refused the credentials, and BMCs lock accounts
+    /// that keep trying.
+    #[error(
+        "{last}. baton does not log in again for {} s, so that the BMC does not lock the account. New credentials in \
+         driver_info, the end of the maintenance or a later request allow a login earlier, within a limit",
+        ceil_secs(.retry_in)
+    )]
+    AuthBroken {
+        /// The refusal of the BMC.
+        last: Box<BmcError>,
+        /// When one attempt is made even without new credentials.
+        retry_in: Duration,
+    },
+    /// The BMC asked for a pause that ends after the job's deadline.
+    #[error("{last}; the BMC requested a pause of {} s", ceil_secs(.retry_in))]
+    Busy {
+        /// The BMC's error.
+        last: Box<BmcError>,
+        /// When it may be asked again.
+        retry_in: Duration,
+    },
+    /// The job's deadline came before its turn.
+    #[error("`{operation}` timed out after {} ms in the queue: {reason}", waited.as_millis())]
+    Late {
+        /// What was to be done.
+        operation: &'static str,
+        /// How long it had waited.
+        waited: Duration,
+        /// What it waited for.
+        reason: &'static str,
+    },
+    /// Too many jobs wait, at this BMC or in all.
+    #[error("`{operation}` was not queued: {waiting} jobs wait {scope}, which is the queue limit")]
+    PoolFull {
+        /// What was to be done.
+        operation: &'static str,
+        /// How many wait.
+        waiting: usize,
+        /// `for this BMC` or `in this conductor`.
+        scope: &'static str,
+    },
+    /// The conductor may not write to this node (any more): its session ended or the node's epoch
+    /// changed.
+    #[error("`{operation}` was not sent: this conductor's lease has expired")]
+    LeaseOver {
+        /// What was to be done.
+        operation: &'static str,
+    },
+    /// The node was deleted or has moved to another BMC.
+    #[error("`{operation}` was dropped: the node no longer uses this BMC")]
+    Forgotten {
+        /// What was to be done.
+        operation: &'static str,
+    },
+}
+
+impl PoolRefusal {
+    /// Returns the class, which decides whether the job is retried and who is notified.
+    #[must_use]
+    pub const fn class(&self) -> ErrorClass {
+        match self {
+            Self::AuthBroken { .. } => ErrorClass::NeedsOperator,
+            Self::Silent { .. }
+            | Self::Busy { .. }
+            | Self::Late { .. }
+            | Self::PoolFull { .. }
+            | Self::LeaseOver { .. }
+            | Self::Forgotten { .. } => ErrorClass::Transient,
+        }
+    }
+
+    /// Returns the delay after which a retry may succeed; `None` if the refusal has no known end.
+    #[must_use]
+    pub const fn retry_in(&self) -> Option<Duration> {
+        match self {
+            Self::Silent { retry_in, .. }
+            | Self::AuthBroken { retry_in, .. }
+            | Self::Busy { retry_in, .. } => Some(*retry_in),
+            Self::Late { .. }
+            | Self::PoolFull { .. }
+            | Self::LeaseOver { .. }
+            | Self::Forgotten { .. } => None,
+        }
+    }
+
+    /// Returns the BMC's last error if a breaker caused the refusal; the caller treats it like that
+    /// error. Queueing refusals have none, because they are unrelated to the BMC.
+    #[must_use]
+    pub const fn last_error(&self) -> Option<&BmcError> {
+        match self {
+            Self::Silent { last, .. } | Self::AuthBroken { last, .. } | Self::Busy { last, .. } => {
+                Some(last)
+            }
+            Self::Late { .. }
+            | Self::PoolFull { .. }
+            | Self::LeaseOver { .. }
+            | Self::Forgotten { .. } => None,
+        }
+    }
+}
+
+/// Returns whole seconds for messages, rounded up so that they never show "in 0 s".
+const fn ceil_secs(span: &Duration) -> u64 {
+    span.as_secs() + if span.subsec_nanos() > 0 { 1 } else { 0 }
+}
+
+/// The result of one job, for its caller. There is exactly one per job.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Report {
+    /// The node.
+    pub node: NodeId,
+    /// The caller's id for the job.
+    pub ticket: Ticket,
+    /// When the call started; `None` if it never did. A read that started before a power action
+    /// ended proves nothing about it.
+    pub started: Option<Mono>,
+    /// When the outcome was known.
+    pub finished: Mono,
+    /// How long the call took, if one was made.
+    pub rtt: Option<Duration>,
+    /// The response or the error.
+    pub outcome: Result<CallResponse, Failure>,
+}
+
+/// Names one submitted job, in order of arrival.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct JobId(pub(super) NonZeroU64);
+
+/// The limit that a call counts against.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Lane {
+    Healthy = 0,
+    Suspect = 1,
+}
+
+/// Lane and priority in one: the index of a ready set.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Class(u8);
+
+pub(super) const LANES: usize = 2;
+pub(super) const CLASSES: usize = LANES * Priority::COUNT;
+
+impl Class {
+    pub(super) const fn new(lane: Lane, priority: Priority) -> Self {
+        Self(lane as u8 * 4 + priority as u8)
+    }
+
+    pub(super) const fn index(self) -> usize {
+        self.0 as usize
+    }
+
+    pub(super) const fn lane(self) -> Lane {
+        if self.index() < Priority::COUNT {
+            Lane::Healthy
+        } else {
+            Lane::Suspect
+        }
+    }
+
+    pub(super) const fn is_user(self) -> bool {
+        self.index().is_multiple_of(Priority::COUNT)
+    }
+
+    pub(super) const fn is_sensors(self) -> bool {
+        self.index() % Priority::COUNT == Priority::Sensors.index()
+    }
+
+    /// The classes of these priorities, and then those of sensors.
+    pub(super) const fn all(order: [Priority; Priority::COUNT - 1]) -> [Self; CLASSES] {
+        let [a, b, c] = order;
+        [
+            Self::new(Lane::Healthy, a),
+            Self::new(Lane::Suspect, a),
+            Self::new(Lane::Healthy, b),
+            Self::new(Lane::Suspect, b),
+            Self::new(Lane::Healthy, c),
+            Self::new(Lane::Suspect, c),
+            Self::new(Lane::Healthy, Priority::Sensors),
+            Self::new(Lane::Suspect, Priority::Sensors),
+        ]
+    }
+}

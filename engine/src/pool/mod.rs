@@ -1,0 +1,22 @@
+//! The sync pool: decides when a call to a BMC may start.
+//!
+//! It handles priorities, limits, pacing, learned timeouts, circuit and auth breakers, and the
+//! adaptive concurrency limit. It has no socket, timer or clock: its actor passes in `now` and
+//! carries out the effects. Invariants: **at most one call per BMC is in flight**, and every
+//! submitted job is either started or rejected, exactly once.
+
+mod bmc_state;
+mod concurrency_limit;
+mod core;
+mod histogram;
+mod job;
+mod pace;
+mod stats;
+
+pub use self::core::{Effect, Ended, Outcome, SyncPool};
+pub use histogram::Histogram;
+pub use job::{Failure, Job, JobId, PoolRefusal, Priority, Report};
+pub use stats::{AUTH_BROKEN_MAX, AuthBroken, Counters, PoolStats, SLOWEST_MAX, SlowBmc};
+
+#[cfg(test)]
+mod tests;

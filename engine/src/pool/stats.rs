@@ -1,0 +1,160 @@
+//! The pool's counters and statistics, for the admin endpoint and the metrics.
+
+use super::histogram::Histogram;
+use super::job::{PoolRefusal, Priority};
+use baton_model::endpoint::BmcKey;
+use baton_model::ids::NodeId;
+use baton_model::port::power::{PoolReport, RefusedBmc, SlowNode};
+use std::time::Duration;
+
+/// Rows of the table of slowest BMCs.
+pub const SLOWEST_MAX: usize = 20;
+/// Limit of listed BMCs that refused their credentials. A failed password rotation affects
+/// thousands in the same way, so a hundred examples suffice.
+pub const AUTH_BROKEN_MAX: usize = 100;
+
+/// Counts since the start of the process.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// Jobs submitted.
+    pub submitted: u64,
+    /// Jobs started, by [`Priority::index`].
+    pub started: [u64; Priority::COUNT],
+    /// Calls that a BMC responded to, including rejected commands.
+    pub answered: u64,
+    /// Calls without a response or connection.
+    pub silent: u64,
+    /// Calls that a BMC refused for their credentials.
+    pub auth_refused: u64,
+    /// Calls that failed otherwise.
+    pub failed: u64,
+    /// Jobs rejected by an open circuit breaker.
+    pub refused_silent: u64,
+    /// Jobs rejected by an open auth breaker.
+    pub refused_auth: u64,
+    /// Jobs rejected because the BMC had asked for a pause.
+    pub refused_busy: u64,
+    /// Jobs whose deadline came first.
+    pub refused_late: u64,
+    /// Jobs that did not fit into a queue.
+    pub refused_full: u64,
+    /// Jobs of nodes that no longer use the BMC.
+    pub refused_forgotten: u64,
+    /// Writes held back since the lease was over.
+    pub refused_lease: u64,
+    /// Calls that took so long that they were moved to the suspect lane.
+    pub moved_late: u64,
+    /// Calls whose outcome was lost.
+    pub lost: u64,
+    /// Round trips of answered calls.
+    pub rtt: Histogram,
+    /// Waits from submission to start, by [`Priority::index`].
+    pub waited: [Histogram; Priority::COUNT],
+}
+
+impl Counters {
+    pub(super) fn record_start(&mut self, priority: Priority, waited: Duration) {
+        self.started[priority.index()] += 1;
+        self.waited[priority.index()].record(waited);
+    }
+
+    pub(super) const fn refused(&mut self, refusal: &PoolRefusal) {
+        let count = match refusal {
+            PoolRefusal::Silent { .. } => &mut self.refused_silent,
+            PoolRefusal::AuthBroken { .. } => &mut self.refused_auth,
+            PoolRefusal::Busy { .. } => &mut self.refused_busy,
+            PoolRefusal::Late { .. } => &mut self.refused_late,
+            PoolRefusal::PoolFull { .. } => &mut self.refused_full,
+            PoolRefusal::LeaseOver { .. } => &mut self.refused_lease,
+            PoolRefusal::Forgotten { .. } => &mut self.refused_forgotten,
+        };
+        *count += 1;
+    }
+}
+
+/// The pool at one moment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PoolStats {
+    /// The current limit of concurrent calls to healthy BMCs.
+    pub limit: usize,
+    /// Calls in flight to healthy BMCs.
+    pub in_flight: usize,
+    /// Calls in flight in the suspect lane.
+    pub suspects_in_flight: usize,
+    /// Jobs waiting, by [`Priority::index`].
+    pub waiting: [usize; Priority::COUNT],
+    /// BMCs remembered.
+    pub bmcs: usize,
+    /// BMCs that did not respond to their last call, including those with open breakers.
+    pub silent: usize,
+    /// Open circuit breakers.
+    pub breakers_open: usize,
+    /// Open auth breakers, all of them.
+    pub auth_broken_total: usize,
+    /// Open auth breakers, the first [`AUTH_BROKEN_MAX`].
+    pub auth_broken: Vec<AuthBroken>,
+    /// The slowest BMCs, slowest first, at most [`SLOWEST_MAX`].
+    pub slowest: Vec<SlowBmc>,
+    /// Counts since the start.
+    pub counters: Counters,
+}
+
+/// A BMC that refused its credentials.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuthBroken {
+    /// The BMC.
+    pub bmc: BmcKey,
+    /// The node that submitted the last job.
+    pub node: NodeId,
+    /// How long the BMC has been refusing the login.
+    pub since: Duration,
+    /// When one attempt will be made.
+    pub retry_in: Duration,
+    /// The BMC's refusal.
+    pub error: Box<str>,
+}
+
+/// A slow BMC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SlowBmc {
+    /// The BMC.
+    pub bmc: BmcKey,
+    /// The node that submitted the last job.
+    pub node: NodeId,
+    /// Its smoothed round trip.
+    pub rtt: Duration,
+}
+
+impl From<PoolStats> for PoolReport {
+    fn from(stats: PoolStats) -> Self {
+        let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
+        let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        Self {
+            limit: count(stats.limit),
+            in_flight: [stats.in_flight, stats.suspects_in_flight].map(count),
+            waiting: std::array::from_fn(|priority| count(stats.waiting[priority])),
+            bmcs: count(stats.bmcs),
+            silent: count(stats.silent),
+            breakers_open: count(stats.breakers_open),
+            auth_broken_total: count(stats.auth_broken_total),
+            auth_broken: stats
+                .auth_broken
+                .into_iter()
+                .map(|broken| RefusedBmc {
+                    node: broken.node,
+                    since_ms: millis(broken.since),
+                    retry_in_ms: millis(broken.retry_in),
+                    error: broken.error,
+                })
+                .collect(),
+            slowest: stats
+                .slowest
+                .into_iter()
+                .map(|slow| SlowNode {
+                    node: slow.node,
+                    rtt_us: u64::try_from(slow.rtt.as_micros()).unwrap_or(u64::MAX),
+                })
+                .collect(),
+        }
+    }
+}

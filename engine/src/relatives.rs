@@ -1,0 +1,144 @@
+//! Machines that share a power supply. A child node (a DPU, a blade) without its own supply cannot
+//! be on while its parent is off. Before a user's request switches a child on, its parent is
+//! switched on; before a parent is switched off hard, its children are. Source: Ironic
+//! `conductor/utils.py:node_power_action`. Each relative is switched by its own owner, under its
+//! own lock. Power sync never switches a relative.
+
+use baton_model::driver::python::flag;
+use baton_model::ids::{NodeId, RequestId};
+use baton_model::node::edit::Refused;
+use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::record::NodeRecord;
+use baton_model::state::ClusterState;
+
+/// `driver_info` key of a child that does not depend on its parent's power.
+const OWN_SUPPLY: &str = "has_dedicated_power_supply";
+
+/// Whether the machine has a power supply of its own.
+#[must_use]
+pub(crate) fn has_own_supply(node: &NodeRecord) -> bool {
+    flag(&node.driver_info.to_map(), OWN_SUPPLY) == Some(true)
+}
+
+/// The node that another one takes its power from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Parent {
+    /// It is recorded off, or is being switched.
+    pub is_off: bool,
+    /// It is being switched on, or waits for its turn to be.
+    pub is_starting: bool,
+    /// It is in maintenance: somebody may be working on it.
+    pub in_maintenance: bool,
+}
+
+impl Parent {
+    /// The parent of `node`; `None` if there is none, or if the node has a power supply of its own.
+    #[must_use]
+    pub fn of(state: &ClusterState, node: &NodeRecord) -> Option<Self> {
+        let parent = state.node(node.parent_node?)?;
+        (!has_own_supply(node)).then(|| Self {
+            is_off: parent.power_state == Some(PowerState::Off)
+                || parent.target_power_state.is_some(),
+            is_starting: parent.target_power_state == Some(PowerState::On),
+            in_maintenance: parent.maintenance,
+        })
+    }
+
+    /// Whether the parent supplies power, so that the child's power state is meaningful.
+    pub(super) const fn gives_power(self) -> bool {
+        !self.is_off && !self.in_maintenance
+    }
+}
+
+/// Returns the refusal for a parent in maintenance, which is never switched on for the sake of a
+/// child.
+pub(super) fn parent_in_maintenance(parent: NodeId) -> Refused {
+    let text = format!(
+        "The parent node {parent} is off and in maintenance. End its maintenance, or switch it on first."
+    );
+    Refused::new(409, text)
+}
+
+/// The children of a node that have no power when it has none.
+pub fn dependents(state: &ClusterState, parent: NodeId) -> impl Iterator<Item = NodeId> {
+    let children = state.children_of(parent);
+    children
+        .filter(|child| !has_own_supply(child))
+        .map(|child| child.id)
+}
+
+/// Selects the relatives that are switched together with a node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Relatives {
+    /// Those with the same power supply: the parent before a machine is on, the children before it
+    /// is off.
+    SamePower,
+    /// All children, or only the listed ones, for a user's step.
+    Children(Option<Vec<NodeId>>),
+}
+
+impl Relatives {
+    /// Returns the selected relatives of `node` that exist.
+    ///
+    /// # Errors
+    /// A listed node is not a child.
+    pub fn find(
+        &self,
+        state: &ClusterState,
+        node: &NodeRecord,
+        request: PowerRequest,
+    ) -> Result<Vec<NodeId>, Box<str>> {
+        let children = || state.children_of(node.id).map(|child| child.id);
+        match self {
+            Self::SamePower if request == PowerRequest::On => {
+                let parent = node.parent_node.into_iter();
+                Ok(parent.filter(|id| state.node(*id).is_some()).collect())
+            }
+            Self::SamePower => Ok(dependents(state, node.id).collect()),
+            Self::Children(None) => Ok(children().collect()),
+            Self::Children(Some(named)) => {
+                let children: Vec<NodeId> = children().collect();
+                match named.iter().find(|id| !children.contains(id)) {
+                    Some(id) => Err(format!("{id} is not a child node of this node").into()),
+                    None => Ok(named.clone()),
+                }
+            }
+        }
+    }
+}
+
+/// The progress of a power request that was sent to a relative.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum RelativeProgress {
+    /// The request has not finished yet.
+    Waiting,
+    /// The relative has reached the target state.
+    Reached,
+    /// The request has failed, for this reason.
+    Failed(Box<str>),
+}
+
+/// Returns the progress of the request `request_id` at a relative, judging by its record.
+#[must_use]
+pub fn relative_progress(
+    relative: &NodeRecord,
+    request_id: &RequestId,
+    request: PowerRequest,
+) -> RelativeProgress {
+    if !relative.requests.contains(request_id)
+        || relative.is_locked() && !relative.waits_with_lock()
+    {
+        return RelativeProgress::Waiting;
+    }
+    // A machine whose reboot failed is on too, so the power state alone does not show success.
+    let has_failed = request.is_reboot() && relative.last_error.is_some();
+    if relative.power_state == Some(request.target()) && !has_failed {
+        return RelativeProgress::Reached;
+    }
+    let reason = relative.last_error.as_deref();
+    RelativeProgress::Failed(
+        reason
+            .unwrap_or("another request has changed the power state")
+            .into(),
+    )
+}

@@ -1,0 +1,52 @@
+//! Implements the port through which crates that do not depend on the engine use its decisions.
+
+use crate::interface::Environment;
+use crate::node::check_request;
+use crate::work::early_end::{self, Cause};
+use crate::work::{Rules, steps};
+use baton_model::command::{BreakLock, NodeChange};
+use baton_model::hardware::Provided;
+use baton_model::machine::Flow;
+use baton_model::node::edit::Refused;
+use baton_model::node::record::NodeRecord;
+use baton_model::port::node::NodeRequest;
+use baton_model::port::work::WorkRules;
+use baton_model::state::ClusterState;
+
+/// The only implementation of [`WorkRules`].
+#[derive(Debug)]
+pub struct EngineRules;
+
+impl WorkRules for EngineRules {
+    fn check_request(
+        &self,
+        node: &NodeRecord,
+        request: &NodeRequest,
+        provided: Provided,
+        allows_unmanaged: bool,
+    ) -> Result<(), Refused> {
+        let rules = Rules {
+            provided,
+            allows_unmanaged,
+            ..Rules::default()
+        };
+        check_request(node, request, rules)
+    }
+
+    fn break_lock(
+        &self,
+        state: &ClusterState,
+        node: &NodeRecord,
+        reason: &str,
+    ) -> Option<BreakLock> {
+        early_end::break_lock(state, node, reason)
+    }
+
+    fn end_after_restore(&self, node: &NodeRecord, error: &str) -> Vec<NodeChange> {
+        early_end::end_early(node, Cause::Restore, error, Environment::default())
+    }
+
+    fn needs_agent_again(&self, node: &NodeRecord, flow: Flow) -> bool {
+        steps::needs_agent_again(node, flow)
+    }
+}

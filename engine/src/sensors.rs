@@ -1,0 +1,293 @@
+//! The sensor readings of one machine, cached in its conductor and refreshed in rounds, source by
+//! source.
+//!
+//! A *search* follows every source that the BMC lists. Later rounds read only the sources that had
+//! sensors, and continue the search at those that could not be read.
+
+use super::interface::CallError;
+use baton_model::env::Mono;
+use baton_model::ids::WallMs;
+use baton_model::machine::{
+    BmcError, Health, Sensor, SensorDigest, SensorPart, SensorReport, SensorSource,
+};
+
+/// Sensors that are kept. A server with eight GPUs has some 200 of the kinds that are read.
+pub(super) const SENSORS_MAX: usize = 512;
+/// Sources of one round. Over IPMI, each sensor has two.
+pub(super) const SOURCES_MAX: usize = 2 * SENSORS_MAX;
+/// Reads whose peaks are kept: a day at Ironic's interval, in 6 KiB.
+pub(super) const HISTORY_MAX: usize = 144;
+/// After this many failed calls in a row, the BMC is at fault and not one source, so the round
+/// ends.
+const FAILURES_MAX: u8 = 3;
+/// After this many incomplete rounds in a row, missing sensors are considered gone.
+const INCOMPLETE_MAX: u8 = 3;
+
+/// One read of all sensors.
+#[derive(Clone, Debug, Default)]
+struct Round {
+    /// When the result of this search expires.
+    expires_at: Mono,
+    sources: Vec<SensorSource>,
+    /// The number of leading `sources` that an earlier round has searched.
+    known: usize,
+    /// The number of `sources` that have been read.
+    done: usize,
+    /// The sources that had sensors.
+    useful: Vec<SensorSource>,
+    /// The sources that could not be read.
+    failed: Vec<SensorSource>,
+    sensors: Vec<Sensor>,
+    failures: u8,
+    problem: Option<Box<str>>,
+}
+
+impl Round {
+    /// Whether the source that was read last has never responded before.
+    const fn is_search(&self) -> bool {
+        self.done > self.known
+    }
+
+    fn add(&mut self, part: SensorPart) {
+        let sensors = part.sensors.into_iter();
+        self.sensors.extend(sensors.filter(|one| !one.is_blank()));
+        for source in part.more {
+            if self.is_search() && !self.sources.contains(&source) {
+                self.sources.push(source);
+            }
+        }
+        if self.sensors.len() > SENSORS_MAX || self.sources.len() > SOURCES_MAX {
+            self.sensors.truncate(SENSORS_MAX);
+            self.sources.truncate(SOURCES_MAX);
+            let text = format!(
+                "baton reads at most {SENSORS_MAX} sensors from {SOURCES_MAX} places, and the BMC has more"
+            );
+            self.problem = Some(text.into());
+        }
+    }
+}
+
+/// The latest readings, and the state of the round in progress.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Readings {
+    report: SensorReport,
+    /// The summary of the last round, if it found any sensors.
+    digest: Option<SensorDigest>,
+    /// The initial state of each round until the next search.
+    found: Option<Round>,
+    /// Rounds in a row that missed something, or found nothing.
+    incomplete: u8,
+    round: Option<Round>,
+}
+
+impl Readings {
+    /// Begins a round, unless one is in progress. If this round is a search, the next search is at
+    /// `search_at`.
+    pub(super) fn begin(&mut self, now: Mono, search_at: Mono) {
+        self.found.take_if(|found| found.expires_at <= now);
+        self.round.get_or_insert_with(|| {
+            self.found.clone().unwrap_or_else(|| Round {
+                expires_at: search_at,
+                sources: vec![SensorSource::All],
+                ..Round::default()
+            })
+        });
+    }
+
+    /// Returns the source to read next; `None` between rounds.
+    pub(super) fn source(&self) -> Option<&SensorSource> {
+        let round = self.round.as_ref()?;
+        round.sources.get(round.done)
+    }
+
+    /// Handles the response for [`Self::source`].
+    pub(super) fn handle_response(
+        &mut self,
+        wall: WallMs,
+        response: Result<SensorPart, CallError>,
+    ) {
+        let (Some(source), Some(mut round)) = (self.source().cloned(), self.round.take()) else {
+            return;
+        };
+        round.done += 1;
+        if !round.is_search() || response.as_ref().is_ok_and(|part| !part.sensors.is_empty()) {
+            round.useful.push(source);
+        } else if response.is_err() {
+            round.failed.push(source);
+        }
+        match response {
+            Ok(part) => {
+                round.failures = 0;
+                round.add(part);
+            }
+            Err(error) => {
+                round.failures += match &error {
+                    // The BMC did respond. A recorded Cisco C240 returns `null` for twenty drives
+                    // in a row.
+                    CallError::Bmc(BmcError::Garbled { .. } | BmcError::Declined { .. }) => 0,
+                    CallError::Bmc(BmcError::Silent { .. } | BmcError::Busy { .. }) => 1,
+                    _ => FAILURES_MAX,
+                };
+                round.problem = Some(error.to_string().into());
+            }
+        }
+        if round.done < round.sources.len() && round.failures < FAILURES_MAX {
+            self.round = Some(round);
+        } else {
+            self.end(wall, round);
+        }
+    }
+
+    fn end(&mut self, wall: WallMs, mut round: Round) {
+        if round.is_search() && round.failures < FAILURES_MAX && !round.useful.is_empty() {
+            self.found = Some(Round {
+                expires_at: round.expires_at,
+                known: round.useful.len(),
+                sources: [round.useful, round.failed].concat(),
+                ..Round::default()
+            });
+        }
+        let is_whole = round.problem.is_none() && !round.sensors.is_empty();
+        self.incomplete = if is_whole {
+            0
+        } else {
+            self.incomplete.saturating_add(1)
+        };
+        let report = &mut self.report;
+        report.problem = round.problem;
+        self.digest = (!round.sensors.is_empty()).then(|| SensorDigest::of(&round.sensors));
+        let Some(digest) = self.digest else {
+            report
+                .problem
+                .get_or_insert_with(|| "the BMC reports no sensors".into());
+            return;
+        };
+        round.sensors.sort_by_key(|sensor| sensor.kind);
+        round.sensors.shrink_to_fit();
+        report.sensors = round.sensors;
+        if report.history.len() >= HISTORY_MAX {
+            report.history.remove(0);
+        }
+        report.history.reserve_exact(1);
+        report.history.push((wall, digest.peaks));
+    }
+
+    /// Makes the next round a search, because the machine's parts may have changed.
+    pub(super) fn search_again(&mut self) {
+        self.found = None;
+        if let Some(round) = &mut self.round {
+            round.expires_at = Mono(0);
+        }
+    }
+
+    pub(super) fn sensors(&self) -> &[Sensor] {
+        &self.report.sensors
+    }
+
+    /// Whether the last round got all sensors.
+    pub(super) const fn is_whole(&self) -> bool {
+        self.digest.is_some() && self.incomplete == 0
+    }
+
+    pub(super) const fn digest(&self) -> Option<SensorDigest> {
+        self.digest
+    }
+
+    /// Returns the worst health of all sensors. After an incomplete round it is at least
+    /// `recorded`, which a missed sensor may have caused.
+    pub(super) fn worst(&self, recorded: Option<Health>) -> Option<Health> {
+        let seen = self
+            .digest
+            .and_then(|digest| digest.worst.into_iter().max()?);
+        seen.max(recorded.filter(|_| !self.is_whole() && self.incomplete < INCOMPLETE_MAX))
+    }
+
+    pub(super) fn report(&self) -> SensorReport {
+        SensorReport {
+            is_reading: self.round.is_some(),
+            ..self.report.clone()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::machine::SensorKind;
+    use std::time::Duration;
+
+    #[test]
+    fn the_search_continues_when_a_failed_source_answers() {
+        let mut readings = Readings::default();
+        let sensor = Sensor {
+            kind: SensorKind::Fan,
+            name: "Fan".into(),
+            id: None,
+            measure: None,
+            health: Some(Health::Ok),
+        };
+        let mut calls = |is_repaired: bool| {
+            readings.begin(Mono(0), Mono(1));
+            let mut calls = 0;
+            while let Some(source) = readings.source() {
+                let mut part = SensorPart::default();
+                let described = |number: u8| SensorSource::Described([number].into());
+                match source {
+                    SensorSource::All => part
+                        .more
+                        .extend((0..20).map(described).chain([SensorSource::Record(1)])),
+                    SensorSource::Described(_) => part.sensors.push(sensor.clone()),
+                    // Like a storage controller, it has a sensor and names another.
+                    _ if is_repaired => {
+                        part.sensors.push(sensor.clone());
+                        part.more.push(described(20));
+                    }
+                    _ => {}
+                }
+                let error = BmcError::Declined {
+                    bmc: "".into(),
+                    operation: "",
+                    reason: "".into(),
+                };
+                let response = (part != SensorPart::default()).then_some(part);
+                readings.handle_response(WallMs(0), response.ok_or(error.into()));
+                calls += 1;
+            }
+            assert_eq!(readings.is_whole(), is_repaired);
+            (calls, readings.sensors().len())
+        };
+        assert_eq!(
+            [false, false, true, true].map(&mut calls),
+            [(22, 20), (21, 20), (22, 22), (22, 22)]
+        );
+    }
+
+    #[test]
+    fn a_round_goes_on_past_unreadable_sources_and_ends_at_a_silent_bmc() {
+        let (bmc, operation) = (Box::<str>::from("192.0.2.1"), "get sensors");
+        let garbled = BmcError::Garbled {
+            bmc: bmc.clone(),
+            operation,
+            reason: "not a JSON object".into(),
+        };
+        let silent = BmcError::Silent {
+            bmc,
+            operation,
+            within: Duration::from_secs(5),
+            attempts: 1,
+        };
+        for (error, wanted) in [(garbled, 20), (silent, FAILURES_MAX)] {
+            let mut readings = Readings::default();
+            readings.begin(Mono(0), Mono(1));
+            let (sensors, more) = (Vec::new(), (0..20).map(SensorSource::Record).collect());
+            readings.handle_response(WallMs(0), Ok(SensorPart { sensors, more }));
+            let mut calls = 0;
+            while readings.source().is_some() {
+                readings.handle_response(WallMs(0), Err(error.clone().into()));
+                calls += 1;
+            }
+            assert_eq!(calls, wanted);
+            assert_eq!(readings.report().problem, Some(error.to_string().into()));
+        }
+    }
+}

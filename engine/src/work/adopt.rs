@@ -1,0 +1,53 @@
+//! Adoption, `adopting` to `active`: the power and the disks of the machine are not changed.
+
+use super::{LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
+use baton_model::hardware::{Slot, Validation, fake, validate};
+use baton_model::machine::{CallResponse, Network};
+use baton_model::node::edit::Refused;
+use baton_model::node::power::PowerCause;
+use baton_model::node::provision::Verb;
+use baton_model::node::ramdisk;
+use baton_model::node::record::NodeRecord;
+
+#[derive(Debug)]
+pub(super) struct Adopt;
+
+impl WorkKind for Adopt {
+    fn check(&self, _: &NodeRecord, _: Rules) -> Result<(), Refused> {
+        Ok(())
+    }
+
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
+        LockEntry::provision(agent::revoke(view))
+    }
+
+    fn begin(&self, view: NodeView<'_>) -> Next {
+        let node = view.node;
+        if let Some(error) = fake::failure(node, &node.interfaces.deploy, "adopt") {
+            return Next::Fail(error);
+        }
+        // A live instance boots from its medium each time, so the medium must be valid. Other
+        // instances need no ramdisk until they are rebuilt or cleaned.
+        if &*node.interfaces.deploy == "ramdisk"
+            && let Validation::Bad(reason) =
+                validate(node, Slot::Deploy, view.context.settings.provided)
+        {
+            return Next::Fail(reason.trim_end_matches('.').to_owned());
+        }
+        if ramdisk::is_left(node) {
+            // Fast track has left the machine with the medium and the network of the ramdisk.
+            let network = agent::connect(view, Network::Instance);
+            return Next::Run(agent::eject(node).into_iter().chain(network).collect());
+        }
+        self.end(view, None)
+    }
+
+    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
+        let known = view.power(view.node.power_state, PowerCause::Adoption);
+        Next::Done(vec![known, by(Verb::Done)])
+    }
+
+    fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {
+        format!("Error while attempting to adopt node {}: {error}.", node.id)
+    }
+}

@@ -1,0 +1,507 @@
+//! Shared parts of work that needs the deploy agent (steps, inspection and rescue): boots the
+//! ramdisk and waits for the first heartbeat. The progress of a boot is in the record, so a new
+//! owner can continue it.
+
+use super::{Action, LockEntry, Next, NodeView, Rules, by};
+use baton_model::command::NodeChange;
+use baton_model::hardware::{PowerDriver, Slot, Validation, validate};
+use baton_model::inspection::report::is_inspected;
+use baton_model::json::Json;
+use baton_model::machine::{
+    AgentCall, BmcCommand, BootDevice, BootOrder, Call, Flow, Network, PowerAction,
+};
+use baton_model::node::boot;
+use baton_model::node::edit::Refused;
+use baton_model::node::power::{PowerCause, PowerState};
+use baton_model::node::provision::{ProvisionState, Verb};
+use baton_model::node::ramdisk::{
+    self, BOOTS_MAX, BootMethod, Ramdisk, boots_from_volume, own_medium,
+};
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::forget_ramdisk;
+use baton_model::node::unfinished::Unfinished;
+use baton_model::object::Kind;
+use serde_json::Value;
+use std::time::Duration;
+
+/// The time limit of the whole work. Overwriting a disk of 20 TB takes two days.
+pub(crate) const WORK_LIMIT: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// How much longer than usual a boot may take.
+const BOOT_MARGIN: Duration = Duration::from_secs(60);
+
+/// How long a BMC may take to execute a reset that it has accepted. The machine reads as on
+/// throughout, so until then a heartbeat or a boot device could belong to the previous boot.
+const RESET_DELAY: Duration = Duration::from_secs(3);
+
+/// Returns the lock entry for work with the agent. Its limit is long because each wait has a limit
+/// of its own.
+pub(super) fn lock_entry(changes: Vec<NodeChange>) -> LockEntry {
+    LockEntry {
+        limit: WORK_LIMIT,
+        ..LockEntry::provision(changes)
+    }
+}
+
+/// Whether the agent keeps running after the work, so that further work need not boot it again
+/// (`fast_track`).
+pub(super) fn keeps_running(view: NodeView<'_>) -> bool {
+    // If the last command was anything but a start, it may have been part of stopping the agent.
+    let runs = view.announced().is_none() || view.has_started_machine();
+    view.context.settings.fast_track.is_some() && Ramdisk::of(view.node).is_some() && runs
+}
+
+/// Returns the changes that revoke the token of the ramdisk, if there is one. The next step that
+/// needs the agent boots it again, and the flow still shuts the ramdisk down at its end.
+pub(super) fn revoke(view: NodeView<'_>) -> Vec<NodeChange> {
+    let Some(forget) = forget_ramdisk(view.node) else {
+        return Vec::new();
+    };
+    let left = set_shutdown_pending(view, true);
+    [forget].into_iter().chain(left).collect()
+}
+
+/// Returns the change that records whether a ramdisk without a token still has to be shut down.
+pub(super) fn set_shutdown_pending(view: NodeView<'_>, ramdisk: bool) -> Option<NodeChange> {
+    let left = Unfinished {
+        ramdisk,
+        ..view.node.unfinished
+    };
+    left.change(view.node, view.context.level)
+}
+
+/// Returns the changes that revoke a ramdisk from earlier work, unless its agent is still alive and
+/// fast track can reuse it.
+pub(super) fn revoke_if_stale(view: NodeView<'_>) -> Vec<NodeChange> {
+    let is_alive = view.node.power_state == Some(PowerState::On)
+        && view
+            .context
+            .settings
+            .fast_track
+            .zip(view.last_heartbeat)
+            .is_some_and(|(max, called)| view.context.now.since(called) < max);
+    if is_alive { Vec::new() } else { revoke(view) }
+}
+
+/// Validates the given interfaces from the record alone, without any call.
+pub(super) fn check(
+    node: &NodeRecord,
+    rules: Rules,
+    work: &str,
+    slots: &[Slot],
+) -> Result<(), Refused> {
+    if node.disable_power_off
+        && &*node.interfaces.network == "neutron"
+        && !rules.provided.rewires_running
+    {
+        let text = format!(
+            "Node {} has disable_power_off, so Neutron would connect it to the network for {work} while the \
+             system of a tenant may still run. To accept that, set [neutron] allow_disabling_power_off.",
+            node.id
+        );
+        return Err(Refused::new(400, text));
+    }
+    for slot in slots {
+        if let Validation::Bad(reason) = validate(node, *slot, rules.provided) {
+            let text = format!("Failed to validate {work} or power info: {reason}");
+            return Err(Refused::new(400, text));
+        }
+    }
+    Ok(())
+}
+
+/// Whether the machine is inspected with a ramdisk from the site's own PXE servers, because baton
+/// cannot provide one. The agent then has to get its token by a lookup, which is not allowed for a
+/// node with virtual media.
+fn is_unmanaged(view: NodeView<'_>) -> bool {
+    let (node, settings) = (view.node, view.context.settings);
+    if !settings.inspection.allows_unmanaged || !is_inspected(node) || settings.files_url.is_none()
+    {
+        return false;
+    }
+    let has_port = view
+        .context
+        .objects
+        .iter()
+        .any(|one| one.kind == Kind::Port);
+    let is_bad = matches!(
+        validate(node, Slot::Boot, settings.provided),
+        Validation::Bad(_)
+    );
+    BootMethod::of(node).is_none_or(|way| way == BootMethod::Network && (is_bad || !has_port))
+}
+
+/// Returns what has to be done next to get a running agent; `None` once the agent has sent a
+/// heartbeat.
+pub(super) fn ensure_running(view: NodeView<'_>) -> Option<Next> {
+    let node = view.node;
+    let Some(ramdisk) = Ramdisk::of(node) else {
+        // Report missing settings before the machine is switched off.
+        let settings = view.context.settings;
+        if let Validation::Bad(reason) = validate(node, Slot::Boot, settings.provided)
+            && !is_unmanaged(view)
+        {
+            return Some(Next::Fail(reason.into()));
+        }
+        return Some(begin_boot(view, 0));
+    };
+    if ramdisk.url.is_some() {
+        None
+    } else if node.provision_state.is_waiting() && view.taken_over {
+        // The machine was loading its files from the previous owner, and its agent would try to
+        // contact that conductor.
+        Some(boot_again(view, 0))
+    } else if node.provision_state.is_waiting() {
+        Some(Next::Run(vec![Action::AwaitAgent(boot_timeout(
+            view, &ramdisk,
+        ))]))
+    } else if view.taken_over {
+        // The machine may have started already, and its agent may have used up the token.
+        Some(begin_boot(view, ramdisk.boots().saturating_sub(1)))
+    } else {
+        Some(boot_actions(view, &ramdisk).map_or_else(Next::Fail, Next::Run))
+    }
+}
+
+/// Moves the node into its waiting state after the actions of [`ensure_running`]. Returns `None` if
+/// no boot is in progress, so that the finished actions were other ones.
+pub(super) fn after_boot_actions(view: NodeView<'_>) -> Option<Next> {
+    let boots = Ramdisk::of(view.node).is_some_and(|ramdisk| ramdisk.url.is_none());
+    boots.then(|| {
+        let on = view.power(Some(PowerState::On), PowerCause::Step);
+        Next::Save(vec![on, by(Verb::Wait)])
+    })
+}
+
+/// Saves a new boot in the record, so that any conductor can serve its files. `boots` is the number
+/// of failed boots so far.
+pub(super) fn begin_boot(view: NodeView<'_>, boots: u32) -> Next {
+    let node = view.node;
+    let mut info = node.driver_internal_info.to_map();
+    Ramdisk::begin(&mut info, &view.context.randomness, boots);
+    let resume = node.provision_state.is_waiting().then(|| by(Verb::Resume));
+    let boot = NodeChange::InternalInfo(Json::from_map(&info));
+    Next::Save(resume.into_iter().chain([boot]).collect())
+}
+
+/// Boots a waiting machine again. If it has been switched off meanwhile, it stays off and the work
+/// fails.
+fn boot_again(view: NodeView<'_>, boots: u32) -> Next {
+    let error = "the machine was switched off while it booted the ramdisk, and stays off";
+    Next::Run(vec![Action::IfPower {
+        on: vec![Action::Then(begin_boot(view, boots))],
+        off: vec![Action::Then(Next::Fail(error.to_owned()))],
+    }])
+}
+
+/// Whether a previous holder of the lock may have stopped the agent that the record names.
+pub(super) fn may_be_gone(view: NodeView<'_>) -> bool {
+    let has_called = Ramdisk::of(view.node).is_some_and(|ramdisk| ramdisk.url.is_some());
+    view.taken_over && has_called
+}
+
+/// Returns the action that connects the machine to other networks and volumes; `None` if baton does
+/// not manage them for this node.
+pub(super) fn connect(view: NodeView<'_>, network: Network) -> Option<Action> {
+    let connects = view.context.settings.provided.connects(view.node);
+    connects.then(|| poll_call(view, AgentCall::Connect(network)))
+}
+
+/// Returns the action that connects the machine to the networks and volumes that its provision
+/// state requires. It makes one attempt only, so that the lock is not held while a service is down.
+pub(super) fn reconnect(view: NodeView<'_>) -> Option<Action> {
+    let (node, state) = (view.node, view.node.provision_state);
+    let network = match Flow::of(state) {
+        _ if state.is_deployed() => Network::Instance,
+        _ if ramdisk::is_left(node) && !state.is_failed() => Network::Ramdisk,
+        // The flow is on hold before the ramdisk is booted, or after it was shut down.
+        Some(Flow::Deploy | Flow::Service) => Network::Instance,
+        Some(Flow::Clean) | None => Network::Nothing,
+    };
+    let connects = view.context.settings.provided.connects(node);
+    connects.then(|| Action::call(Call::Agent(AgentCall::Connect(network))))
+}
+
+/// Returns the actions that boot the ramdisk.
+fn boot_actions(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Action>, String> {
+    let node = view.node;
+    if is_unmanaged(view) {
+        return Ok(restart(view, Vec::new(), None, BootDevice::Pxe, false));
+    }
+    let way = BootMethod::of(node).ok_or_else(|| {
+        let boot = &node.interfaces.boot;
+        format!(
+            "the boot interface '{boot}' cannot boot the ramdisk of the deploy agent; set boot_interface to \
+             redfish-virtual-media or ipxe"
+        )
+    })?;
+    let files = view.context.settings.files_url.as_deref();
+    let medium = match (way, files) {
+        (BootMethod::Network, Some(_)) => None,
+        (BootMethod::Media | BootMethod::Http, _) if let Some(url) = own_medium(node) => Some(url),
+        (BootMethod::Media | BootMethod::Http, Some(url)) => Some(format!(
+            "{url}/{}/{}/boot.iso",
+            node.id,
+            ramdisk.files_token()
+        )),
+        (_, None) => {
+            return Err(
+                "machines cannot fetch files from this conductor; set `listen` in [deploy]"
+                    .to_owned(),
+            );
+        }
+    };
+    check_level(view)?;
+    let network = connect(view, Network::Ramdisk);
+    let settings = network
+        .into_iter()
+        .chain(firmware_settings(node, false))
+        .collect();
+    Ok(restart(view, settings, medium, way.device(), false))
+}
+
+/// Refuses HTTP boot until all conductors can decode its command in the Raft log.
+pub(super) fn check_level(view: NodeView<'_>) -> Result<(), String> {
+    if BootMethod::of(view.node) == Some(BootMethod::Http) && view.context.level < 2 {
+        return Err(
+            "the boot interface redfish-https can be used once all conductors are upgraded"
+                .to_owned(),
+        );
+    }
+    Ok(())
+}
+
+/// Returns the actions that set the requested boot mode. If the instance wants secure boot, they
+/// also enable it for the instance, or disable it for the ramdisk, which is unsigned (Ironic
+/// `boot_mode_utils.py`).
+pub(super) fn firmware_settings(node: &NodeRecord, is_instance: bool) -> Vec<Action> {
+    if !matches!(boot::manager(node, ""), Ok(PowerDriver::Redfish)) {
+        return Vec::new();
+    }
+    let mode = boot::mode_to_set(node).map(BmcCommand::SetBootMode);
+    let secure = boot::wants_secure_boot(node).then_some(BmcCommand::SetSecureBoot(is_instance));
+    mode.into_iter().chain(secure).map(Action::Send).collect()
+}
+
+/// Returns the actions that stop the machine, run `settings`, set the medium and the boot device,
+/// and start the machine.
+fn restart(
+    view: NodeView<'_>,
+    settings: Vec<Action>,
+    medium: Option<String>,
+    device: BootDevice,
+    persistent: bool,
+) -> Vec<Action> {
+    let mut all = stop(view);
+    all.extend(settings);
+    match medium {
+        Some(url) if device == BootDevice::UefiHttp => {
+            let http_boot = (order(view.node, device, persistent), url.into());
+            all.push(Action::Send(BmcCommand::SetHttpBoot(Box::new(http_boot))));
+        }
+        medium => {
+            all.extend(medium.map(|url| Action::Send(BmcCommand::InsertMedia(url.into()))));
+            all.extend(boot_from(view.node, device, persistent).map(Action::Send));
+            all.extend(prefer_http_boot(view, device, persistent));
+        }
+    }
+    all.extend(start(view));
+    all
+}
+
+/// Returns the action that selects HTTP boot instead of PXE if Neutron's DHCP offers iPXE over
+/// HTTP. A BMC that cannot select HTTP boot keeps PXE, and the boot order of the firmware decides
+/// (Ironic `pxe_base.py`).
+fn prefer_http_boot(view: NodeView<'_>, device: BootDevice, persistent: bool) -> Option<Action> {
+    let node = view.node;
+    let is_wanted = device == BootDevice::Pxe
+        && boot::loads_ipxe_over_http(node)
+        && view.context.settings.provided.has_networks(node)
+        && matches!(boot::manager(node, ""), Ok(PowerDriver::Redfish));
+    let order = order(node, BootDevice::UefiHttp, persistent);
+    is_wanted.then_some(Action::TrySend(BmcCommand::SetBootDevice(order)))
+}
+
+/// Returns the actions that boot the instance from its live medium or its volume, persistently;
+/// `None` if the instance is on a local disk.
+pub(super) fn boot_live(view: NodeView<'_>) -> Option<Vec<Action>> {
+    let node = view.node;
+    let (device, medium) = if boots_from_volume(node) {
+        (BootDevice::Pxe, None)
+    } else {
+        let info = node.instance_info.to_map();
+        let url = info.get("boot_iso").and_then(Value::as_str);
+        let url = url.filter(|_| &*node.interfaces.deploy == "ramdisk")?;
+        let way = BootMethod::of(node).filter(|way| *way == BootMethod::Http);
+        (
+            way.unwrap_or(BootMethod::Media).device(),
+            Some(url.to_owned()),
+        )
+    };
+    let network = connect(view, Network::Instance);
+    let settings = network
+        .into_iter()
+        .chain(firmware_settings(node, true))
+        .collect();
+    Some(restart(view, settings, medium, device, true))
+}
+
+/// Returns the actions that send a power command and wait for `state`.
+fn switch(view: NodeView<'_>, action: PowerAction, state: PowerState) -> Vec<Action> {
+    let limit = view.context.settings.change_timeout;
+    vec![Action::power(action), Action::AwaitPower { state, limit }]
+}
+
+/// Returns the command that sets the boot device; `None` with the management interface `noop`,
+/// where the operator has fixed the boot order: first the network, then the disk (Ironic
+/// `noop_mgmt.py`).
+fn boot_from(node: &NodeRecord, device: BootDevice, persistent: bool) -> Option<BmcCommand> {
+    let is_set = &*node.interfaces.management == "noop" && device != BootDevice::Cdrom;
+    (!is_set).then(|| BmcCommand::SetBootDevice(order(node, device, persistent)))
+}
+
+fn order(node: &NodeRecord, device: BootDevice, persistent: bool) -> BootOrder {
+    BootOrder {
+        device,
+        persistent: boot::forced_persistence(node).unwrap_or(persistent),
+        mode: boot::wanted_mode(node),
+    }
+}
+
+/// Returns the actions that switch the machine off. There are none with `disable_power_off`: such a
+/// machine runs until it is restarted.
+pub(super) fn stop(view: NodeView<'_>) -> Vec<Action> {
+    if view.node.disable_power_off {
+        return Vec::new();
+    }
+    switch(view, PowerAction::Off, PowerState::Off)
+}
+
+/// Returns the power state after [`stop`].
+pub(super) const fn stopped(node: &NodeRecord) -> PowerState {
+    if node.disable_power_off {
+        PowerState::On
+    } else {
+        PowerState::Off
+    }
+}
+
+/// Returns the actions that start the machine after [`stop`].
+pub(super) fn start(view: NodeView<'_>) -> Vec<Action> {
+    let off = switch(view, PowerAction::On, PowerState::On);
+    if !view.node.disable_power_off {
+        return off;
+    }
+    let on = reset(view);
+    vec![Action::IfPower { on, off }]
+}
+
+fn reset(view: NodeView<'_>) -> Vec<Action> {
+    let mut all = switch(view, PowerAction::Reset, PowerState::On);
+    all.insert(1, Action::Settle(RESET_DELAY));
+    all
+}
+
+/// Returns the action that reboots a machine with `disable_power_off`, as Ironic does, to end the
+/// system that still runs after [`stop`].
+pub(super) fn reboot_if_running(view: NodeView<'_>) -> Option<Action> {
+    view.node.disable_power_off.then(|| Action::IfPower {
+        on: reset(view),
+        off: Vec::new(),
+    })
+}
+
+/// Returns the actions that stop the machine, eject the ramdisk's medium, and connect the machine
+/// to `network`.
+pub(super) fn end(view: NodeView<'_>, network: Option<Network>) -> Vec<Action> {
+    let node = view.node;
+    let mut all = stop(view);
+    let has_agent = Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_some());
+    if node.disable_power_off && has_agent && network == Some(Network::Instance) {
+        all.push(poll_call(view, AgentCall::LockDown));
+    }
+    all.extend(eject(node));
+    all.extend(network.and_then(|network| connect(view, network)));
+    all
+}
+
+/// Like [`end`], for the case that no instance is started afterwards.
+pub(super) fn shut_down(view: NodeView<'_>, network: Option<Network>) -> Vec<Action> {
+    let mut all = end(view, network);
+    all.extend(reboot_if_running(view));
+    all
+}
+
+/// Returns the action that ejects the virtual medium, if the node boots from one.
+pub(super) fn eject(node: &NodeRecord) -> Option<Action> {
+    let is_medium = BootMethod::of(node) == Some(BootMethod::Media);
+    // The command is optional: a medium that stays inserted is not booted once the disk is the boot
+    // device.
+    is_medium.then(|| Action::TrySend(BmcCommand::EjectMedia(Some("cd".into()))))
+}
+
+/// Returns the actions that start the instance from its disk, live medium or volume.
+pub(super) fn start_instance(view: NodeView<'_>) -> Vec<Action> {
+    let from_disk = || boot_disk(view.node).into_iter().chain(start(view));
+    boot_live(view).unwrap_or_else(|| from_disk().collect())
+}
+
+/// Returns the actions that make the disk the persistent boot device. Most machines boot from it
+/// anyway if no other device is set, so a failure is usually tolerated.
+pub(super) fn boot_disk(node: &NodeRecord) -> Vec<Action> {
+    let mut all = firmware_settings(node, true);
+    let ramdisk_lasts = boot::forced_persistence(node) == Some(true);
+    let action = if ramdisk_lasts {
+        Action::Send
+    } else {
+        Action::TrySend
+    };
+    all.extend(boot_from(node, BootDevice::Disk, true).map(action));
+    all
+}
+
+/// Returns how long the agent may be unresponsive in the node's current state.
+fn agent_timeout(view: NodeView<'_>) -> Duration {
+    use ProvisionState::{
+        CleanWait, Cleaning, InspectWait, Inspecting, RescueWait, Rescuing, ServiceWait, Servicing,
+    };
+    let waits = &view.context.settings.waits;
+    let max = match view.node.provision_state {
+        Cleaning | CleanWait => waits.clean,
+        Servicing | ServiceWait => waits.service,
+        Inspecting | InspectWait => waits.inspect,
+        Rescuing | RescueWait => waits.rescue,
+        _ => waits.deploy,
+    };
+    max.unwrap_or(WORK_LIMIT)
+}
+
+/// Returns the timeout of this boot. The first boot times out a minute after the usual boot time,
+/// unless no limit is configured. The second one gets half of the configured limit, which is also
+/// the maximum for the first.
+fn boot_timeout(view: NodeView<'_>, ramdisk: &Ramdisk) -> Duration {
+    let half = agent_timeout(view) / BOOTS_MAX;
+    let usual = view.context.usual_boot;
+    usual
+        .filter(|_| ramdisk.boots() < BOOTS_MAX && half < WORK_LIMIT / BOOTS_MAX)
+        .map_or(half, |usual| half.min(usual + BOOT_MARGIN))
+}
+
+/// Returns the action that repeats an agent call until the operation has finished.
+pub(super) fn poll_call(view: NodeView<'_>, call: AgentCall) -> Action {
+    Action::poll(Call::Agent(call), agent_timeout(view))
+}
+
+/// Handles a boot without a heartbeat: boots again, or fails after `BOOTS_MAX` boots.
+/// `last_activity` describes the last observation of the machine.
+pub(super) fn on_boot_timeout(view: NodeView<'_>, last_activity: &str) -> Next {
+    let boots = Ramdisk::of(view.node).map_or(BOOTS_MAX, |ramdisk| ramdisk.boots());
+    if boots < BOOTS_MAX {
+        return boot_again(view, boots);
+    }
+    Next::Fail(format!(
+        "Timeout reached while waiting for callback for node {}: the machine was booted {boots} times, and the deploy agent did \
+         not call. Last activity: {last_activity}",
+        view.node.id
+    ))
+}

@@ -1,0 +1,137 @@
+//! The clean-up after work that has ended early: first the machine, then its networks and volumes.
+//!
+//! `early_end` decides what has to be done. The commands to the BMC get one attempt: a BMC
+//! that does not respond is a common cause of the failure, and its operator needs the lock for the
+//! repair. Networks and volumes are retried until they succeed.
+
+use super::early_end::POWER_UNKNOWN;
+use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
+use baton_model::command::NodeChange;
+use baton_model::machine::{Call, CallResponse, Network};
+use baton_model::node::cleanup;
+use baton_model::node::edit::Refused;
+use baton_model::node::power::{PowerCause, PowerState};
+use baton_model::node::provision::{ProvisionState, Verb};
+use baton_model::node::record::NodeRecord;
+use baton_model::node::unfinished::{PowerCleanup, Unfinished};
+use std::time::Duration;
+
+/// The text that is appended to `last_error` while the clean-up of networks and volumes fails.
+const NOT_CLEANED_UP: &str =
+    "The machine may still have its former networks and volumes; baton keeps trying: ";
+
+/// How long one clean-up may take: two power changes, a medium, and a network service that is slow.
+const LIMIT: Duration = Duration::from_secs(600);
+
+/// How long a busy or unresponsive BMC is retried. It is shorter than the time that a request waits
+/// for the lock.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub(crate) struct CleanUp;
+
+/// Returns `last_error` as the failed work has left it, without the suffix of the clean-up.
+fn first_error(node: &NodeRecord) -> &str {
+    let error = node.last_error.as_deref().unwrap_or_default();
+    error
+        .split_once(NOT_CLEANED_UP)
+        .map_or(error, |(first, _)| first.trim_end())
+}
+
+fn machine_actions(view: NodeView<'_>) -> Vec<Action> {
+    let node = view.node;
+    let leaves_on = node.provision_state == ProvisionState::InspectFailed
+        && view.context.settings.inspection.leaves_on;
+    let mut actions = match node.unfinished.power {
+        Some(PowerCleanup::StartInstance) => {
+            let mut actions = agent::end(view, Some(Network::Instance));
+            actions.extend(agent::start_instance(view));
+            actions
+        }
+        Some(PowerCleanup::Stop) if !leaves_on => agent::shut_down(view, None),
+        Some(PowerCleanup::Stop) | None => Vec::from_iter(agent::eject(node)),
+    };
+    actions.push(Action::call(Call::ReadPower));
+    actions
+}
+
+impl WorkKind for CleanUp {
+    fn check(&self, _: &NodeRecord, _: Rules) -> Result<(), Refused> {
+        Ok(())
+    }
+
+    fn lock_entry(&self, _: NodeView<'_>) -> LockEntry {
+        LockEntry {
+            limit: LIMIT,
+            changes: Vec::new(),
+            first: None,
+        }
+    }
+
+    fn begin(&self, view: NodeView<'_>) -> Next {
+        let node = view.node;
+        if node.unfinished.needs_bmc() {
+            Next::Run(machine_actions(view))
+        } else if cleanup::is_marked(&node.driver_internal_info) {
+            Next::Run(Vec::from_iter(agent::reconnect(view)))
+        } else {
+            Next::Done(Vec::new())
+        }
+    }
+
+    fn end(&self, view: NodeView<'_>, last_response: Option<CallResponse>) -> Next {
+        let node = view.node;
+        let Some(CallResponse::Power(read)) = last_response else {
+            let error = Some(first_error(node)).filter(|error| !error.is_empty());
+            return Next::Done(vec![
+                NodeChange::InternalInfo(cleanup::marked(&node.driver_internal_info, false)),
+                NodeChange::LastError(error.map(Into::into)),
+            ]);
+        };
+        let power = view.power(PowerState::from_reading(read.power), PowerCause::Step);
+        let left = Unfinished {
+            power: None,
+            eject: false,
+            ..node.unfinished
+        };
+        let mut changes = vec![power, NodeChange::Unfinished(left)];
+        if node.unfinished.power == Some(PowerCleanup::StartInstance) {
+            changes.push(by(Verb::Abort));
+        }
+        Next::Save(changes)
+    }
+
+    fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
+        match view.node.unfinished.power {
+            Some(_) => view.context.settings.change_timeout,
+            None => RETRY_TIMEOUT,
+        }
+    }
+
+    fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {
+        let first = first_error(node);
+        if !node.unfinished.needs_bmc() {
+            let text = format!("{first} {NOT_CLEANED_UP}{error}");
+            return text.trim_start().to_owned();
+        }
+        let first = first.trim_end_matches('.');
+        match node.unfinished.power {
+            None => format!("{first}. The virtual medium was not ejected: {error}"),
+            Some(PowerCleanup::Stop) => format!("{first}. The ramdisk was not stopped: {error}"),
+            Some(PowerCleanup::StartInstance) => {
+                format!("{first}. The instance was not started; repeat the abort: {error}")
+            }
+        }
+    }
+
+    /// If the power change has failed, ejecting the medium still gets an attempt of its own.
+    fn failure_changes(&self, node: &NodeRecord) -> Vec<NodeChange> {
+        let mut left = node.unfinished;
+        if !left.needs_bmc() {
+            return Vec::new();
+        }
+        let power = left.power.take().map(|_| POWER_UNKNOWN);
+        left.eject &= power.is_some();
+        Vec::from_iter(power.into_iter().chain([NodeChange::Unfinished(left)]))
+    }
+}

@@ -1,0 +1,143 @@
+//! The owner's in-memory state of its contact with the machine: the last power reading, the open
+//! BMC session, and the fencing state.
+
+use crate::interface::Effect;
+use crate::pool::Priority;
+use baton_model::command::NodeChange;
+use baton_model::env::Mono;
+use baton_model::hardware::PowerDriver;
+use baton_model::ids::Ticket;
+use baton_model::machine::{BmcSession, Call, PowerRead, PowerReading};
+use baton_model::node::intent::BmcWrite;
+use baton_model::node::record::NodeRecord;
+use std::time::Duration;
+
+/// How long after a read its BMC session is assumed to be open. BMCs end idle sessions after a
+/// minute at the earliest.
+const SESSION_FRESH: Duration = Duration::from_secs(10);
+
+/// How long a reading can replace the read that work begins with.
+const READING_FRESH: Duration = Duration::from_secs(1);
+
+/// The result of the last successful power state read.
+#[derive(Clone, Debug)]
+struct LastRead {
+    at: Mono,
+    /// `None` if a command has been sent since the read.
+    reading: Option<PowerReading>,
+    session: Option<BmcSession>,
+}
+
+/// Issues the tickets of calls, and caches the results that later calls can reuse.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Contact {
+    last_ticket: Ticket,
+    last_read: Option<LastRead>,
+    /// A power state read in flight that nothing waits for. The next work may use its response.
+    detached_read: Option<Ticket>,
+    /// The previous holder's command that can no longer take effect, because this owner has ended
+    /// its BMC session or waited for its time limit.
+    fenced: Option<BmcWrite>,
+    /// When the deploy agent sent its last heartbeat; `None` if a command has been sent since.
+    pub(crate) last_heartbeat: Option<Mono>,
+}
+
+impl Contact {
+    /// Returns a new ticket, unique within this core.
+    pub(crate) fn ticket(&mut self) -> Ticket {
+        self.last_ticket = self.last_ticket.next();
+        self.last_ticket
+    }
+
+    /// Emits a call to the BMC or the deploy agent. Returns the ticket that its response will
+    /// carry.
+    pub(crate) fn call(&mut self, call: Call, priority: Priority, out: &mut Vec<Effect>) -> Ticket {
+        let ticket = self.ticket();
+        out.push(Effect::Call {
+            ticket,
+            call,
+            priority,
+        });
+        ticket
+    }
+
+    /// Caches the result of a power state read.
+    pub(crate) fn record_read(&mut self, now: Mono, read: &PowerRead) {
+        self.last_read = Some(LastRead {
+            at: now,
+            reading: Some(read.power),
+            session: read.session.clone(),
+        });
+    }
+
+    /// Drops the cached reading and BMC session, after the BMC settings have changed or the session
+    /// has ended.
+    pub(crate) fn forget(&mut self) {
+        self.last_read = None;
+    }
+
+    /// Invalidates the reading, the detached read and the last heartbeat, because a command may
+    /// change the machine's state.
+    pub(super) fn invalidate(&mut self) {
+        self.detached_read = None;
+        self.last_heartbeat = None;
+        if let Some(seen) = &mut self.last_read {
+            seen.reading = None;
+        }
+    }
+
+    /// Whether a previous holder's BMC session has to be ended before any command is sent.
+    pub(crate) fn must_fence(&self, node: &NodeRecord) -> bool {
+        node.unfenced.is_some() && node.unfenced != self.fenced && PowerDriver::of(node).has_bmc()
+    }
+
+    /// Records that the previous holder is fenced. Earlier readings may be out of date.
+    pub(super) fn mark_fenced(&mut self, node: &NodeRecord) {
+        self.fenced.clone_from(&node.unfenced);
+        self.invalidate();
+    }
+
+    /// Resets the fencing state after the intent was claimed, so that the command which the record
+    /// now names is fenced again.
+    pub(crate) fn reset_fencing(&mut self) {
+        self.fenced = None;
+    }
+
+    /// Returns the change that stores that the previous holder is fenced, if the record does not
+    /// show it yet.
+    pub(crate) fn fenced_change(&self, node: &NodeRecord) -> Option<NodeChange> {
+        (node.unfenced.is_some() && !self.must_fence(node)).then_some(NodeChange::Fenced)
+    }
+
+    /// Returns the last reading, if it is fresh enough to replace a new read.
+    pub(crate) fn reading(&self, now: Mono) -> Option<PowerReading> {
+        let seen = self.last_read.as_ref()?;
+        seen.reading.filter(|_| now.since(seen.at) < READING_FRESH)
+    }
+
+    /// Returns the BMC session of the last read, if it is likely to be still open.
+    pub(crate) fn session(&self, now: Mono) -> Option<BmcSession> {
+        let seen = self.last_read.as_ref()?;
+        seen.session
+            .clone()
+            .filter(|_| now.since(seen.at) < SESSION_FRESH)
+    }
+
+    /// Marks a read in flight as detached: nothing waits for it any more, but the next work may use
+    /// its response.
+    pub(crate) fn detach_read(&mut self, ticket: Ticket) {
+        self.detached_read = Some(ticket);
+    }
+
+    /// Takes the ticket of the detached read, so that the caller can wait for it.
+    pub(super) fn take_detached_read(&mut self) -> Option<Ticket> {
+        self.detached_read.take()
+    }
+
+    /// Returns whether `ticket` belongs to the detached read, and clears that read if so.
+    pub(crate) fn finish_detached_read(&mut self, ticket: Ticket) -> bool {
+        self.detached_read
+            .take_if(|known| *known == ticket)
+            .is_some()
+    }
+}

@@ -1,0 +1,431 @@
+//! Cleaning, deployment and service: runs a list of steps one after another, and boots and shuts
+//! down the deploy agent around them. Each step is stored before it begins, and a last entry ends
+//! the flow. `steps` defines what each step does.
+
+use super::early_end::aborted;
+use super::steps::{self, AnyStep, Outcome, RamdiskRole, StepResult, StepRun};
+use super::{
+    Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
+    agent, by, check_maintenance,
+};
+use baton_model::command::{LimitedWork, NodeChange};
+use baton_model::hardware::Slot;
+use baton_model::json::Json;
+use baton_model::level;
+use baton_model::machine::{AgentCall, AgentSteps, CallResponse, Flow, Network};
+use baton_model::node::boot::unsupported;
+use baton_model::node::edit::Refused;
+use baton_model::node::power::{PowerCause, PowerState};
+use baton_model::node::provision::Verb;
+use baton_model::node::ramdisk::{self, Ramdisk};
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::{Progress, forget_ramdisk, is_manual, name};
+use baton_model::node::unfinished;
+use std::time::Duration;
+
+#[derive(Debug)]
+pub(super) struct FlowWork {
+    flow: Flow,
+    /// The verb of the request and its arguments; `None` if the work was built from the record.
+    requested: Option<(Verb, Json)>,
+}
+
+impl FlowWork {
+    pub(super) fn new(flow: Flow, requested: Option<(Verb, &Json)>) -> Self {
+        let requested = requested.map(|(verb, arguments)| (verb, arguments.clone()));
+        Self { flow, requested }
+    }
+
+    /// Returns the implementation, the role and the state of the running step, if there is one that
+    /// the node's interfaces have.
+    fn running<'a>(
+        &self,
+        view: NodeView<'a>,
+    ) -> Option<(&'static dyn AnyStep, RamdiskRole, StepRun<'a>)> {
+        let step = Progress::of(view.node, self.flow).running()?.clone();
+        let definition = steps::resolve(view.node, self.flow, &step)?;
+        let run = StepRun::new(view, self.flow, step);
+        Some((definition.step, definition.ramdisk, run))
+    }
+
+    /// Continues the flow as the running step has decided.
+    fn follow(&self, view: NodeView<'_>, role: RamdiskRole, result: StepResult) -> Next {
+        match result {
+            Ok(Outcome::Pending(next)) => next,
+            Ok(Outcome::Done {
+                changes,
+                has_stopped_agent,
+            }) => self.next(view, changes, role, has_stopped_agent),
+            Err(reason) => Next::Fail(reason),
+        }
+    }
+
+    /// Builds the step list of automated cleaning, from a runbook or from the steps that the deploy
+    /// agent offers.
+    fn automated_cleaning(&self, view: NodeView<'_>) -> Next {
+        let node = view.node;
+        let settings = view.context.settings;
+        if !node.automated_clean.unwrap_or(settings.automated_clean) {
+            if ramdisk::is_left(node) && !self.leaves_agent(view) {
+                // An empty flow still shuts down the ramdisk that earlier work has left running.
+                return Next::Save(Progress::of(node, Flow::Clean).begin(Vec::new()));
+            }
+            Next::Done(vec![by(Self::final_verb(node))])
+        } else if let Some(runbooks) = &settings.cleaning_runbooks
+            && let Some(runbook_steps) = steps::runbook_steps(
+                runbooks,
+                node,
+                view.context.objects.first(),
+                settings.limits.wait_step_seconds,
+            )
+            .transpose()
+        {
+            match runbook_steps {
+                Ok(steps) => Next::Save(Progress::of(node, Flow::Clean).begin_by_runbook(steps)),
+                Err(reason) => Next::Fail(reason),
+            }
+        } else if &*node.interfaces.deploy == "fake" {
+            let list = steps::automated(node, &[], &settings.clean_priorities);
+            Next::Save(Progress::of(node, Flow::Clean).begin(list))
+        } else if steps::uses_agent(node) {
+            match self
+                .prepare_agent(view, RamdiskRole::Boot)
+                .unwrap_or(Next::Continue)
+            {
+                Next::Fail(reason) => {
+                    let reason = reason.trim_end_matches('.');
+                    Next::Fail(format!(
+                        "{reason}. To skip cleaning, set automated_clean to false"
+                    ))
+                }
+                next => next,
+            }
+        } else {
+            Next::Fail(format!(
+                "the deploy interface '{}' does not clean; set it to direct, or automated_clean to false",
+                node.interfaces.deploy
+            ))
+        }
+    }
+
+    /// Returns the verb that ends automated cleaning.
+    const fn final_verb(node: &NodeRecord) -> Verb {
+        if node.retired {
+            Verb::Manage
+        } else {
+            Verb::Done
+        }
+    }
+
+    /// Whether the flow is automated cleaning and has no step list yet.
+    fn needs_step_list(&self, node: &NodeRecord) -> bool {
+        self.flow == Flow::Clean && !is_manual(node) && !Progress::of(node, self.flow).is_known()
+    }
+
+    /// Moves on to the next step, or ends the flow. The arguments describe the step that has just
+    /// run, if any.
+    fn next(
+        &self,
+        view: NodeView<'_>,
+        mut changes: Vec<NodeChange>,
+        role: RamdiskRole,
+        has_stopped_agent: bool,
+    ) -> Next {
+        let node = view.node;
+        if steps::is_abort_pending(node, self.flow) {
+            changes.extend(aborted(node, view.context.environment()));
+            return Next::Done(changes);
+        }
+        if node.provision_state.is_waiting() {
+            changes.insert(0, by(Verb::Resume));
+        }
+        let mut progress = Progress::of(node, self.flow);
+        let had_step = progress.running().is_some();
+        if let (RamdiskRole::AgentStep, Some(ramdisk)) = (role, Ramdisk::of(node)) {
+            ramdisk.record_step(progress.info());
+        }
+        let has_ended = matches!(role, RamdiskRole::ShutDown | RamdiskRole::Replace);
+        let mut token = Vec::new();
+        if has_ended {
+            token.extend(forget_ramdisk(node));
+            token.extend(agent::set_shutdown_pending(view, false));
+        } else if has_stopped_agent
+            // Below feature level 3, the token is the only sign that a ramdisk has to be shut down.
+            && (view.context.level >= unfinished::LEVEL || steps::needs_agent_again(node, self.flow))
+        {
+            token = agent::revoke(view);
+        }
+        if let Some(index) = progress.next().map(|(index, _)| index) {
+            changes.extend(progress.enter(index).into_iter().chain(token));
+            return Next::Save(changes);
+        }
+        if ramdisk::is_left(node) && !has_ended {
+            if had_step {
+                // Store the last step as done first, so that it is not repeated after a takeover.
+                changes.extend(progress.pause().into_iter().chain(token));
+                return Next::Save(changes);
+            }
+            if !self.leaves_agent(view) {
+                return Next::Run(self.end_ramdisk(view));
+            }
+        }
+        self.finish(view, changes)
+    }
+
+    /// Whether the agent keeps running after this flow.
+    fn leaves_agent(&self, view: NodeView<'_>) -> bool {
+        self.flow == Flow::Clean && agent::keeps_running(view)
+    }
+
+    /// Returns the changes that end the flow.
+    fn finish(&self, view: NodeView<'_>, mut changes: Vec<NodeChange>) -> Next {
+        let node = view.node;
+        let is_cleaning = self.flow == Flow::Clean;
+        match Ramdisk::of(node) {
+            Some(ramdisk) if self.leaves_agent(view) => {
+                let mut info = node.driver_internal_info.to_map();
+                ramdisk.forget_list(&mut info);
+                changes.push(NodeChange::InternalInfo(Json::from_map(&info)));
+            }
+            _ => changes.extend(forget_ramdisk(node)),
+        }
+        changes.push(by(if is_cleaning && is_manual(node) {
+            Verb::Manage
+        } else if is_cleaning {
+            Self::final_verb(node)
+        } else {
+            Verb::Done
+        }));
+        Next::Done(changes)
+    }
+
+    /// Boots the deploy agent and fetches its list of steps; `None` once both are done.
+    fn prepare_agent(&self, view: NodeView<'_>, role: RamdiskRole) -> Option<Next> {
+        let ramdisk = Ramdisk::of(view.node);
+        // Prepare the image first, so that the machine is not switched off if the image is missing.
+        if ramdisk.is_none() && self.flow == Flow::Deploy && role == RamdiskRole::Boot {
+            return Some(Next::Run(vec![agent::poll_call(
+                view,
+                AgentCall::PrepareImage,
+            )]));
+        }
+        agent::ensure_running(view).or_else(|| {
+            // Automated cleaning builds its list from the response, so it always makes this call.
+            let has_list = ramdisk?.listed(self.flow).is_some() && !self.needs_step_list(view.node);
+            let list = agent::poll_call(view, AgentCall::ListSteps(self.flow));
+            (!has_list).then(|| Next::Run(vec![list]))
+        })
+    }
+
+    /// Returns the actions that shut down the ramdisk after the last step, and start the instance
+    /// if there is one.
+    fn end_ramdisk(&self, view: NodeView<'_>) -> Vec<Action> {
+        if self.flow == Flow::Clean {
+            return agent::shut_down(view, Some(Network::Nothing));
+        }
+        let mut all = agent::end(view, Some(Network::Instance));
+        all.extend(agent::start_instance(view));
+        all
+    }
+
+    /// Merges the steps that the agent has listed into the flow. Fails if a required step is
+    /// missing.
+    fn on_steps_listed(&self, view: NodeView<'_>, found: &AgentSteps) -> Next {
+        let node = view.node;
+        let mut progress = Progress::of(node, self.flow);
+        let priorities = &view.context.settings.clean_priorities;
+        let list = steps::with_offers(node, &progress, self.flow, &found.steps, priorities);
+        let to_do = list.get(progress.index().unwrap_or_default()..);
+        let to_do = to_do.unwrap_or_default();
+        if let Some(missing) = steps::unlisted(node, self.flow, to_do, &found.steps) {
+            return Next::Fail(format!(
+                "node does not support this {} step: {missing}",
+                self.flow.as_str()
+            ));
+        }
+        if let Some(ramdisk) = Ramdisk::of(node) {
+            ramdisk.record_list(progress.info(), self.flow, found.version.clone());
+        }
+        Next::Save(progress.list(list))
+    }
+}
+
+impl WorkKind for FlowWork {
+    fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
+        let Some((verb, arguments)) = &self.requested else {
+            return Ok(());
+        };
+        match verb {
+            Verb::Deploy | Verb::Rebuild => {
+                check_maintenance(node, "provisioning")?;
+                let is_live = &*node.interfaces.deploy == "ramdisk";
+                if is_live && arguments.to_map().contains_key("configdrive") {
+                    let text =
+                        "The deploy interface 'ramdisk' does not support a config drive yet.";
+                    return Err(Refused::new(400, text));
+                }
+                if steps::uses_agent(node) {
+                    let slots = [Slot::Power, Slot::Boot, Slot::Deploy, Slot::Network];
+                    agent::check(node, rules, "deploy", &slots)?;
+                } else if &*node.interfaces.deploy != "fake" {
+                    return Err(unsupported(node, "deploy"));
+                }
+            }
+            Verb::Clean => check_maintenance(node, "cleaning")?,
+            Verb::Service => check_maintenance(node, "service")?,
+            Verb::Provide if node.retired => {
+                let text = format!(
+                    "The providing operation can't be performed on node {} because it is retired.",
+                    node.id
+                );
+                return Err(Refused::new(400, text));
+            }
+            _ => {}
+        }
+        steps::check(
+            node,
+            *verb,
+            &arguments.to_map(),
+            rules.wait_step_max.unwrap_or(u32::MAX),
+        )
+    }
+
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
+        let is_unhold = matches!(self.requested, Some((Verb::Unhold, _)));
+        let left_over = if is_unhold {
+            Vec::new()
+        } else {
+            agent::revoke_if_stale(view)
+        };
+        let mut node = view.node.clone();
+        if !left_over.is_empty() {
+            ramdisk::leave(&mut node);
+        }
+        let (mut changes, mut level) = (left_over, level::FIRST);
+        if let Some((verb, arguments)) = &self.requested {
+            let (limits, arguments) = (&view.context.settings.limits, arguments.to_map());
+            let limited = match verb {
+                Verb::Deploy | Verb::Rebuild => {
+                    Some((LimitedWork::Provisioning, limits.concurrent_deploy))
+                }
+                Verb::Clean => Some((LimitedWork::Cleaning, limits.concurrent_clean)),
+                _ => None,
+            };
+            changes.splice(
+                ..0,
+                limited.map(|(work, max)| NodeChange::CheckLimit { work, max }),
+            );
+            changes.extend(steps::request_changes(&node, *verb, &arguments));
+            level = steps::required_level(&node, *verb, &arguments);
+            changes.extend(NodeChange::require_level(level));
+        }
+        // Steps in the agent, and all steps since level 2, limit their own waits and may take days.
+        // Work that continues after a hold may have such steps left.
+        if is_unhold || steps::uses_agent(view.node) || level > level::FIRST {
+            agent::lock_entry(changes)
+        } else {
+            LockEntry::provision(changes)
+        }
+    }
+
+    fn begin(&self, view: NodeView<'_>) -> Next {
+        let node = view.node;
+        match Progress::of(node, self.flow).running() {
+            None if self.needs_step_list(node) => return self.automated_cleaning(view),
+            None => return self.next(view, Vec::new(), RamdiskRole::Unused, false),
+            Some(step) if let Some(error) = steps::fake_failure(node, step) => {
+                return Next::Fail(error);
+            }
+            Some(_) => {}
+        }
+        let Some((step, role, run)) = self.running(view) else {
+            return Next::Fail("the interfaces of the node do not have this step".to_owned());
+        };
+        if role.needs_agent()
+            && let Some(next) = self.prepare_agent(view, role)
+        {
+            return next;
+        }
+        self.follow(view, role, step.begin(run))
+    }
+
+    fn on_response(&self, view: NodeView<'_>, read: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        match (read.response, self.running(view)) {
+            (CallResponse::Steps(found), _) => Ok(self.on_steps_listed(view, found)),
+            (_, Some((step, _, run))) => step.on_response(run, read).map_err(Into::into),
+            (_, None) => Ok(Next::Continue),
+        }
+    }
+
+    fn end(&self, view: NodeView<'_>, last_response: Option<CallResponse>) -> Next {
+        let (node, running) = (view.node, self.running(view));
+        let needs_agent = running
+            .as_ref()
+            .is_some_and(|(_, role, _)| role.needs_agent());
+        if needs_agent || self.needs_step_list(node) {
+            if Ramdisk::of(node).is_none() {
+                // The image is ready.
+                return agent::begin_boot(view, 0);
+            }
+            if let Some(next) = agent::after_boot_actions(view) {
+                return next;
+            }
+        }
+        if let Some((step, role, run)) = running {
+            return self.follow(view, role, step.finish(run, last_response));
+        }
+        if Progress::of(node, self.flow).running().is_some() {
+            // The node's interfaces were changed while the step ran.
+            return self.next(view, Vec::new(), RamdiskRole::Unused, false);
+        }
+        // No step is running, so the finished actions were those of `end_ramdisk`.
+        let state = match self.flow {
+            Flow::Clean => agent::stopped(node),
+            Flow::Deploy | Flow::Service => PowerState::On,
+        };
+        self.finish(view, vec![view.power(Some(state), PowerCause::Step)])
+    }
+
+    fn on_command_failure(&self, view: NodeView<'_>, failure: CommandFailure<'_>) -> Remedy {
+        let running = self.running(view);
+        if failure.is_in_doubt() && running.is_some_and(|(step, ..)| step.verifies(failure.command))
+        {
+            return Remedy::Continue;
+        }
+        failure
+            .for_one_boot(view)
+            .map_or(Remedy::None, Remedy::Instead)
+    }
+
+    fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
+        let of_step = self
+            .running(view)
+            .and_then(|(step, _, run)| step.retry_timeout(run));
+        of_step.unwrap_or_else(|| view.default_retry_timeout())
+    }
+
+    fn keeps_lock(&self, view: NodeView<'_>) -> bool {
+        self.running(view)
+            .is_some_and(|(step, _, run)| step.keeps_lock(run))
+    }
+
+    fn on_agent_timeout(&self, view: NodeView<'_>, last_activity: &str) -> Next {
+        agent::on_boot_timeout(view, last_activity)
+    }
+
+    fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {
+        let progress = Progress::of(node, self.flow);
+        let step = progress.running().map_or_else(|| "(none)".to_owned(), name);
+        match self.flow {
+            Flow::Deploy => format!("Deploy step {step} failed: {error}."),
+            _ if progress.running().is_some() && !steps::has_begun(node, self.flow) => {
+                format!("Node {} failed before step {step}: {error}", node.id)
+            }
+            Flow::Clean | Flow::Service => format!("Node {} failed step {step}: {error}", node.id),
+        }
+    }
+
+    fn resume_error(&self, node: &NodeRecord) -> Option<String> {
+        steps::resume_error(node, self.flow).map(|reason| format!(": {reason}"))
+    }
+}

@@ -1,0 +1,192 @@
+//! Inspection, `inspecting` to `manageable`: stores properties, ports and an inventory, which come
+//! from the BMC over Redfish or from the deploy agent.
+
+use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
+use baton_model::command::NodeChange;
+use baton_model::hardware::{PowerDriver, Slot, fake};
+use baton_model::inspection::hooks::agent_error;
+use baton_model::inspection::options::{AddPorts, InspectionOptions, KeepPorts};
+use baton_model::inspection::report::Report;
+use baton_model::machine::{AgentCall, BootState, Call, CallResponse, Inventory, Network, WebCall};
+use baton_model::node::boot;
+use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::inspected::{Inspected, InspectionInput};
+use baton_model::node::power::PowerCause;
+use baton_model::node::provision::Verb;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::forget_ramdisk;
+use baton_model::object::Kind as ObjectKind;
+
+#[derive(Debug)]
+pub(super) struct Inspect;
+
+impl WorkKind for Inspect {
+    fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
+        match &*node.interfaces.inspect {
+            "fake" => Ok(()),
+            // Inspection uses the BMC connection of the power interface.
+            "redfish" if PowerDriver::of(node) == PowerDriver::Redfish => Ok(()),
+            "agent" if rules.allows_unmanaged => {
+                agent::check(node, rules, "inspection", &[Slot::Power])
+            }
+            "agent" => agent::check(node, rules, "inspection", &[Slot::Power, Slot::Inspect]),
+            _ => Err(boot::unsupported(node, "inspect")),
+        }
+    }
+
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
+        let uses_agent = &*view.node.interfaces.inspect == "agent";
+        agent::lock_entry(if uses_agent {
+            agent::revoke_if_stale(view)
+        } else {
+            Vec::new()
+        })
+    }
+
+    fn begin(&self, view: NodeView<'_>) -> Next {
+        let inspect = &*view.node.interfaces.inspect;
+        if let Some(error) = fake::failure(view.node, inspect, "inspect") {
+            return Next::Fail(error);
+        }
+        let calls = Report::among(view.context.objects).calls;
+        if !calls.is_empty() {
+            return send(view, calls);
+        }
+        match inspect {
+            "redfish" => Next::Run(vec![Action::call(Call::ReadInventory)]),
+            // The previous holder may have read the inventory and stopped the agent without storing
+            // the result.
+            "agent" if agent::may_be_gone(view) && !agent::keeps_running(view) => {
+                agent::begin_boot(view, 0)
+            }
+            "agent" => agent::ensure_running(view).unwrap_or_else(|| {
+                let inventory = agent::poll_call(view, AgentCall::ReadInventory);
+                Next::Run(
+                    [inventory]
+                        .into_iter()
+                        .chain(actions_after_inventory(view))
+                        .collect(),
+                )
+            }),
+            _ => self.end(view, None),
+        }
+    }
+
+    fn end(&self, view: NodeView<'_>, last_response: Option<CallResponse>) -> Next {
+        if let Some(next) = agent::after_boot_actions(view) {
+            return next;
+        }
+        match last_response {
+            Some(CallResponse::Inventory(found)) => inspected(view, &found),
+            _ => done(Vec::new(), Report::among(view.context.objects).decided),
+        }
+    }
+
+    fn on_agent_timeout(&self, view: NodeView<'_>, last_activity: &str) -> Next {
+        // An agent whose collector has failed may never look up its node, so prefer the collector's
+        // error.
+        let error = agent_error(&Report::among(view.context.objects).collected.to_map());
+        agent::on_boot_timeout(view, error.as_deref().unwrap_or(last_activity))
+    }
+
+    fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {
+        format!("Failed to inspect node {}: {error}", node.id)
+    }
+}
+
+/// Returns the actions that follow once the agent has returned the inventory.
+fn actions_after_inventory(view: NodeView<'_>) -> Vec<Action> {
+    if agent::keeps_running(view) {
+        Vec::new()
+    } else if view.context.settings.inspection.leaves_on {
+        let network = agent::connect(view, Network::Nothing);
+        agent::eject(view.node).into_iter().chain(network).collect()
+    } else {
+        agent::shut_down(view, Some(Network::Nothing))
+    }
+}
+
+/// Sends the HTTP requests of inspection rules (`api-call`), each at most once.
+fn send(view: NodeView<'_>, calls: Vec<WebCall>) -> Next {
+    if view.taken_over {
+        let text = "the conductor failed during the api-call of an inspection rule, which is not repeated; inspect the node again";
+        return Next::Fail(text.to_owned());
+    }
+    let action = |call| Action::call(Call::Agent(AgentCall::CallWeb(Box::new(call))));
+    Next::Run(calls.into_iter().map(action).collect())
+}
+
+/// Builds the changes that store the inventory and what is derived from it.
+fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
+    let node = view.node;
+    let objects = view.context.objects;
+    let mut options = InspectionOptions::clone(&view.context.settings.inspection);
+    if &*node.interfaces.inspect == "redfish" {
+        // A BMC lists only some of the network cards, and none of their IP addresses.
+        options.keep_ports = KeepPorts::All;
+        if options.add_ports == AddPorts::Active {
+            options.add_ports = AddPorts::Connected;
+        }
+    }
+    let report = Report::among(objects);
+    if report.has_conflict {
+        let text = "two different sets of collector data came for one boot, so another host may have sent one of them; inspect \
+                    the node again, and see `agent_networks` in [deploy]";
+        return Next::Fail(text.to_owned());
+    }
+    let collected = &report.collected;
+    let evidence = InspectionInput {
+        options: &options,
+        objects,
+        found,
+        collected,
+    };
+    let findings = match Inspected::of(node, evidence, false) {
+        Ok(findings) => findings,
+        Err(reason) => return Next::Fail(reason),
+    };
+    let mut changes = vec![
+        NodeChange::Edit(NodeEdit::Properties(findings.properties)),
+        NodeChange::Findings {
+            kind: ObjectKind::Inventory,
+            body: findings.inventory,
+        },
+        NodeChange::Ports(findings.ports),
+    ];
+    if !findings.port_edits.is_empty() {
+        changes.push(NodeChange::PortEdits(findings.port_edits));
+    }
+    let boots = BootState {
+        mode: found.boot_mode,
+        ..BootState::default()
+    };
+    changes.extend(boot::change(node, boots));
+    let has_ended = &*node.interfaces.inspect == "agent" && !agent::keeps_running(view);
+    if let Some(forgotten) = forget_ramdisk(node).filter(|_| has_ended) {
+        changes.push(forgotten);
+        if !options.leaves_on {
+            changes.push(view.power(Some(agent::stopped(node)), PowerCause::Step));
+        }
+    }
+    if findings.calls.is_empty() {
+        return done(changes, findings.decided);
+    }
+    // Save first, so that the called services can read the results, and the next conductor knows
+    // that requests may have been sent.
+    let report = Report {
+        calls: findings.calls,
+        decided: findings.decided,
+        ..Report::default()
+    };
+    changes.push(NodeChange::Findings {
+        kind: ObjectKind::Report,
+        body: report.body(),
+    });
+    Next::Save(changes)
+}
+
+fn done(mut changes: Vec<NodeChange>, decided: Vec<NodeEdit>) -> Next {
+    changes.push(by(Verb::Done));
+    changes.extend(decided.into_iter().map(NodeChange::Edit));
+    Next::Done(changes)
+}

@@ -1,0 +1,459 @@
+//! Work that holds a node's lock: one file for each kind, and one runner for what all kinds have in
+//! common.
+//!
+//! A kind of work is a small value that implements [`WorkKind`]. It validates the request, plans
+//! the actions, interprets responses, and provides the final changes or the error message. The
+//! [`runner`] ends the BMC session of a previous holder, opens sessions, announces commands in the
+//! Raft log, sends them, polls, and enforces deadlines.
+//!
+//! To add a kind, write its file and add it to [`in_state`] if it runs in a provision state, or
+//! else to [`of_intent`].
+
+mod adopt;
+mod agent;
+mod clean_up;
+mod command;
+mod connect;
+mod contact;
+pub mod early_end;
+mod flow;
+mod inspect;
+mod plan;
+mod power;
+mod refusal;
+mod rescue;
+mod runner;
+pub(crate) mod safety;
+pub mod steps;
+mod tear_down;
+mod verify;
+
+pub(crate) use agent::WORK_LIMIT;
+pub(crate) use clean_up::CleanUp;
+pub(crate) use contact::Contact;
+use refusal::{CommandFailure, Remedy};
+pub use runner::can_be_handed_over;
+pub(crate) use runner::{RETRY_AFTER, Transition, Work, WorkContext, WorkEvent};
+
+use super::interface::{CallError, Context};
+use super::relatives::{Parent, Relatives};
+use baton_model::command::{NodeChange, by};
+use baton_model::env::Mono;
+use baton_model::hardware::Provided;
+use baton_model::json::Json;
+use baton_model::machine::{BmcCommand, Call, CallResponse, Flow, PowerAction, PowerReading};
+use baton_model::node::edit::Refused;
+use baton_model::node::intent::{BmcWrite, IntentKind, Rewiring};
+use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
+use baton_model::node::provision::{ProvisionState, Verb};
+use baton_model::node::queued::Queued;
+use baton_model::node::record::NodeRecord;
+use baton_model::port::node::NodeRequest;
+use baton_model::settings::NodeSettings;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a BMC may be unreachable during work on its machine. A BMC that restarts is back within
+/// five minutes, which is also what Ironic allows after a firmware update
+/// (`[redfish]firmware_update_wait_unresponsive_bmc`).
+const BMC_OUTAGE_MAX: Duration = Duration::from_secs(600);
+
+/// The decisions that are specific to one kind of work. A value holds the arguments of its request.
+pub(super) trait WorkKind: fmt::Debug + Send + Sync {
+    /// Checks whether the node can do this work, and returns Ironic's error if not. Called when a
+    /// request arrives, and again when it is about to take the lock.
+    fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused>;
+
+    /// Returns the contents of the Raft entry that takes the lock.
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry;
+
+    /// Plans the next actions from the record, once no previous holder can act on the machine any
+    /// more. A new holder of the lock starts here too: see [`NodeView::taken_over`].
+    fn begin(&self, view: NodeView<'_>) -> Next;
+
+    /// Interprets the response to an `Action::Call`.
+    ///
+    /// # Errors
+    /// The reason why the call has to be repeated: the machine has not reached the expected state
+    /// yet.
+    fn on_response(&self, _: NodeView<'_>, _: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        Ok(Next::Continue)
+    }
+
+    /// Decides how to continue when all actions are done. `last_response` is the last response to a
+    /// call of this work.
+    fn end(&self, view: NodeView<'_>, last_response: Option<CallResponse>) -> Next;
+
+    /// Returns how long the BMC may be busy or unreachable before the work fails. The default is
+    /// shorter before the first command: failing then loses little, and a user who has mistyped an
+    /// address gets the error soon.
+    fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
+        view.default_retry_timeout()
+    }
+
+    /// Whether the lock protects the machine now, so that a call is retried until its time limit
+    /// regardless of the error.
+    fn keeps_lock(&self, _: NodeView<'_>) -> bool {
+        false
+    }
+
+    /// Returns the minimum delay before a failed command is sent again; `None` if it must not be
+    /// retried any more.
+    fn min_retry_delay(&self, _: NodeView<'_>, _: CommandFailure<'_>) -> Option<Duration> {
+        Some(Duration::ZERO)
+    }
+
+    /// Decides how to continue after a command has failed and is not retried.
+    fn on_command_failure(&self, view: NodeView<'_>, refusal: CommandFailure<'_>) -> Remedy {
+        refusal
+            .for_one_boot(view)
+            .map_or(Remedy::None, Remedy::Instead)
+    }
+
+    /// Decides how to continue when the deploy agent has not sent a heartbeat in time.
+    /// `last_activity` describes the last observation of the machine.
+    fn on_agent_timeout(&self, _: NodeView<'_>, last_activity: &str) -> Next {
+        Next::Fail(last_activity.to_owned())
+    }
+
+    /// Formats an error for `last_error`. `is_read_error` is set if a read of the machine has
+    /// failed.
+    fn failure_message(&self, node: &NodeRecord, error: &str, is_read_error: bool) -> String;
+
+    /// Returns the changes to store on failure, besides `last_error`. Not used for provision work,
+    /// which `early_end` ends.
+    fn failure_changes(&self, _: &NodeRecord) -> Vec<NodeChange> {
+        Vec::new()
+    }
+
+    /// Returns the reason why a new lock holder cannot resume the work; `None` if it can. Only
+    /// called if [`ProvisionState::at_takeover`] is `Fail`.
+    fn resume_error(&self, _: &NodeRecord) -> Option<String> {
+        Some(String::new())
+    }
+
+    /// Whether the caller gets its response only when the work has ended.
+    fn is_awaited(&self) -> bool {
+        false
+    }
+
+    /// Returns the HTTP status for the caller after a command has failed with this error.
+    fn status(&self, error: &CallError) -> u16 {
+        error.status()
+    }
+}
+
+/// Returns the work that runs in a provision state, if any. `requested` is the verb that leads to
+/// the state, with its arguments, as long as the transition has not been made.
+fn in_state(state: ProvisionState, requested: Option<(Verb, &Json)>) -> Option<Arc<dyn WorkKind>> {
+    Some(match state {
+        ProvisionState::Verifying => Arc::new(verify::Verify),
+        ProvisionState::Adopting => Arc::new(adopt::Adopt),
+        ProvisionState::Inspecting | ProvisionState::InspectWait => Arc::new(inspect::Inspect),
+        ProvisionState::Deleting => Arc::new(tear_down::TearDown),
+        ProvisionState::Rescuing | ProvisionState::RescueWait => Arc::new(rescue::Rescue::new(
+            requested.map(|(_, arguments)| arguments),
+        )),
+        ProvisionState::Unrescuing => Arc::new(rescue::Unrescue),
+        ProvisionState::Cleaning
+        | ProvisionState::CleanWait
+        | ProvisionState::Deploying
+        | ProvisionState::WaitCallBack
+        | ProvisionState::Servicing
+        | ProvisionState::ServiceWait => Arc::new(flow::FlowWork::new(Flow::of(state)?, requested)),
+        _ => return None,
+    })
+}
+
+/// Returns the work for an intent of a node in this provision state.
+fn of_intent(kind: &IntentKind, state: ProvisionState) -> Option<Arc<dyn WorkKind>> {
+    match kind {
+        IntentKind::Power {
+            request,
+            timeout_s,
+            caller,
+        } => Some(Arc::new(power::Power::new(*request, *timeout_s, *caller))),
+        IntentKind::Command(command) => Some(Arc::new(command::OneCommand(command.clone()))),
+        IntentKind::Connect(Rewiring::CleanUp) => Some(Arc::new(CleanUp)),
+        IntentKind::Connect(Rewiring::Attach) => Some(Arc::new(connect::Connect { detach: None })),
+        IntentKind::Connect(Rewiring::Detach(vif)) => Some(Arc::new(connect::Connect {
+            detach: Some(vif.clone()),
+        })),
+        IntentKind::Provision { .. } => in_state(state, None),
+    }
+}
+
+/// Returns the intent kind and the work for a request; `None` if the request needs no lock, for
+/// example because it only changes the provision state.
+pub(super) fn of_request(
+    node: &NodeRecord,
+    request: &NodeRequest,
+) -> Option<(IntentKind, Arc<dyn WorkKind>)> {
+    let kind = match request {
+        NodeRequest::Power {
+            request,
+            timeout_s,
+            caller,
+        } => IntentKind::Power {
+            request: *request,
+            timeout_s: *timeout_s,
+            caller: Some(*caller),
+        },
+        NodeRequest::PacedPower((request, timeout_s)) => IntentKind::Power {
+            request: *request,
+            timeout_s: *timeout_s,
+            caller: Some(Caller::Operator),
+        },
+        NodeRequest::Command(command) => IntentKind::Command(command.clone()),
+        NodeRequest::Connect(rewiring) => IntentKind::Connect(rewiring.clone()),
+        NodeRequest::Provision { verb, arguments } => {
+            let mut state = node.provision_state.after(*verb)?;
+            if *verb == Verb::Unhold {
+                state = state.after(Verb::Resume)?;
+            }
+            let work = in_state(state, Some((*verb, arguments)))?;
+            return Some((IntentKind::Provision { verb: *verb }, work));
+        }
+        NodeRequest::SyncNow
+        | NodeRequest::Inspect
+        | NodeRequest::Probe(_)
+        | NodeRequest::Console(_)
+        | NodeRequest::Ask(_)
+        | NodeRequest::Heartbeat(_)
+        | NodeRequest::Seen(_) => return None,
+    };
+    let work = of_intent(&kind, node.provision_state)?;
+    Some((kind, work))
+}
+
+/// Returns the work for a queued power change.
+pub(super) fn of_queued(change: &Queued) -> Arc<dyn WorkKind> {
+    Arc::new(power::Power::new(
+        change.request,
+        change.timeout_s,
+        change.caller,
+    ))
+}
+
+/// The inputs of request validation besides the node record. A caller may leave unknown values at
+/// their defaults, because the owner validates the request again.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Rules {
+    /// The node that this one takes its power from.
+    pub parent: Option<Parent>,
+    /// How long a `wait` step may be, in seconds.
+    pub wait_step_max: Option<u32>,
+    /// The services and features that the configuration provides.
+    pub provided: Provided,
+    /// Whether a machine may be inspected with a ramdisk that baton does not serve.
+    pub allows_unmanaged: bool,
+}
+
+/// The contents of the Raft entry that takes the lock.
+#[derive(Debug)]
+pub(super) struct LockEntry {
+    /// How long the work may take.
+    pub(super) limit: Duration,
+    /// Further changes, besides the lock and the provision state transition.
+    pub(super) changes: Vec<NodeChange>,
+    /// The first command, if it is already known. The entry that opens the intent then also
+    /// announces it.
+    pub(super) first: Option<BmcCommand>,
+}
+
+impl LockEntry {
+    /// Ironic has no limit for provision work, so a node may hang in it forever. This value equals
+    /// Ironic's callback timeouts of 30 minutes.
+    const PROVISION_LIMIT: Duration = Duration::from_secs(1800);
+
+    /// Creates the entry for work that a provision verb starts.
+    fn provision(mut changes: Vec<NodeChange>) -> Self {
+        changes.push(NodeChange::LastError(None));
+        Self {
+            limit: Self::PROVISION_LIMIT,
+            changes,
+            first: None,
+        }
+    }
+}
+
+/// The read-only inputs for the decisions of a `WorkKind`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct NodeView<'a> {
+    pub(super) node: &'a NodeRecord,
+    pub(super) context: Context<'a>,
+    /// The last power reading, if it is fresh enough to replace a new read.
+    pub(super) reading: Option<PowerReading>,
+    /// When the deploy agent sent its last heartbeat.
+    pub(super) last_heartbeat: Option<Mono>,
+    /// Whether a previous lock holder has begun the work, or its progress is uncertain for another
+    /// reason.
+    pub(super) taken_over: bool,
+}
+
+impl<'a> NodeView<'a> {
+    /// Returns the last command that was announced for this work, possibly by a previous holder.
+    fn announced(&self) -> Option<&'a BmcWrite> {
+        self.node.intent.as_ref()?.write.as_ref()
+    }
+
+    /// Whether the last command of this work has switched the machine on, or restarted it.
+    fn has_started_machine(&self) -> bool {
+        self.announced().and_then(|write| write.command.leads_to()) == Some(PowerReading::On)
+    }
+
+    /// Returns the default of [`WorkKind::retry_timeout`].
+    fn default_retry_timeout(&self) -> Duration {
+        if self.announced().is_some() {
+            BMC_OUTAGE_MAX
+        } else {
+            self.context.settings.change_timeout
+        }
+    }
+
+    /// Returns the change that records the power state.
+    pub(super) fn power(&self, state: Option<PowerState>, cause: PowerCause) -> NodeChange {
+        NodeChange::Power {
+            state,
+            cause,
+            notify: self.context.settings.notify,
+        }
+    }
+}
+
+/// The response to an `Action::Call`, with its context.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ActionResponse<'a> {
+    response: &'a CallResponse,
+    /// The time since the first attempt of the call.
+    waited: Duration,
+    /// Whether no other action follows the call.
+    is_last: bool,
+}
+
+impl ActionResponse<'_> {
+    /// Returns the power state in the response, unless it is unknown or still changing.
+    fn power(&self) -> Option<PowerState> {
+        match self.response {
+            CallResponse::Power(read) => PowerState::from_reading(read.power),
+            _ => None,
+        }
+    }
+}
+
+/// One operation that the runner executes for a piece of work. An Ironic step consists of any
+/// number of actions.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Action {
+    /// Repeat a call until [`WorkKind::on_response`] accepts the response, for at most `limit`.
+    Call {
+        call: Call,
+        limit: Duration,
+        /// Whether to retry after any error that does not need an operator, for example while the
+        /// machine starts.
+        retries_errors: bool,
+    },
+    /// Send a command.
+    Send(BmcCommand),
+    /// Send a command, and continue even if the BMC declines it.
+    TrySend(BmcCommand),
+    /// Poll until the machine is in this power state, for at most `limit`.
+    AwaitPower { state: PowerState, limit: Duration },
+    /// Wait for the first heartbeat of the deploy agent, for at most this time.
+    AwaitAgent(Duration),
+    /// Read the power state, and run the matching branch before the remaining actions.
+    IfPower { on: Vec<Action>, off: Vec<Action> },
+    /// Continue as if the `WorkKind` had returned this value.
+    Then(Next),
+    /// Sleep for this time.
+    Settle(Duration),
+    /// Switch the parent or child nodes, and wait for at most `limit`.
+    SwitchRelatives {
+        targets: Relatives,
+        request: PowerRequest,
+        limit: Duration,
+        /// Makes the request id unique within the work.
+        number: usize,
+    },
+}
+
+impl Action {
+    /// Longer than any call takes, including its time in the queue. It only guards against a lost
+    /// response.
+    const RESPONSE_TIMEOUT: Duration = Duration::from_secs(180);
+
+    const fn call(call: Call) -> Self {
+        Self::Call {
+            call,
+            limit: Self::RESPONSE_TIMEOUT,
+            retries_errors: false,
+        }
+    }
+
+    /// Creates a call that is repeated after errors too, for at most `limit`.
+    const fn poll(call: Call, limit: Duration) -> Self {
+        Self::Call {
+            call,
+            limit,
+            retries_errors: true,
+        }
+    }
+
+    /// Creates the action that requests a power change from the owners of the parent or child
+    /// nodes.
+    fn relatives(
+        targets: Relatives,
+        request: PowerRequest,
+        number: usize,
+        settings: &NodeSettings,
+    ) -> Self {
+        Self::SwitchRelatives {
+            targets,
+            request,
+            // The time limit of their power change, plus the time that they may wait for their
+            // locks.
+            limit: plan::limit(request, None, settings) + settings.lock_wait,
+            number,
+        }
+    }
+
+    const fn power(action: PowerAction) -> Self {
+        Self::Send(BmcCommand::Power(action))
+    }
+}
+
+/// The decision of a `WorkKind` on how its work continues.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Next {
+    /// Continue with the next action.
+    Continue,
+    /// Replace the remaining actions with these.
+    Run(Vec<Action>),
+    /// Commit these changes, then call `WorkKind::begin` again with the updated record.
+    Save(Vec<NodeChange>),
+    /// The work has succeeded. These changes go into the entry that releases the lock.
+    Done(Vec<NodeChange>),
+    /// The work has failed for this reason.
+    Fail(String),
+}
+
+/// Refuses an operation if the node is in maintenance, with Ironic's message.
+fn check_maintenance(node: &NodeRecord, operation: &str) -> Result<(), Refused> {
+    if !node.maintenance {
+        return Ok(());
+    }
+    let text = format!(
+        "The {operation} operation can't be performed on node {} because it's in maintenance mode.",
+        node.id
+    );
+    Err(Refused::new(400, text))
+}
+
+/// Returns the error message for work that a new owner cannot resume.
+pub(super) fn cannot_resume_message(node: &NodeRecord, host: &str, reason: &str) -> String {
+    format!(
+        "The {} state can't be resumed by conductor {host}{reason}. Moving to fail state.",
+        node.provision_state
+    )
+}

@@ -1,0 +1,434 @@
+//! Power changes, for a user's request or for power sync that enforces the recorded state. `plan`
+//! has the commands of each driver.
+
+use super::{
+    Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
+    agent, plan, safety,
+};
+use crate::relatives::{Relatives, parent_in_maintenance};
+use baton_model::command::NodeChange;
+use baton_model::corrections::Correction;
+use baton_model::hardware::{PowerDriver, fake, supported_power_requests};
+use baton_model::machine::{
+    BmcCommand, Call, CallResponse, Flow, Health, PowerAction, PowerReading,
+};
+use baton_model::node::edit::Refused;
+use baton_model::node::held::CRITICAL_HEALTH;
+use baton_model::node::intent::BmcWrite;
+use baton_model::node::power::{Caller, FAILED, PowerCause, PowerRequest, PowerState};
+use baton_model::node::provision::ProvisionState;
+use baton_model::node::ramdisk::Ramdisk;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::unfinished::{self, Suspended, Unfinished};
+use baton_model::node::{boot, hold_rules};
+use baton_model::planted::planted;
+use std::time::Duration;
+
+/// How long a command of a previous holder may take to have its effect. It is longer than a machine
+/// stays off during a power cycle.
+const LATE_EFFECT: Duration = Duration::from_secs(15);
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Power {
+    request: PowerRequest,
+    timeout: Option<Duration>,
+    /// `None` for power sync.
+    caller: Option<Caller>,
+}
+
+impl Power {
+    pub(super) fn new(
+        request: PowerRequest,
+        timeout_s: Option<u32>,
+        caller: Option<Caller>,
+    ) -> Self {
+        Self {
+            request,
+            timeout: timeout_s.map(|s| Duration::from_secs(u64::from(s))),
+            caller,
+        }
+    }
+
+    const fn cause(self) -> PowerCause {
+        match self.caller {
+            None => PowerCause::Sync,
+            Some(Caller::Compute) => PowerCause::Compute,
+            Some(Caller::Operator | Caller::Relative) => PowerCause::User,
+        }
+    }
+
+    const fn is_by_sync(self) -> bool {
+        self.caller.is_none()
+    }
+
+    /// Returns the action that switches related machines first, because a child cannot be on while
+    /// its parent is off. As in Ironic, a soft power-off or a reboot affects only this node. Power
+    /// sync never switches other nodes.
+    fn switch_relatives(self, view: NodeView<'_>) -> Option<Action> {
+        let needs = match self.request {
+            _ if self.is_by_sync() && !planted("sync-parents") => false,
+            // The request comes from the parent, which is locked and cannot be switched now.
+            PowerRequest::On if self.caller == Some(Caller::Relative) => false,
+            // Skip a parent that is on and in maintenance. A parent that is off and in maintenance
+            // refuses the request.
+            PowerRequest::On => view
+                .context
+                .parent
+                .is_some_and(|parent| parent.is_off || !parent.in_maintenance),
+            PowerRequest::Off => view.context.has_children,
+            PowerRequest::Reboot | PowerRequest::SoftOff | PowerRequest::SoftReboot => false,
+        };
+        let targets = Relatives::SamePower;
+        needs.then(|| Action::relatives(targets, self.request, 0, view.context.settings))
+    }
+
+    fn actions(self, view: NodeView<'_>, seen: Option<PowerState>) -> Next {
+        let settings = view.context.settings;
+        match plan::plan(view.node, self.request, self.timeout, seen, settings) {
+            Ok(actions) => Next::Run(
+                self.switch_relatives(view)
+                    .into_iter()
+                    .chain(actions)
+                    .collect(),
+            ),
+            Err(refused) => Next::Fail(refused.text.into()),
+        }
+    }
+
+    fn done(self, view: NodeView<'_>, state: Option<PowerState>) -> Next {
+        let node = view.node;
+        let mut changes = vec![
+            view.power(state, self.cause()),
+            NodeChange::TargetPower(None),
+        ];
+        // A correction by power sync must not erase the reason why provisioning has failed.
+        if !self.is_by_sync() || !node.provision_state.is_failed() {
+            changes.push(NodeChange::LastError(None));
+        }
+        if state == Some(PowerState::On) {
+            changes.extend(boot::after_boot(node).map(NodeChange::InternalInfo));
+        }
+        Next::Done(changes)
+    }
+
+    /// Returns the correction that puts the node on hold, if its health has become critical while
+    /// the power-on was queued.
+    fn new_fault(self, view: NodeView<'_>, response: &CallResponse) -> Option<Correction> {
+        let (settings, CallResponse::Power(read)) = (view.context.settings, response) else {
+            return None;
+        };
+        let applies = self.is_by_sync()
+            && self.request == PowerRequest::On
+            && view.context.has_safeguards()
+            && read.power == PowerReading::Off
+            && read.health == Some(Health::Critical);
+        applies.then(|| Correction {
+            expected: PowerState::On,
+            limit: None,
+            is_paced: true,
+            fault: Some(CRITICAL_HEALTH.into()),
+            notify: settings.notify,
+        })
+    }
+
+    /// Returns the changes by which a power request affects other work on the node: a pending
+    /// clean-up, or suspended work.
+    fn interrupts(self, view: NodeView<'_>) -> Vec<NodeChange> {
+        let node = view.node;
+        if view.context.level < unfinished::LEVEL {
+            return Vec::new();
+        }
+        // The request decides the power state, so cancel the power change of a pending clean-up.
+        let mut left = Unfinished {
+            power: None,
+            ..node.unfinished
+        };
+        if node.provision_state.is_waiting() && self.request != PowerRequest::On {
+            let runs_step = left.suspended.is_some()
+                && Flow::of(node.provision_state).is_some()
+                && Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_some());
+            if !runs_step {
+                return agent::revoke(view);
+            }
+            left.suspended = Some(Suspended::Fail);
+        }
+        Vec::from_iter(left.change(node, view.context.level))
+    }
+
+    /// Returns the last command that a previous holder announced for this reboot, if that command
+    /// may have restarted the machine.
+    fn interrupted(self, view: NodeView<'_>) -> Option<&BmcWrite> {
+        let write = view.announced()?;
+        let restarts = match write.command {
+            // The power-on was not announced yet, so the reboot can safely start over.
+            BmcCommand::Power(PowerAction::Off | PowerAction::SoftOff) => false,
+            BmcCommand::Power(_) => true,
+            _ => false,
+        };
+        (view.taken_over && self.request.is_reboot() && restarts).then_some(write)
+    }
+
+    /// Completes an interrupted reboot. A machine that is off is switched on. A machine that is on
+    /// counts as restarted only if the BMC is known to have accepted the command; otherwise the
+    /// result is unknown and the work fails.
+    fn after_interruption(
+        self,
+        view: NodeView<'_>,
+        write: &BmcWrite,
+        seen: Option<PowerState>,
+    ) -> Next {
+        // A power-on is the second half of a reboot, so the machine was off before it.
+        let is_certain = write.accepted || write.command == BmcCommand::Power(PowerAction::On);
+        match seen {
+            Some(PowerState::Off) => Next::Run(vec![
+                Action::power(PowerAction::On),
+                Action::AwaitPower {
+                    state: PowerState::On,
+                    limit: view.context.settings.change_timeout,
+                },
+            ]),
+            Some(PowerState::On) if is_certain => self.done(view, seen),
+            _ => Next::Fail(format!(
+                "the conductor failed or the BMC did not respond after `{}` was recorded in {}. The machine is {}, but it is not known \
+                 whether it was restarted. Repeat the request if necessary",
+                write.command,
+                write.session,
+                seen.map_or("in an unknown power state", PowerState::as_str)
+            )),
+        }
+    }
+}
+
+impl WorkKind for Power {
+    fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
+        let request = self.request;
+        // The parent would refuse the power-on too, but checking here fails the request at once.
+        if let (PowerRequest::On, Some(parent), Some(id)) =
+            (request, rules.parent, node.parent_node)
+            && parent.is_off
+            && parent.in_maintenance
+        {
+            return Err(parent_in_maintenance(id));
+        }
+        if matches!(
+            node.provision_state,
+            ProvisionState::Cleaning | ProvisionState::CleanWait
+        ) {
+            return Err(Refused::in_state(node.id, request, node.provision_state));
+        }
+        let supported = supported_power_requests(&node.interfaces.power);
+        if !supported.contains(&request) {
+            let list: Vec<String> = supported.iter().map(|one| format!("'{one}'")).collect();
+            let text = format!(
+                "The driver {} does not support the power state, {request}. The power interface {} of node {} supports: [{}].",
+                node.driver,
+                node.interfaces.power,
+                node.id,
+                list.join(", ")
+            );
+            return Err(Refused::new(400, text));
+        }
+        if request.target() == PowerState::Off {
+            safety::check_power_off(node, request)?;
+        }
+        safety::check_not_writing(node, self.caller)?;
+        if self.caller == Some(Caller::Compute) {
+            hold_rules::check_compute(node, request)?;
+        }
+        plan::plan(node, request, None, None, &Default::default()).map(drop)
+    }
+
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
+        let settings = view.context.settings;
+        let target = self.request.target();
+        let seen = view.reading.map(PowerState::from_reading);
+        let mut limit = plan::limit(self.request, self.timeout, settings);
+        let mut first = None;
+        if let Some(Action::SwitchRelatives { limit: more, .. }) = self.switch_relatives(view) {
+            // The related nodes are switched first, so add their time limit.
+            limit += more;
+        } else if let Some(seen) = seen
+            && (self.request.is_reboot() || seen != Some(target))
+            && let Ok(actions) = plan::plan(view.node, self.request, self.timeout, seen, settings)
+            && let Some(Action::Send(command)) = actions.into_iter().next()
+        {
+            first = Some(command);
+        }
+        let mut changes = vec![NodeChange::TargetPower(Some(target))];
+        if !self.is_by_sync() {
+            changes.push(NodeChange::LastError(None));
+            changes.extend(self.interrupts(view));
+        }
+        LockEntry {
+            limit,
+            changes,
+            first,
+        }
+    }
+
+    fn begin(&self, view: NodeView<'_>) -> Next {
+        let node = view.node;
+        // Power sync may no longer act on the node, for example because it is in maintenance by
+        // now.
+        if self.is_by_sync() && !view.context.is_synced(node) {
+            return Next::Done(vec![NodeChange::TargetPower(None)]);
+        }
+        if let Some(error) = fake::failure(node, &node.interfaces.power, "power") {
+            return Next::Fail(error);
+        }
+        let is_reset = self.request == PowerRequest::Reboot && node.disable_power_off;
+        if PowerDriver::of(node).has_bmc() && (!is_reset || self.interrupted(view).is_some()) {
+            Next::Run(vec![Action::call(Call::ReadPower)])
+        } else {
+            self.actions(view, None)
+        }
+    }
+
+    fn on_response(&self, view: NodeView<'_>, heard: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        let seen = heard.power();
+        if let Some(write) = self.interrupted(view) {
+            return Ok(self.after_interruption(view, write, seen));
+        }
+        if let Some(fault) = self.new_fault(view, heard.response) {
+            return Ok(Next::Done(vec![NodeChange::Correct(fault)]));
+        }
+        let target = self.request.target();
+        if self.request.is_reboot() || seen != Some(target) {
+            return Ok(self.actions(view, seen));
+        }
+        let previous = view.node.unfenced.as_ref();
+        let leads_to = previous.and_then(|write| write.command.leads_to());
+        let leads_elsewhere = leads_to.is_some_and(|to| PowerState::from_reading(to) != seen);
+        if leads_elsewhere && heard.waited < LATE_EFFECT {
+            return Err(
+                "a command of the former conductor may still change the power state".into(),
+            );
+        }
+        Ok(self.done(view, seen))
+    }
+
+    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
+        self.done(view, Some(self.request.target()))
+    }
+
+    /// Retries for as long as the timeout of the request.
+    fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
+        self.timeout.unwrap_or(view.context.settings.change_timeout)
+    }
+
+    fn min_retry_delay(&self, view: NodeView<'_>, refusal: CommandFailure<'_>) -> Option<Duration> {
+        refusal.boot_retry_delay(view)
+    }
+
+    fn on_command_failure(&self, _: NodeView<'_>, refusal: CommandFailure<'_>) -> Remedy {
+        if refusal.is_in_doubt() {
+            Remedy::Recheck
+        } else {
+            Remedy::None
+        }
+    }
+
+    fn failure_message(&self, _: &NodeRecord, error: &str, is_read_error: bool) -> String {
+        let request = self.request;
+        // Ironic does not read the power state before a reboot, so a failed read gets the message
+        // of a failed reboot.
+        if is_read_error && !request.is_reboot() {
+            return format!("{FAILED} to '{request}': {error}");
+        }
+        let target = request.target();
+        format!("{FAILED} to '{target}' by '{request}': {error}")
+    }
+
+    fn failure_changes(&self, _: &NodeRecord) -> Vec<NodeChange> {
+        vec![NodeChange::TargetPower(None)]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::interface::Context;
+    use baton_model::env::Mono;
+    use baton_model::ids::{ConductorId, Epoch, Incarnation, IntentId, NodeId, WallMs};
+    use baton_model::machine::{BmcSession, PowerRead};
+    use baton_model::node::intent::{Intent, IntentKind};
+    use baton_model::settings::NodeSettings;
+    use uuid::Uuid;
+
+    /// Returns the decision of a new holder about a reboot whose last announced command is `write`,
+    /// if the machine is on.
+    fn resumed(write: BmcWrite) -> Next {
+        let mut node = NodeRecord::new(NodeId(Uuid::nil()), "redfish".into(), WallMs(0));
+        node.interfaces.power = "redfish".into();
+        node.intent = Some(Intent {
+            id: IntentId(1),
+            kind: IntentKind::Power {
+                request: PowerRequest::Reboot,
+                timeout_s: None,
+                caller: Some(Caller::Operator),
+            },
+            holder: ConductorId(1),
+            incarnation: Incarnation(1),
+            epoch: Epoch(1),
+            since: WallMs(0),
+            limit_s: 60,
+            request: None,
+            write: Some(write),
+        });
+        let settings = NodeSettings::default();
+        let view = NodeView {
+            node: &node,
+            context: Context {
+                level: baton_model::level::LEVEL,
+                now: Mono(0),
+                wall: WallMs(0),
+                lease_until: Mono(1),
+                is_owner: true,
+                is_locked_by_other: false,
+                has_children: false,
+                relative_flashes: false,
+                turn: None,
+                parent: None,
+                usual_boot: None,
+                objects: &[],
+                settings: &settings,
+                host: "one",
+                randomness: [0; 6],
+            },
+            reading: None,
+            last_heartbeat: None,
+            taken_over: true,
+        };
+        let response = CallResponse::Power(PowerRead {
+            power: PowerReading::On,
+            session: None,
+            health: None,
+        });
+        let outcome = ActionResponse {
+            response: &response,
+            waited: Duration::ZERO,
+            is_last: true,
+        };
+        let work = Power::new(PowerRequest::Reboot, None, Some(Caller::Operator));
+        work.on_response(view, outcome).expect("it decides at once")
+    }
+
+    /// Every announced command leads to a decision, and only an unconfirmed command that must not
+    /// be repeated fails the reboot.
+    #[test]
+    fn every_interrupted_reboot_is_decided() {
+        use PowerAction::{Cycle, Nmi, Off, On, Reset, SoftOff, SoftReset};
+        for action in [On, Off, SoftOff, Reset, Cycle, SoftReset, Nmi] {
+            for accepted in [false, true] {
+                let write = BmcWrite {
+                    session: BmcSession::Unbound,
+                    command: BmcCommand::Power(action),
+                    accepted,
+                };
+                let doubt = !write.command.is_repeatable() && !accepted;
+                let in_doubt = matches!(resumed(write), Next::Fail(_));
+                assert_eq!(in_doubt, doubt, "{action}");
+            }
+        }
+    }
+}

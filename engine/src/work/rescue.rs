@@ -1,0 +1,159 @@
+//! Rescue and unrescue. In a rescue, the machine of an instance boots the ramdisk with the deploy
+//! agent, where the instance's user can log in.
+
+use super::{
+    ActionResponse, LockEntry, Next, NodeView, Rules, WorkKind, agent, by, check_maintenance,
+};
+use baton_model::command::NodeChange;
+use baton_model::hardware::{Slot, fake};
+use baton_model::json::Json;
+use baton_model::machine::{AgentCall, CallResponse, Network};
+use baton_model::node::boot::unsupported;
+use baton_model::node::edit::Refused;
+use baton_model::node::power::{PowerCause, PowerState};
+use baton_model::node::provision::Verb;
+use baton_model::node::ramdisk::HASHED_PASSWORD;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::forget_ramdisk;
+use serde_json::Value;
+
+/// `rescuing` to `rescue`.
+#[derive(Debug)]
+pub(super) struct Rescue {
+    password: Option<Value>,
+}
+
+impl Rescue {
+    pub(super) fn new(arguments: Option<&Json>) -> Self {
+        let password = arguments.and_then(|given| given.to_map().remove(HASHED_PASSWORD));
+        Self { password }
+    }
+}
+
+/// `unrescuing` to `active`.
+#[derive(Debug)]
+pub(super) struct Unrescue;
+
+fn check(node: &NodeRecord, rules: Rules, operation: &str) -> Result<(), Refused> {
+    match &*node.interfaces.rescue {
+        "fake" => Ok(()),
+        "agent" => agent::check(node, rules, "rescue", &[Slot::Power, Slot::Rescue]),
+        _ => Err(unsupported(node, operation)),
+    }
+}
+
+/// Returns the changes that remove the ramdisk state, and store `password` or remove the stored
+/// one.
+fn forget(node: &NodeRecord, password: Option<&Value>) -> Vec<NodeChange> {
+    forget_ramdisk(node)
+        .into_iter()
+        .chain([with_password(node, password)])
+        .collect()
+}
+
+/// Whether the agent has yet to confirm the password.
+fn has_password(node: &NodeRecord) -> bool {
+    node.instance_info.to_map().contains_key(HASHED_PASSWORD)
+}
+
+fn with_password(node: &NodeRecord, password: Option<&Value>) -> NodeChange {
+    let mut info = node.instance_info.to_map();
+    match password {
+        Some(password) => info.insert(HASHED_PASSWORD.to_owned(), password.clone()),
+        None => info.remove(HASHED_PASSWORD),
+    };
+    NodeChange::InstanceInfo(Json::from_map(&info))
+}
+
+impl WorkKind for Rescue {
+    fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
+        check_maintenance(node, "rescuing")?;
+        check(node, rules, "rescue")
+    }
+
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
+        agent::lock_entry(forget(view.node, self.password.as_ref()))
+    }
+
+    fn begin(&self, view: NodeView<'_>) -> Next {
+        if let Some(error) = fake::failure(view.node, &view.node.interfaces.rescue, "rescue") {
+            Next::Fail(error)
+        } else if &*view.node.interfaces.rescue == "fake" {
+            self.end(view, None)
+        } else if has_password(view.node) && agent::may_be_gone(view) {
+            // The agent stops responding once it has received the password.
+            agent::begin_boot(view, 0)
+        } else {
+            agent::ensure_running(view).unwrap_or_else(|| {
+                let login =
+                    has_password(view.node).then(|| agent::poll_call(view, AgentCall::Rescue));
+                // The user logs in from the network of the instance.
+                let network = agent::connect(view, Network::Instance);
+                Next::Run(
+                    login
+                        .into_iter()
+                        .chain(agent::eject(view.node))
+                        .chain(network)
+                        .collect(),
+                )
+            })
+        }
+    }
+
+    /// Saves that the agent has the password. The next conductor needs to know that, and connecting
+    /// the networks may take long.
+    fn on_response(&self, view: NodeView<'_>, _: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        Ok(Next::Save(vec![with_password(view.node, None)]))
+    }
+
+    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
+        if let Some(next) = agent::after_boot_actions(view) {
+            return next;
+        }
+        let waits = view.node.provision_state.is_waiting();
+        let mut changes: Vec<_> = waits.then(|| by(Verb::Resume)).into_iter().collect();
+        changes.extend(forget(view.node, None));
+        changes.push(by(Verb::Done));
+        Next::Done(changes)
+    }
+
+    fn on_agent_timeout(&self, view: NodeView<'_>, last_activity: &str) -> Next {
+        agent::on_boot_timeout(view, last_activity)
+    }
+
+    fn failure_message(&self, _: &NodeRecord, error: &str, _: bool) -> String {
+        format!("Failed to rescue: {error}")
+    }
+}
+
+impl WorkKind for Unrescue {
+    fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
+        check_maintenance(node, "unrescuing")?;
+        check(node, rules, "unrescue")
+    }
+
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
+        agent::lock_entry(forget(view.node, None))
+    }
+
+    fn begin(&self, view: NodeView<'_>) -> Next {
+        if let Some(error) = fake::failure(view.node, &view.node.interfaces.rescue, "unrescue") {
+            Next::Fail(error)
+        } else if &*view.node.interfaces.rescue == "fake" {
+            Next::Done(vec![by(Verb::Done)])
+        } else {
+            let mut actions = agent::end(view, Some(Network::Instance));
+            actions.extend(agent::start_instance(view));
+            Next::Run(actions)
+        }
+    }
+
+    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
+        let on = view.power(Some(PowerState::On), PowerCause::Step);
+        Next::Done(vec![on, by(Verb::Done)])
+    }
+
+    fn failure_message(&self, _: &NodeRecord, error: &str, _: bool) -> String {
+        format!("Failed to unrescue: {error}")
+    }
+}

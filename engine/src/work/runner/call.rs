@@ -1,0 +1,375 @@
+//! Makes the calls of a piece of work, polls the power state, and handles the responses.
+
+use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState};
+use crate::interface::CallError;
+use crate::work::{Action, ActionResponse};
+use baton_model::env::Mono;
+use baton_model::ids::Ticket;
+use baton_model::machine::{
+    AgentCall, BmcCommand, Call, CallResponse, ErrorClass, PowerRead, PowerReading,
+};
+use baton_model::node::power::PowerState;
+use std::time::Duration;
+
+/// The delay before the first poll while waiting for a power state.
+pub(super) const POLL_FIRST: Duration = Duration::from_millis(20);
+
+/// The longest time between two polls of the power state.
+const POLL_MAX: Duration = Duration::from_secs(2);
+
+/// The longest time between two polls of anything else: a table of BIOS settings is expensive to
+/// read.
+const CALL_INTERVAL_MAX: Duration = Duration::from_secs(10);
+
+/// The shortest time between two attempts to connect a machine to its networks. Each attempt makes
+/// several requests to a service that all machines share.
+const CONNECT_INTERVAL_MIN: Duration = Duration::from_secs(2);
+
+/// The shortest time between two polls of a BMC job. Jobs take minutes, and keep their BMC busy.
+const JOB_POLL_MIN: Duration = Duration::from_secs(1);
+
+/// Returns the delay before the next power state poll. `waited` is the time since the command, and
+/// `took` is the duration of the last poll, including its time in the queue.
+///
+/// The delay is at least 1/80 of `waited`: if the machine takes three seconds, the change is seen
+/// at most 40 ms late, and one minute costs at most 370 polls. It is also at least twice `took`: a
+/// slow BMC spends at most a third of its time on polls, and ten thousand machines that are
+/// switched at once are polled as often as capacity allows.
+fn poll_delay(waited: Duration, took: Duration) -> Duration {
+    (waited / 80).max(took * 2).clamp(POLL_FIRST, POLL_MAX)
+}
+
+/// The timing of a call that may be repeated until a deadline.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Poll {
+    since: Mono,
+    deadline: Mono,
+    limit: Duration,
+    next: PollNext,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum PollNext {
+    At(Mono),
+    InFlight(Ticket, Mono),
+}
+
+impl Poll {
+    pub(super) fn new(now: Mono, first: Duration, limit: Duration) -> Self {
+        Self {
+            since: now,
+            deadline: now + limit,
+            limit,
+            next: PollNext::At(now + first),
+        }
+    }
+
+    pub(super) fn wake_at(self) -> Mono {
+        match self.next {
+            PollNext::At(at) => at.min(self.deadline),
+            PollNext::InFlight(..) => self.deadline,
+        }
+    }
+
+    pub(super) fn is_due(self, now: Mono) -> bool {
+        matches!(self.next, PollNext::At(at) if at <= now)
+    }
+
+    pub(super) fn awaits(self, ticket: Ticket) -> bool {
+        matches!(self.next, PollNext::InFlight(expected, _) if expected == ticket)
+    }
+
+    pub(super) fn is_expired(self, now: Mono) -> bool {
+        now >= self.deadline
+    }
+
+    pub(super) const fn limit(self) -> Duration {
+        self.limit
+    }
+
+    /// Restarts the poll after `pause`, with its full time limit.
+    fn restarted(self, now: Mono, pause: Duration) -> Self {
+        Self {
+            deadline: now + pause + self.limit,
+            ..Self::new(now, pause, self.limit)
+        }
+    }
+
+    pub(super) const fn is_in_flight(self) -> bool {
+        matches!(self.next, PollNext::InFlight(..))
+    }
+
+    /// Returns how long the last call has taken.
+    fn took(self, now: Mono) -> Duration {
+        match self.next {
+            PollNext::InFlight(_, at) => now.since(at),
+            PollNext::At(_) => Duration::ZERO,
+        }
+    }
+}
+
+impl Work {
+    /// Whether the work waits for the machine to be connected to its networks and volumes.
+    pub(crate) const fn is_connecting(&self) -> bool {
+        matches!(
+            self.state,
+            WorkState::Calling {
+                call: Call::Agent(AgentCall::Connect(_)),
+                ..
+            }
+        )
+    }
+
+    /// Makes the first attempt of the current call. A power state read reuses a fresh reading, or a
+    /// read in flight, if there is one.
+    pub(super) fn start_call(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        let now = ctx.now();
+        if let WorkState::Calling {
+            call: Call::ReadPower,
+            poll,
+            ..
+        } = &mut self.state
+        {
+            if let Some(power) = ctx.contact.reading(now) {
+                let session = ctx.contact.session(now);
+                return self
+                    .evaluate_response(CallResponse::Power(PowerRead::new(power, session)), ctx);
+            }
+            if let Some(ticket) = ctx.contact.take_detached_read() {
+                poll.next = PollNext::InFlight(ticket, now);
+                return Transition::Wait;
+            }
+        }
+        self.make_call(ctx)
+    }
+
+    pub(super) fn make_call(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        let now = ctx.now();
+        let (call, poll) = match &mut self.state {
+            WorkState::Calling { call, poll, .. } => (call.clone(), poll),
+            WorkState::AwaitingPower { poll, .. } => (Call::ReadPower, poll),
+            _ => return Transition::Wait,
+        };
+        poll.next = PollNext::InFlight(ctx.call(call), now);
+        Transition::Wait
+    }
+
+    /// Handles the response to a call or a command of this work.
+    pub(super) fn on_response(
+        &mut self,
+        result: Result<CallResponse, CallError>,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        let now = ctx.now();
+        match &mut self.state {
+            WorkState::Fencing(fencing) => {
+                let deadline = fencing.deadline();
+                self.on_end_session_result(deadline, result.map(drop), ctx)
+            }
+            WorkState::OpeningSession { .. } => self.on_open_session_result(result.map(drop), ctx),
+            WorkState::Sent { pending, .. } => {
+                let pending = pending.clone();
+                if matches!(pending.command, BmcCommand::Job(_)) {
+                    self.last_response = result.as_ref().ok().cloned();
+                }
+                self.on_command_result(pending, result.map(drop), ctx)
+            }
+            WorkState::AwaitingPower { .. } => self.on_poll_result(result, ctx),
+            WorkState::FinalPowerRead { changes, .. } => {
+                let changes = std::mem::take(changes);
+                self.close_after_final_read(result.ok(), changes, ctx)
+            }
+            WorkState::Calling {
+                retries_errors: patient,
+                poll,
+                ..
+            } => match result {
+                Ok(response) => self.evaluate_response(response, ctx),
+                Err(CallError::QueueFull(_)) => {
+                    poll.next = PollNext::At(now + RETRY_AFTER);
+                    Transition::Wait
+                }
+                Err(error)
+                    if *patient
+                        && (!needs_operator(&error)
+                            || self.kind.as_ref().is_some_and(|kind| {
+                                kind.keeps_lock(ctx.view(self.taken_over))
+                            })) =>
+                {
+                    self.schedule_next_call(error.to_string().into(), ctx)
+                }
+                Err(error) => {
+                    let pause = error
+                        .is_transient()
+                        .then(|| self.retry_delay(&error, ctx))
+                        .flatten();
+                    match (pause, &mut self.state) {
+                        (Some(pause), WorkState::Calling { poll, .. }) => {
+                            *poll = poll.restarted(now, pause);
+                            Transition::Wait
+                        }
+                        _ => self.fail(&error.to_string(), true, ctx),
+                    }
+                }
+            },
+            _ => Transition::Wait,
+        }
+    }
+
+    /// Handles the result of a power state poll.
+    fn on_poll_result(
+        &mut self,
+        result: Result<CallResponse, CallError>,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        let now = ctx.now();
+        let WorkState::AwaitingPower { state, poll } = &self.state else {
+            return Transition::Wait;
+        };
+        let (state, mut poll) = (*state, *poll);
+        let pause = poll_delay(now.since(poll.since), poll.took(now));
+        match result {
+            Ok(CallResponse::Power(read))
+                if PowerState::from_reading(read.power) == Some(state) =>
+            {
+                return self.advance(ctx);
+            }
+            // A BMC may fail briefly while its machine changes state, so only an error that needs
+            // an operator ends the wait.
+            Err(error) if needs_operator(&error) => {
+                return self.fail(&error.to_string(), false, ctx);
+            }
+            Err(error) if error.is_transient() => {
+                // Extend the deadline: the machine may have switched while its BMC does not
+                // respond.
+                self.retry_delay(&error, ctx);
+                if let Some(retry) = &self.retry {
+                    let last = poll.since + poll.limit + retry.duration();
+                    poll.deadline = poll.deadline.max(retry.deadline).min(last);
+                }
+            }
+            Ok(_) => {
+                if let Some(retry) = self.retry.take() {
+                    // The machine could not be observed meanwhile, so restart its timeout, up to an
+                    // overall limit.
+                    let last = poll.since + poll.limit + retry.duration();
+                    poll.deadline = last.min(now + poll.limit);
+                }
+            }
+            Err(_) => {}
+        }
+        poll.next = PollNext::At(now + pause);
+        self.state = WorkState::AwaitingPower { state, poll };
+        Transition::Wait
+    }
+
+    fn evaluate_response(
+        &mut self,
+        response: CallResponse,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        if let (CallResponse::Running(status), WorkState::Calling { poll, .. }) =
+            (&response, &mut self.state)
+        {
+            // The operation is still running. The timeout only limits the time without a response.
+            poll.deadline = ctx.now() + poll.limit;
+            return self.schedule_next_call(status.clone(), ctx);
+        }
+        let (WorkState::Calling { poll, .. }, Some(kind)) = (&self.state, self.kind.clone()) else {
+            return Transition::Wait;
+        };
+        if self.is_connecting() {
+            // The response has no data for the `WorkKind` to evaluate.
+            self.retry = None;
+            return self.advance(ctx);
+        }
+        if let CallResponse::Power(read) = &response
+            && let Some(Action::IfPower { on, off }) = self
+                .actions
+                .pop_front_if(|action| matches!(action, Action::IfPower { .. }))
+        {
+            let is_off = matches!(read.power, PowerReading::Off | PowerReading::PoweringOff);
+            let chosen = if is_off { off } else { on };
+            self.actions = chosen.into_iter().chain(self.actions.drain(..)).collect();
+            return self.advance(ctx);
+        }
+        let outcome = ActionResponse {
+            response: &response,
+            waited: ctx.now().since(poll.since),
+            is_last: self.actions.is_empty(),
+        };
+        self.retry = None;
+        let verdict = kind.on_response(ctx.view(self.taken_over), outcome);
+        self.last_response = Some(response);
+        match verdict {
+            Ok(next) => self.apply_next(next, ctx),
+            Err(reason) => self.schedule_next_call(reason, ctx),
+        }
+    }
+
+    /// Schedules another attempt of the current call. `pending_reason` describes what has not
+    /// happened yet.
+    fn schedule_next_call(
+        &mut self,
+        pending_reason: Box<str>,
+        ctx: &WorkContext<'_>,
+    ) -> Transition {
+        let now = ctx.now();
+        let least = if self.is_connecting() {
+            CONNECT_INTERVAL_MIN
+        } else if matches!(
+            self.state,
+            WorkState::Calling {
+                call: Call::ReadTask(_) | Call::ReadStorage,
+                ..
+            }
+        ) || self
+            .kind
+            .as_ref()
+            .is_some_and(|kind| kind.keeps_lock(ctx.view(self.taken_over)))
+        {
+            JOB_POLL_MIN
+        } else {
+            POLL_FIRST
+        };
+        if let WorkState::Calling {
+            call, poll, reason, ..
+        } = &mut self.state
+        {
+            *reason = pending_reason;
+            // A BMC does not wait long for the last bytes of an upload.
+            let most = if call.is_about_upload() {
+                JOB_POLL_MIN
+            } else {
+                CALL_INTERVAL_MAX
+            };
+            let pause = (now.since(poll.since) / 10).clamp(least, most);
+            poll.next = PollNext::At(now + pause);
+        }
+        Transition::Wait
+    }
+}
+
+const fn needs_operator(error: &CallError) -> bool {
+    match error {
+        CallError::Agent(error) => error.is_final,
+        _ => {
+            matches!(error.bmc(), Some(error) if matches!(error.class(), ErrorClass::NeedsOperator))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fast_bmc_is_polled_often_and_a_slow_one_rarely() {
+        let ms = Duration::from_millis;
+        assert_eq!(poll_delay(ms(20), ms(3)), ms(20));
+        assert_eq!(poll_delay(ms(3200), ms(3)), ms(40));
+        assert_eq!(poll_delay(ms(3000), ms(400)), ms(800));
+        assert_eq!(poll_delay(ms(60_000), ms(3)), ms(750));
+        assert_eq!(poll_delay(ms(600_000), ms(9000)), ms(2000));
+    }
+}

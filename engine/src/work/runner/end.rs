@@ -1,0 +1,124 @@
+//! Ends a piece of work: builds the Raft entry that releases the lock and stores the result or the
+//! error.
+
+use super::{Transition, Work, WorkContext, WorkState};
+use crate::interface::LogEvent;
+use crate::work::Action;
+use crate::work::early_end::{Cause, end_early};
+use baton_model::command::NodeChange;
+use baton_model::env::Mono;
+use baton_model::machine::{Call, CallResponse};
+use baton_model::node::cleanup;
+use baton_model::node::edit::Refused;
+use baton_model::node::intent::IntentKind;
+use baton_model::node::power::{PowerCause, PowerState};
+
+impl Work {
+    /// Proposes `changes` in the entry that releases the lock.
+    pub(super) fn close(
+        &mut self,
+        mut changes: Vec<NodeChange>,
+        ctx: &WorkContext<'_>,
+    ) -> Transition {
+        changes.extend(ctx.contact.fenced_change(ctx.node));
+        changes.push(NodeChange::CloseIntent(self.intent));
+        if let Some(intent) = &ctx.node.intent
+            && matches!(intent.kind, IntentKind::Provision { .. })
+        {
+            changes.extend(ctx.timeline.summary(intent.since).map(NodeChange::Summary));
+        }
+        self.state = WorkState::Closing {
+            at: Mono(u64::MAX),
+            changes: changes.clone(),
+        };
+        Transition::Close(changes)
+    }
+
+    /// Fails the work with `Cause::Timeout`. `is_read_error` is set if a read of the machine has
+    /// failed.
+    pub(super) fn fail(
+        &mut self,
+        error: &str,
+        is_read_error: bool,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        self.fail_with_cause(Cause::Timeout, error, is_read_error, ctx)
+    }
+
+    pub(super) fn fail_with_cause(
+        &mut self,
+        cause: Cause,
+        error: &str,
+        is_read_error: bool,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        let text = match &self.kind {
+            Some(kind) => kind.failure_message(ctx.node, error, is_read_error),
+            None => error.to_owned(),
+        };
+        self.fail_with_message(cause, &text, ctx)
+    }
+
+    pub(super) fn fail_with_message(
+        &mut self,
+        cause: Cause,
+        text: &str,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        ctx.log(LogEvent::WorkFailed { error: text.into() });
+        let node = ctx.node;
+        if node.has_provision_lock() {
+            let changes = end_early(node, cause, text, ctx.context.environment());
+            // Read the power state now: power sync must not enforce the state from before the work,
+            // and does not read a node in maintenance.
+            if cleanup::may_have_switched(node) {
+                return self.start_final_read(changes, ctx);
+            }
+            return self.close(changes, ctx);
+        }
+        let mut changes = Vec::new();
+        if self.caller.is_some() {
+            // The waiting caller gets the error directly, so `last_error` is not set.
+            self.outcome = Err(Refused::new(self.status, text).into());
+        } else {
+            changes.push(NodeChange::LastError(Some(text.into())));
+        }
+        if let Some(kind) = &self.kind {
+            changes.extend(kind.failure_changes(node));
+        }
+        self.close(changes, ctx)
+    }
+
+    /// Starts a last read of the power state, before `changes` end the work.
+    fn start_final_read(
+        &mut self,
+        changes: Vec<NodeChange>,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        let ticket = ctx.call(Call::ReadPower);
+        let deadline = ctx.now() + Action::RESPONSE_TIMEOUT;
+        self.state = WorkState::FinalPowerRead {
+            ticket,
+            deadline,
+            changes,
+        };
+        Transition::Wait
+    }
+
+    /// Ends failed work, and stores the power state from the last read, or an unknown state if that
+    /// read has failed.
+    pub(super) fn close_after_final_read(
+        &mut self,
+        seen: Option<CallResponse>,
+        mut changes: Vec<NodeChange>,
+        ctx: &WorkContext<'_>,
+    ) -> Transition {
+        let state = match seen {
+            Some(CallResponse::Power(read)) => PowerState::from_reading(read.power),
+            _ => None,
+        };
+        let view = ctx.view(self.taken_over);
+        changes.push(view.power(state, PowerCause::Step));
+        self.close(changes, ctx)
+    }
+}

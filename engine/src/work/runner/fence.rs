@@ -1,0 +1,145 @@
+//! Fencing: before any command is sent, ends the BMC session in which a command of a previous lock
+//! holder may still arrive.
+//!
+//! If a conductor was paused between its decision and sending the packet, its command then belongs
+//! to a session that no longer exists, and the BMC drops it. If the BMC cannot or refuses to end
+//! the session, the new holder waits until the time limit of the command has passed.
+
+use super::{Transition, Work, WorkContext, WorkState};
+use crate::interface::{CallError, LogEvent};
+use baton_model::env::Mono;
+use baton_model::ids::Ticket;
+use baton_model::machine::{BmcError, BmcSession, Call, ErrorClass};
+use std::time::Duration;
+
+/// Added to the command's own [limit](baton_model::machine::BmcCommand::limit), to cover packets in
+/// flight at that moment and clock drift.
+const WAIT_OUT_MARGIN: Duration = Duration::from_secs(5);
+
+/// The delay before a failed attempt to end a BMC session is retried.
+const FENCE_RETRY_DELAY: Duration = Duration::from_secs(2);
+
+/// The state of fencing. At `deadline`, the previous holder's command has expired and fencing is
+/// complete in any case.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Fencing {
+    /// The call that ends the BMC session is in flight.
+    InFlight { ticket: Ticket, deadline: Mono },
+    /// The call could not be made, or has failed. It is retried at `at`.
+    Retry { at: Mono, deadline: Mono },
+    /// The BMC session cannot be ended, so the work waits for the deadline.
+    Waiting { deadline: Mono },
+}
+
+impl Fencing {
+    pub(super) const fn deadline(self) -> Mono {
+        match self {
+            Self::InFlight {
+                deadline: until, ..
+            }
+            | Self::Retry {
+                deadline: until, ..
+            }
+            | Self::Waiting { deadline: until } => until,
+        }
+    }
+
+    /// Returns when the timer must fire next.
+    pub(super) fn wake_at(self) -> Mono {
+        match self {
+            Self::Retry {
+                at,
+                deadline: until,
+            } => at.min(until),
+            Self::InFlight {
+                deadline: until, ..
+            }
+            | Self::Waiting { deadline: until } => until,
+        }
+    }
+}
+
+impl Work {
+    /// Starts fencing. The work begins once the previous holder's BMC session has been ended, or
+    /// its command has expired.
+    pub(super) fn start_fencing(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        let now = ctx.now();
+        let previous = ctx.node.unfenced.as_ref();
+        let limit = previous.map_or(Duration::ZERO, |former| former.command.limit());
+        let deadline = now + limit + WAIT_OUT_MARGIN;
+        self.fence(Fencing::Retry { at: now, deadline }, ctx)
+    }
+
+    /// Advances fencing when the timer fires.
+    pub(super) fn fence(&mut self, fencing: Fencing, ctx: &mut WorkContext<'_>) -> Transition {
+        let Some(previous) = ctx.node.unfenced.clone() else {
+            return self.after_fence(ctx);
+        };
+        let (now, session) = (ctx.now(), previous.session);
+        let deadline = fencing.deadline();
+        let next = match fencing {
+            _ if deadline <= now => {
+                ctx.log(LogEvent::FenceWaitEnded { session });
+                return self.after_fence(ctx);
+            }
+            Fencing::Retry { .. } if session == BmcSession::Unbound => {
+                Fencing::Waiting { deadline }
+            }
+            Fencing::Retry { at, .. } if at <= now && !ctx.has_lease() => Fencing::Retry {
+                at: now + FENCE_RETRY_DELAY,
+                deadline,
+            },
+            Fencing::Retry { at, .. } if at <= now => {
+                let ticket = ctx.call(Call::EndSession(session));
+                Fencing::InFlight { ticket, deadline }
+            }
+            other => other,
+        };
+        self.state = WorkState::Fencing(next);
+        Transition::Wait
+    }
+
+    pub(super) fn on_end_session_result(
+        &mut self,
+        deadline: Mono,
+        result: Result<(), CallError>,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        let session = ctx
+            .node
+            .unfenced
+            .as_ref()
+            .map(|former| former.session.clone());
+        let Some(session) = session else {
+            return self.after_fence(ctx);
+        };
+        let class = match result {
+            Ok(()) => {
+                ctx.log(LogEvent::Fenced { session });
+                return self.after_fence(ctx);
+            }
+            Err(error) => {
+                let class = error.bmc().map(BmcError::class);
+                if class.is_some() {
+                    let error = error.to_string().into();
+                    ctx.log(LogEvent::NotFenced { session, error });
+                }
+                class
+            }
+        };
+        self.state = WorkState::Fencing(match class {
+            Some(ErrorClass::NeedsOperator | ErrorClass::Declined) => Fencing::Waiting { deadline },
+            Some(ErrorClass::Transient) | None => Fencing::Retry {
+                at: ctx.now() + FENCE_RETRY_DELAY,
+                deadline,
+            },
+        });
+        Transition::Wait
+    }
+
+    /// Starts the work, now that the previous holder can no longer affect the machine.
+    fn after_fence(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        ctx.contact.mark_fenced(ctx.node);
+        self.start(ctx)
+    }
+}

@@ -1,0 +1,660 @@
+//! The state machine that runs every kind of work, from fencing to the entry that releases the
+//! lock.
+//!
+//! [`Work::handle`] takes an event and returns what the node core has to do next ([`Transition`]).
+//! A command is sent only after it has been announced, that is, committed to the Raft log.
+
+mod call;
+mod end;
+mod fence;
+mod retry;
+mod send;
+
+use super::early_end::Cause;
+use super::steps::resume_error;
+use super::{Action, Contact, Next, NodeView, WorkKind, by, cannot_resume_message, of_intent};
+use crate::interface::{CallError, CallerId, Context, Effect, LogEvent};
+use crate::pool::Priority;
+use crate::timeline::NodeTimeline;
+use baton_model::command::NodeChange;
+use baton_model::env::Mono;
+use baton_model::ids::{IntentId, RequestId, Ticket};
+use baton_model::machine::{Call, CallResponse, Flow};
+use baton_model::node::intent::IntentKind;
+use baton_model::node::power::PowerState;
+use baton_model::node::provision::{Takeover, Verb};
+use baton_model::node::record::{Fault, NodeRecord};
+use baton_model::port::node::{NodeError, NodeResponse};
+use call::{POLL_FIRST, Poll};
+use fence::Fencing;
+use retry::RetryWindow;
+use send::PendingCommand;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The delay before a retry after a queue was full or a proposal has failed.
+pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// Whether steps must pause because an operator has put the node into maintenance. Maintenance for
+/// a power fault does not count: baton sets it, and the work itself shows whether the BMC responds
+/// again.
+fn must_pause(node: &NodeRecord, kind: &IntentKind) -> bool {
+    let state = node.provision_state;
+    node.maintenance
+        && node.fault != Some(Fault::Power)
+        && matches!(kind, IntentKind::Provision { .. })
+        && Flow::of(state).is_some()
+        && (state.is_working() || state.is_waiting())
+}
+
+/// How often paused work checks whether the maintenance has ended.
+const MAINTENANCE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Whether another conductor could continue the node's running work without loss. A draining
+/// conductor hands such work over. It first finishes work that a takeover would fail or leave with
+/// an unknown result.
+#[must_use]
+pub fn can_be_handed_over(node: &NodeRecord) -> bool {
+    let Some(intent) = &node.intent else {
+        return true;
+    };
+    let write = intent.write.as_ref();
+    let is_certain = write.is_none_or(|write| write.command.is_repeatable() || write.accepted);
+    let state = node.provision_state;
+    let is_resumed = !matches!(intent.kind, IntentKind::Provision { .. })
+        || state.at_takeover() != Takeover::Fail
+        || Flow::of(state).is_some_and(|flow| resume_error(node, flow).is_none());
+    is_certain && is_resumed
+}
+
+/// An input of the `Work` state machine.
+#[derive(Debug)]
+pub(crate) enum WorkEvent {
+    /// The intent was committed, or was claimed from a previous holder.
+    Begin,
+    /// The timer may have expired.
+    Wake,
+    /// The result of a call or a command of this work.
+    Response(Result<CallResponse, CallError>),
+    /// The parent or child nodes have reached the requested power state, or one of them has failed.
+    Relatives(Result<(), Box<str>>),
+    /// The changes of `Transition::Save` were committed.
+    Saved,
+    /// A heartbeat of the deploy agent has brought new data, which these changes store.
+    AgentHeartbeat(Vec<NodeChange>),
+    /// The deploy agent or the network service has called baton, as they do when they have finished
+    /// something. The work should poll now.
+    PollNow,
+}
+
+/// The result of handling a `WorkEvent`: the next action of the node core.
+#[derive(Debug)]
+pub(crate) enum Transition {
+    /// Wait for a response or for the timer.
+    Wait,
+    /// Propose these changes, and send `WorkEvent::Saved` once they are committed.
+    Save(Vec<NodeChange>),
+    /// Propose these changes, which end the work and release the lock.
+    Close(Vec<NodeChange>),
+}
+
+/// The current state of a piece of work.
+#[derive(Clone, Debug)]
+enum WorkState {
+    /// Ending the BMC session that a command of a previous holder may still use.
+    Fencing(Fencing),
+    /// Repeating a call until the `WorkKind` accepts the response.
+    Calling {
+        call: Call,
+        retries_errors: bool,
+        poll: Poll,
+        reason: Box<str>,
+    },
+    /// Polling for a power state.
+    AwaitingPower { state: PowerState, poll: Poll },
+    /// The next command is sent at `at`, once it has been announced for an open BMC session.
+    Sending { at: Mono, pending: PendingCommand },
+    /// Reading the power state in order to open a BMC session for a command.
+    OpeningSession {
+        ticket: Ticket,
+        pending: PendingCommand,
+    },
+    /// A command is in flight.
+    Sent {
+        ticket: Ticket,
+        pending: PendingCommand,
+    },
+    /// Saving that the BMC has accepted a command that must not be repeated.
+    SavingAcceptance,
+    /// Waiting for the parent or child nodes to be switched.
+    AwaitingRelatives(Ticket),
+    /// Waiting for the first heartbeat of the deploy agent. `usual` is the longest recent boot time
+    /// of similar machines.
+    AwaitingAgent {
+        since: Mono,
+        deadline: Mono,
+        usual: Option<Duration>,
+    },
+    /// Sleeping until this time.
+    Settling(Mono),
+    /// Waiting for the end of the maintenance, which is checked again at this time.
+    Paused(Mono),
+    /// The changes are proposed, and the updated record decides what comes next. A failed proposal
+    /// is retried at `at`.
+    Saving { at: Mono, changes: Vec<NodeChange> },
+    /// The work has failed. Reading the power state, at most until `deadline`, before `changes` end
+    /// the work.
+    FinalPowerRead {
+        ticket: Ticket,
+        deadline: Mono,
+        changes: Vec<NodeChange>,
+    },
+    /// The last entry is proposed. A failed proposal is retried at `at`.
+    Closing { at: Mono, changes: Vec<NodeChange> },
+}
+
+/// A running operation that holds the node's lock.
+#[derive(Clone, Debug)]
+pub(crate) struct Work {
+    pub(crate) intent: IntentId,
+    kind: Option<Arc<dyn WorkKind>>,
+    taken_over: bool,
+    actions: VecDeque<Action>,
+    state: WorkState,
+    deadline: Mono,
+    /// Consecutive attempts to open a BMC session for the current command.
+    session_attempts: u8,
+    /// Set while the current action is retried after a transient error.
+    retry: Option<RetryWindow>,
+    /// The last response to a call or to a job command.
+    last_response: Option<CallResponse>,
+    /// The HTTP status for the caller if the work fails.
+    status: u16,
+    /// The caller that waits for the end of the work, and then gets `outcome`.
+    pub(crate) caller: Option<CallerId>,
+    pub(crate) outcome: Result<NodeResponse, NodeError>,
+}
+
+/// The parts of the node core that the runner uses while it handles one event.
+pub(crate) struct WorkContext<'a> {
+    pub(crate) node: &'a NodeRecord,
+    pub(crate) context: Context<'a>,
+    pub(crate) contact: &'a mut Contact,
+    pub(crate) out: &'a mut Vec<Effect>,
+    pub(crate) timeline: &'a NodeTimeline,
+}
+
+impl WorkContext<'_> {
+    /// Returns the read-only inputs for the decisions of a `WorkKind`.
+    fn view(&self, taken_over: bool) -> NodeView<'_> {
+        NodeView {
+            node: self.node,
+            context: self.context,
+            reading: self.contact.reading(self.context.now),
+            last_heartbeat: self.contact.last_heartbeat,
+            taken_over,
+        }
+    }
+
+    const fn now(&self) -> Mono {
+        self.context.now
+    }
+
+    fn log(&mut self, note: LogEvent) {
+        self.out.push(Effect::Log(note));
+    }
+
+    fn call(&mut self, call: Call) -> Ticket {
+        self.contact.call(call, Priority::User, self.out)
+    }
+
+    /// Whether this conductor may still act on the machine. Logs an event if not.
+    fn has_lease(&mut self) -> bool {
+        let has = self.context.now < self.context.lease_until;
+        if !has {
+            self.log(LogEvent::LeaseLost);
+        }
+        has
+    }
+}
+
+impl Work {
+    /// Creates the work for the record's open intent, which this conductor holds. `caller` waits
+    /// for the end of the work.
+    pub(crate) fn new(intent: IntentId, taken_over: bool, caller: Option<CallerId>) -> Self {
+        Self {
+            intent,
+            kind: None,
+            taken_over,
+            actions: VecDeque::new(),
+            state: WorkState::Settling(Mono(0)),
+            deadline: Mono(u64::MAX),
+            session_attempts: 0,
+            retry: None,
+            last_response: None,
+            status: 500,
+            caller,
+            outcome: Ok(NodeResponse::Done),
+        }
+    }
+
+    /// Handles one event.
+    pub(crate) fn handle(&mut self, event: WorkEvent, ctx: &mut WorkContext<'_>) -> Transition {
+        match event {
+            WorkEvent::Begin if ctx.contact.must_fence(ctx.node) => self.start_fencing(ctx),
+            WorkEvent::Begin => self.start(ctx),
+            WorkEvent::Wake => self.wake(ctx),
+            WorkEvent::Response(result) => self.on_response(result, ctx),
+            WorkEvent::Relatives(Ok(())) => self.advance(ctx),
+            WorkEvent::Relatives(Err(reason)) => self.fail(&reason, false, ctx),
+            WorkEvent::Saved => self.on_saved(ctx),
+            WorkEvent::AgentHeartbeat(mut changes) => {
+                if let WorkState::AwaitingAgent { since, .. } = self.state {
+                    let took = ctx.now().since(since);
+                    ctx.log(LogEvent::Booted { took });
+                }
+                if ctx.node.provision_state.is_waiting() {
+                    changes.push(by(Verb::Resume));
+                }
+                self.apply_next(Next::Save(changes), ctx)
+            }
+            WorkEvent::PollNow => match &self.state {
+                WorkState::Calling { poll, .. } if !poll.is_in_flight() => self.make_call(ctx),
+                _ => Transition::Wait,
+            },
+        }
+    }
+
+    /// Whether the outcome is decided and only has to be stored.
+    pub(crate) const fn is_ending(&self) -> bool {
+        matches!(
+            self.state,
+            WorkState::FinalPowerRead { .. } | WorkState::Closing { .. }
+        )
+    }
+
+    /// Whether another conductor can take the work over right now: it only waits for the BMC, no
+    /// command is in flight, and no caller waits for the outcome.
+    pub(crate) const fn can_be_interrupted(&self) -> bool {
+        let waits_for_bmc = match &self.state {
+            WorkState::Calling { call, .. } => !matches!(call, Call::Agent(_)),
+            WorkState::Fencing(_) | WorkState::AwaitingPower { .. } => true,
+            WorkState::Sending { .. } | WorkState::OpeningSession { .. } => true,
+            _ => false,
+        };
+        waits_for_bmc && self.caller.is_none()
+    }
+
+    /// Whether the work accepts the first heartbeat of a deploy agent now. While the work restarts
+    /// the machine, a heartbeat comes from an agent that is about to be stopped.
+    pub(crate) fn accepts_agent(&self, node: &NodeRecord) -> bool {
+        match self.state {
+            WorkState::Fencing(_)
+            | WorkState::FinalPowerRead { .. }
+            | WorkState::Closing { .. } => false,
+            WorkState::AwaitingPower { .. } => self.actions.is_empty(),
+            _ => node.provision_state.is_waiting(),
+        }
+    }
+
+    /// Whether the work waits for the response with this ticket.
+    pub(crate) fn awaits(&self, ticket: Ticket) -> bool {
+        match &self.state {
+            WorkState::Fencing(Fencing::InFlight { ticket: asked, .. })
+            | WorkState::OpeningSession { ticket: asked, .. }
+            | WorkState::Sent { ticket: asked, .. }
+            | WorkState::FinalPowerRead { ticket: asked, .. }
+            | WorkState::AwaitingRelatives(asked) => *asked == ticket,
+            WorkState::Calling { poll, .. } | WorkState::AwaitingPower { poll, .. } => {
+                poll.awaits(ticket)
+            }
+            WorkState::Fencing(_)
+            | WorkState::Sending { .. }
+            | WorkState::SavingAcceptance
+            | WorkState::AwaitingAgent { .. }
+            | WorkState::Settling(_)
+            | WorkState::Paused(_)
+            | WorkState::Saving { .. }
+            | WorkState::Closing { .. } => false,
+        }
+    }
+
+    /// Schedules the retry of a failed proposal.
+    pub(crate) fn try_again_at(&mut self, later: Mono) {
+        match &mut self.state {
+            WorkState::Sending { at, .. }
+            | WorkState::Saving { at, .. }
+            | WorkState::Closing { at, .. } => *at = later,
+            // Do not retry: without this entry, a later takeover is only less certain whether the
+            // command was executed.
+            WorkState::SavingAcceptance => self.state = WorkState::Settling(later),
+            _ => {}
+        }
+    }
+
+    /// Returns the response for the waiting caller, if any, to be sent once the last entry is
+    /// committed.
+    pub(crate) fn response_effect(&self) -> Option<Effect> {
+        let response = self.outcome.clone();
+        self.caller.map(|asker| Effect::Respond {
+            caller: asker,
+            response,
+        })
+    }
+
+    /// Describes what the work is waiting for, for operators.
+    pub(crate) fn waiting_for(&self, now: Mono) -> Box<str> {
+        let description = self.describe_state();
+        match &self.retry {
+            Some(retry) => format!("{description}{}", retry.describe(now)).into(),
+            None => description,
+        }
+    }
+
+    fn describe_state(&self) -> Box<str> {
+        let text = match &self.state {
+            WorkState::Fencing(Fencing::Waiting { .. }) => {
+                "the timeout of a command of the former conductor"
+            }
+            WorkState::Fencing(_) => "the BMC to close the session of the former conductor",
+            WorkState::Calling { reason, .. } if !reason.is_empty() => return reason.clone(),
+            WorkState::Calling {
+                call: Call::Agent(call),
+                ..
+            } => return format!("`{}` to finish", call.operation()).into(),
+            WorkState::Calling { call, .. } => {
+                return format!("the response of the BMC to `{}`", call.operation()).into();
+            }
+            WorkState::OpeningSession { .. } => "the response of the BMC to a power state read",
+            WorkState::Sending {
+                pending: errand, ..
+            }
+            | WorkState::Sent {
+                pending: errand, ..
+            } => {
+                return format!("the BMC to accept `{}`", errand.command).into();
+            }
+            WorkState::FinalPowerRead { .. } => {
+                "the response of the BMC to a last power state read"
+            }
+            WorkState::SavingAcceptance => "the commit of the BMC's response to a command",
+            WorkState::AwaitingPower { state, .. } => {
+                return format!("the machine to be in state `{state}`").into();
+            }
+            WorkState::AwaitingRelatives(_) => "its parent node or child nodes to be switched",
+            WorkState::AwaitingAgent { usual, .. } => {
+                let usual = usual.map(|usual| usual.as_secs());
+                let usual = usual.map(|usual| format!("; such machines took up to {usual} s"));
+                let usual = usual.unwrap_or_default();
+                return format!(
+                    "the machine to boot the ramdisk, and its deploy agent to send a heartbeat{usual}"
+                )
+                .into();
+            }
+            WorkState::Settling(_) => "the machine to settle",
+            WorkState::Paused(_) => "the end of the maintenance",
+            WorkState::Saving { .. } => "the commit of the next step",
+            WorkState::Closing { .. } => "the commit of the outcome",
+        };
+        text.into()
+    }
+
+    // ---
+    // Time -------------------------------------------------------------------------------------
+
+    /// Returns when the timer must fire next.
+    pub(crate) fn wake_at(&self, now: Mono) -> Mono {
+        let at = match &self.state {
+            WorkState::Fencing(fencing) => fencing.wake_at(),
+            WorkState::Calling { poll, .. } | WorkState::AwaitingPower { poll, .. } => {
+                poll.wake_at()
+            }
+            WorkState::Sending { at, .. }
+            | WorkState::AwaitingAgent { deadline: at, .. }
+            | WorkState::Settling(at)
+            | WorkState::Paused(at)
+            | WorkState::Saving { at, .. } => *at,
+            // The work has already failed, so its overall deadline no longer applies.
+            WorkState::FinalPowerRead {
+                deadline: until, ..
+            } => return (*until).max(now),
+            // The work has ended, so its overall deadline no longer applies.
+            WorkState::Closing { at, .. } => return (*at).max(now),
+            WorkState::OpeningSession { .. }
+            | WorkState::Sent { .. }
+            | WorkState::SavingAcceptance
+            | WorkState::AwaitingRelatives(_) => self.deadline,
+        };
+        at.min(self.deadline).max(now)
+    }
+
+    fn wake(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        let now = ctx.now();
+        if let WorkState::Closing { at, changes } = &self.state {
+            return if *at <= now {
+                Transition::Close(changes.clone())
+            } else {
+                Transition::Wait
+            };
+        }
+        if let WorkState::FinalPowerRead {
+            deadline: until,
+            changes,
+            ..
+        } = &self.state
+        {
+            return if *until <= now {
+                let changes = changes.clone();
+                self.close_after_final_read(None, changes, ctx)
+            } else {
+                Transition::Wait
+            };
+        }
+        if now >= self.deadline {
+            let error = match &self.retry {
+                Some(retry) => retry.error.to_string(),
+                None => "the operation exceeded its deadline".to_owned(),
+            };
+            return self.fail(&error, false, ctx);
+        }
+        match &self.state {
+            WorkState::Fencing(fencing) => self.fence(*fencing, ctx),
+            WorkState::AwaitingPower { state, poll } if poll.is_expired(now) => {
+                let mut error = format!("Failed to set node power state to {state}.");
+                if let Some(retry) = &self.retry {
+                    error = format!("{error} {}", retry.error);
+                }
+                self.fail(&error, false, ctx)
+            }
+            WorkState::Calling {
+                call, poll, reason, ..
+            } if poll.is_expired(now) => {
+                let error = if reason.is_empty() {
+                    let (operation, limit) = (call.operation(), poll.limit().as_secs());
+                    format!("`{operation}` was not finished within its limit of {limit} s")
+                } else {
+                    let minutes = poll.limit().as_secs() / 60;
+                    format!("{reason} (after {minutes} minutes)")
+                };
+                self.fail(&error, false, ctx)
+            }
+            WorkState::Calling { poll, .. } | WorkState::AwaitingPower { poll, .. }
+                if poll.is_due(now) =>
+            {
+                self.make_call(ctx)
+            }
+            WorkState::Sending { at, .. } if *at <= now => self.send(ctx),
+            WorkState::AwaitingAgent {
+                deadline: until, ..
+            } if *until <= now => {
+                let last_activity = ctx.timeline.last(ctx.context.wall);
+                let next = self.kind.clone().map_or(Next::Continue, |kind| {
+                    kind.on_agent_timeout(ctx.view(self.taken_over), &last_activity)
+                });
+                self.apply_next(next, ctx)
+            }
+            WorkState::Settling(at) if *at <= now => self.advance(ctx),
+            WorkState::Paused(at) if *at <= now => self.start(ctx),
+            WorkState::Saving { at, changes } if *at <= now => Transition::Save(changes.clone()),
+            _ => Transition::Wait,
+        }
+    }
+
+    // ---
+    // Actions ----------------------------------------------------------------------------------
+
+    /// Plans the next actions from the record. Called after fencing, and each time the work has
+    /// saved its progress.
+    fn start(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        let Some(intent) = &ctx.node.intent else {
+            return Transition::Wait;
+        };
+        if self.kind.is_none() {
+            self.deadline = ctx.now() + Duration::from_secs(u64::from(intent.limit_s));
+        }
+        let Some(kind) = of_intent(&intent.kind, ctx.node.provision_state) else {
+            return self.close(Vec::new(), ctx);
+        };
+        self.kind = Some(kind.clone());
+        if self.taken_over
+            && matches!(intent.kind, IntentKind::Provision { .. })
+            && ctx.node.provision_state.at_takeover() == Takeover::Fail
+            && let Some(reason) = kind.resume_error(ctx.node)
+        {
+            let error = cannot_resume_message(ctx.node, ctx.context.host, &reason);
+            return self.fail_with_message(Cause::Takeover, &error, ctx);
+        }
+        if must_pause(ctx.node, &intent.kind) {
+            return self.pause(ctx);
+        }
+        let next = kind.begin(ctx.view(self.taken_over));
+        self.apply_next(next, ctx)
+    }
+
+    /// Pauses the work during maintenance, or fails it if pausing is disabled.
+    fn pause(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        if !ctx.context.settings.pauses {
+            return self.fail("the node was set to maintenance", false, ctx);
+        }
+        // Clearing `kind` makes `start` set a new deadline after the pause.
+        self.kind = None;
+        self.deadline = Mono(u64::MAX);
+        self.state = WorkState::Paused(ctx.now() + MAINTENANCE_CHECK_INTERVAL);
+        Transition::Wait
+    }
+
+    fn apply_next(&mut self, next: Next, ctx: &mut WorkContext<'_>) -> Transition {
+        match next {
+            Next::Continue => self.advance(ctx),
+            Next::Run(actions) => {
+                self.actions = actions.into();
+                self.advance(ctx)
+            }
+            Next::Save(changes) => {
+                self.state = WorkState::Saving {
+                    at: Mono(u64::MAX),
+                    changes: changes.clone(),
+                };
+                Transition::Save(changes)
+            }
+            Next::Done(changes) => self.close(changes, ctx),
+            Next::Fail(error) => self.fail_with_cause(Cause::Failure, &error, false, ctx),
+        }
+    }
+
+    /// Starts the next action, or calls `WorkKind::end` if none is left.
+    fn advance(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        let now = ctx.now();
+        self.retry = None;
+        match self.actions.pop_front() {
+            Some(action @ (Action::Send(_) | Action::TrySend(_))) => {
+                let is_optional = matches!(action, Action::TrySend(_));
+                if let Action::Send(command) | Action::TrySend(command) = action {
+                    let pending = PendingCommand::new(command, is_optional);
+                    self.state = WorkState::Sending { at: now, pending };
+                }
+                return self.send(ctx);
+            }
+            Some(Action::Call {
+                call,
+                limit,
+                retries_errors,
+            }) => {
+                self.state = WorkState::Calling {
+                    call,
+                    retries_errors,
+                    poll: Poll::new(now, Duration::ZERO, limit),
+                    reason: Box::default(),
+                };
+                return self.start_call(ctx);
+            }
+            Some(branch @ Action::IfPower { .. }) => {
+                // The branch stays at the front of the queue until the response selects its
+                // actions.
+                self.actions.push_front(branch);
+                self.actions.push_front(Action::call(Call::ReadPower));
+                return self.advance(ctx);
+            }
+            Some(Action::Then(next)) => return self.apply_next(next, ctx),
+            Some(Action::Settle(span)) if span.is_zero() => return self.advance(ctx),
+            Some(Action::AwaitAgent(span)) => {
+                self.state = WorkState::AwaitingAgent {
+                    since: now,
+                    deadline: now + span,
+                    usual: ctx.context.usual_boot,
+                };
+            }
+            Some(Action::Settle(span)) => self.state = WorkState::Settling(now + span),
+            Some(Action::AwaitPower { state, limit }) => {
+                let poll = Poll::new(now, POLL_FIRST, limit);
+                self.state = WorkState::AwaitingPower { state, poll };
+            }
+            Some(Action::SwitchRelatives {
+                targets,
+                request,
+                limit,
+                number,
+            }) => {
+                let ticket = ctx.contact.ticket();
+                self.state = WorkState::AwaitingRelatives(ticket);
+                // A conductor that resumes this work derives the same request id, so no machine is
+                // switched twice.
+                let id = format!("req-{}-{}-{number}", ctx.node.id, self.intent).into();
+                ctx.out.push(Effect::SwitchRelatives {
+                    ticket,
+                    targets,
+                    id: RequestId(id),
+                    request,
+                    limit,
+                });
+            }
+            None => {
+                let Some(kind) = self.kind.clone() else {
+                    return self.close(Vec::new(), ctx);
+                };
+                let next = kind.end(ctx.view(self.taken_over), self.last_response.take());
+                return self.apply_next(next, ctx);
+            }
+        }
+        Transition::Wait
+    }
+
+    // ---
+    // Proposals --------------------------------------------------------------------------------
+
+    /// Continues after the proposed changes were committed.
+    fn on_saved(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        match self.state {
+            WorkState::Sending { .. } => self.send(ctx),
+            WorkState::SavingAcceptance => self.advance(ctx),
+            WorkState::Saving { .. } => {
+                // The record now reflects this conductor's own progress, not that of a previous
+                // holder.
+                self.taken_over = false;
+                self.start(ctx)
+            }
+            _ => Transition::Wait,
+        }
+    }
+}

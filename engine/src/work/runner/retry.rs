@@ -1,0 +1,55 @@
+//! Retries with backoff while a BMC is busy, slow or briefly unreachable. Operators can see how
+//! long the retries will continue.
+
+use super::{RETRY_AFTER, Work, WorkContext};
+use crate::interface::CallError;
+use baton_model::env::Mono;
+use std::time::Duration;
+
+/// The longest delay between two attempts. A BMC that restarts is unreachable for minutes.
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+
+/// The period in which the current action is retried after transient errors, and the last error.
+#[derive(Clone, Debug)]
+pub(super) struct RetryWindow {
+    since: Mono,
+    /// When the retries end and the work fails with `error`.
+    pub(super) deadline: Mono,
+    pub(super) error: Box<str>,
+}
+
+impl RetryWindow {
+    /// Returns the total length of the retry period.
+    pub(super) fn duration(&self) -> Duration {
+        self.deadline.since(self.since)
+    }
+
+    /// Returns the suffix for `Work::waiting_for`, with the remaining time and the last error.
+    pub(super) fn describe(&self, now: Mono) -> String {
+        let left = self.deadline.since(now).as_secs();
+        format!(" (retried for {left} s more): {}", self.error)
+    }
+}
+
+impl Work {
+    /// Records a transient error of the current action. Returns the delay before the next attempt;
+    /// `None` if the retry period is over.
+    pub(super) fn retry_delay(
+        &mut self,
+        error: &CallError,
+        ctx: &WorkContext<'_>,
+    ) -> Option<Duration> {
+        let now = ctx.now();
+        let timeout = self.kind.as_ref().map_or(Duration::ZERO, |kind| {
+            kind.retry_timeout(ctx.view(self.taken_over))
+        });
+        let retry = self.retry.get_or_insert_with(|| RetryWindow {
+            since: now,
+            deadline: now + timeout,
+            error: Box::default(),
+        });
+        retry.error = error.to_string().into();
+        let pause = (now.since(retry.since) / 10).clamp(RETRY_AFTER, PAUSE_MAX);
+        (now < retry.deadline).then_some(pause)
+    }
+}

@@ -1,0 +1,256 @@
+//! Sends commands. A command is only sent in the BMC session that its announcement in the Raft log
+//! names.
+
+use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState};
+use crate::interface::{CallError, LogEvent};
+use crate::work::early_end::Cause;
+use crate::work::{CommandFailure, Remedy, safety};
+use baton_model::command::NodeChange;
+use baton_model::machine::{BmcCommand, BmcError, Call};
+use baton_model::node::boot;
+use baton_model::node::intent::BmcWrite;
+use baton_model::node::ramdisk::Ramdisk;
+use std::time::Duration;
+
+/// The maximum number of consecutive attempts to open a BMC session for one command. One lost
+/// session is common (the BMC has restarted); three mean that something closes sessions as fast as
+/// baton opens them.
+const SESSIONS_MAX: u8 = 3;
+
+/// A command that the BMC has not accepted yet.
+#[derive(Clone, Debug)]
+pub(super) struct PendingCommand {
+    pub(super) command: BmcCommand,
+    /// Whether the work continues if the BMC declines the command.
+    is_optional: bool,
+    /// The number of failed attempts.
+    tries: u32,
+    /// Whether this one-time boot device replaces a persistent one that the BMC has declined. baton
+    /// then sets it again before each start.
+    emulates_persistence: bool,
+}
+
+impl PendingCommand {
+    pub(super) const fn new(command: BmcCommand, is_optional: bool) -> Self {
+        Self {
+            command,
+            is_optional,
+            tries: 0,
+            emulates_persistence: false,
+        }
+    }
+}
+
+impl Work {
+    /// Sends the pending command once it passes the safety check, the lease is valid, a BMC session
+    /// is open, and the command and the session are in the Raft log.
+    pub(super) fn send(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        let WorkState::Sending { pending, .. } = &self.state else {
+            return Transition::Wait;
+        };
+        let relative_flashes = ctx.context.relative_flashes;
+        if let Err(refused) = safety::check_command(ctx.node, relative_flashes, &pending.command) {
+            self.status = refused.status;
+            return self.fail(refused.text.trim_end_matches('.'), false, ctx);
+        }
+        if !ctx.has_lease() {
+            return self.send_later(RETRY_AFTER, ctx);
+        }
+        let Some(session) = ctx.contact.session(ctx.now()) else {
+            return self.open_session(ctx);
+        };
+        let command = pending.command.clone();
+        let write = BmcWrite {
+            session: session.clone(),
+            command: command.clone(),
+            accepted: false,
+        };
+        let intent = ctx.node.intent.as_ref();
+        // A BMC may reuse the id of the session that was just ended, so the log must also show that
+        // fencing is complete.
+        let is_announced = ctx.node.unfenced.is_none()
+            && intent.is_some_and(|intent| intent.write.as_ref() == Some(&write));
+        if !is_announced {
+            let mut changes: Vec<NodeChange> =
+                ctx.contact.fenced_change(ctx.node).into_iter().collect();
+            // Do not store the boot device of a ramdisk: it would be set again when the instance
+            // starts.
+            if pending.emulates_persistence
+                && Ramdisk::of(ctx.node).is_none_or(|ramdisk| ramdisk.url.is_some())
+                && let Some(order) = write.command.boot_order()
+            {
+                let info = boot::after_setting(ctx.node, order, true);
+                changes.extend(info.map(NodeChange::InternalInfo));
+            }
+            let intent = self.intent;
+            changes.push(NodeChange::AnnounceWrite { intent, write });
+            return Transition::Save(changes);
+        }
+        ctx.contact.invalidate();
+        let pending = pending.clone();
+        let ticket = ctx.call(Call::Send { command, session });
+        self.state = WorkState::Sent { ticket, pending };
+        Transition::Wait
+    }
+
+    fn send_later(&mut self, pause: Duration, ctx: &WorkContext<'_>) -> Transition {
+        if let WorkState::Sending { pending, .. }
+        | WorkState::OpeningSession { pending, .. }
+        | WorkState::Sent { pending, .. } = &self.state
+        {
+            let at = ctx.now() + pause;
+            let pending = pending.clone();
+            self.state = WorkState::Sending { at, pending };
+        }
+        Transition::Wait
+    }
+
+    /// Reads the power state, which opens a BMC session and returns its id.
+    fn open_session(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        self.session_attempts = self.session_attempts.saturating_add(1);
+        if self.session_attempts > SESSIONS_MAX {
+            let error = "the BMC closed each session before a command could be sent";
+            return self.fail(error, false, ctx);
+        }
+        if let WorkState::Sending { pending, .. } = &self.state {
+            let pending = pending.clone();
+            let ticket = ctx.call(Call::ReadPower);
+            self.state = WorkState::OpeningSession { ticket, pending };
+        }
+        Transition::Wait
+    }
+
+    /// Handles the result of the read that was to open a BMC session.
+    pub(super) fn on_open_session_result(
+        &mut self,
+        result: Result<(), CallError>,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        let Err(error) = result else {
+            self.send_later(Duration::ZERO, ctx);
+            return self.send(ctx);
+        };
+        // A failed read does not count as a closed session.
+        self.session_attempts = self.session_attempts.saturating_sub(1);
+        if matches!(error, CallError::QueueFull(_)) {
+            return self.send_later(RETRY_AFTER, ctx);
+        }
+        let pause = error
+            .is_transient()
+            .then(|| self.retry_delay(&error, ctx))
+            .flatten();
+        match pause {
+            Some(pause) => self.send_later(pause, ctx),
+            None => self.fail(&error.to_string(), true, ctx),
+        }
+    }
+
+    /// Handles the response of the BMC to a command.
+    pub(super) fn on_command_result(
+        &mut self,
+        pending: PendingCommand,
+        result: Result<(), CallError>,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        let error = match result {
+            Ok(()) if pending.command.is_repeatable() || self.actions.is_empty() => {
+                self.session_attempts = 0;
+                return self.advance(ctx);
+            }
+            // Save the acceptance, so that a conductor that takes over knows that the command was
+            // executed.
+            Ok(()) => {
+                self.session_attempts = 0;
+                self.state = WorkState::SavingAcceptance;
+                return Transition::Save(vec![NodeChange::WriteAccepted(self.intent)]);
+            }
+            Err(error) => error,
+        };
+        match &error {
+            CallError::QueueFull(_) => self.send_later(RETRY_AFTER, ctx),
+            // The command had no effect, so send it again in a new session.
+            CallError::Bmc(BmcError::SessionOver { .. }) => {
+                ctx.contact.forget();
+                self.send_later(Duration::ZERO, ctx);
+                self.send(ctx)
+            }
+            _ => {
+                self.session_attempts = 0;
+                self.on_command_failure(pending, &error, ctx)
+            }
+        }
+    }
+
+    fn on_command_failure(
+        &mut self,
+        mut pending: PendingCommand,
+        error: &CallError,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        pending.tries = pending.tries.saturating_add(1);
+        let Some(kind) = self.kind.clone() else {
+            return self.fail(&error.to_string(), false, ctx);
+        };
+        let refusal = CommandFailure {
+            command: &pending.command,
+            error,
+            tries: pending.tries,
+        };
+        let had_no_effect = error.had_no_effect();
+        if error.is_transient() && (had_no_effect || pending.command.is_repeatable()) {
+            let min_delay = kind.min_retry_delay(ctx.view(self.taken_over), refusal);
+            let pause = min_delay.and_then(|wish| Some(wish.max(self.retry_delay(error, ctx)?)));
+            if let Some(pause) = pause {
+                if !had_no_effect {
+                    // A BMC that has restarted has lost the session, and ignores packets in it.
+                    ctx.contact.forget();
+                }
+                let at = ctx.now() + pause;
+                self.state = WorkState::Sending { at, pending };
+                return Transition::Wait;
+            }
+        }
+        match kind.on_command_failure(ctx.view(self.taken_over), refusal) {
+            Remedy::Instead(command) => {
+                let pending = PendingCommand {
+                    emulates_persistence: true,
+                    ..PendingCommand::new(command, pending.is_optional)
+                };
+                let at = ctx.now();
+                self.state = WorkState::Sending { at, pending };
+                self.send(ctx)
+            }
+            Remedy::Recheck => {
+                // The result is as uncertain as after a takeover, so continue in the same way.
+                self.taken_over = true;
+                let next = kind.begin(ctx.view(true));
+                self.apply_next(next, ctx)
+            }
+            Remedy::Continue => self.advance(ctx),
+            Remedy::None if pending.is_optional => {
+                let (command, error) = (pending.command.operation(), error.to_string().into());
+                ctx.log(LogEvent::CommandSkipped { command, error });
+                self.advance(ctx)
+            }
+            Remedy::None => {
+                self.status = kind.status(error);
+                let mut text = error.to_string();
+                if let Some(order) = pending.command.boot_order()
+                    && !self.actions.is_empty()
+                {
+                    text = format!(
+                        "the machine was not started, because its boot device cannot be set to {}: {text}",
+                        order.device
+                    );
+                }
+                // A job that the BMC has refused is not running. After a refused power command, a
+                // job may still be running.
+                let cause = match pending.command {
+                    BmcCommand::Job(_) => Cause::Failure,
+                    _ => Cause::Timeout,
+                };
+                self.fail_with_cause(cause, &text, false, ctx)
+            }
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! A step that the deploy agent runs inside the machine, such as `deploy.erase_devices`.
+
+use crate::work::steps::raid_config;
+use crate::work::steps::step::{Outcome, Step, StepResult, StepRun, perform};
+use crate::work::{Next, NodeView, agent};
+use baton_model::command::by;
+use baton_model::json::Json;
+use baton_model::machine::{AgentCall, CallResponse};
+use baton_model::node::provision::Verb;
+use baton_model::node::ramdisk::Ramdisk;
+
+/// Moves the node to its waiting state, and then polls the agent until the call is done.
+pub(super) fn call_agent(view: NodeView<'_>, call: AgentCall) -> StepResult {
+    if view.node.provision_state.is_waiting() {
+        perform(vec![agent::poll_call(view, call)])
+    } else {
+        Ok(Outcome::Pending(Next::Save(vec![by(Verb::Wait)])))
+    }
+}
+
+pub(super) struct AgentStep;
+
+impl Step for AgentStep {
+    type Progress = ();
+
+    fn begin(&self, run: StepRun<'_>) -> StepResult {
+        let ramdisk = Ramdisk::of(run.view.node).ok_or("the deploy agent is not running")?;
+        let call = AgentCall::RunStep {
+            flow: run.flow,
+            number: ramdisk.steps_run(),
+            step: run.step.as_object().map_or(Json::EMPTY, Json::from_map),
+            version: ramdisk.listed(run.flow).cloned().unwrap_or_default(),
+        };
+        call_agent(run.view, call)
+    }
+
+    fn finish(&self, run: StepRun<'_>, last: Option<CallResponse>) -> StepResult {
+        let changes = match last {
+            Some(CallResponse::Raid(found)) => raid_config::changed(run.view.node, found),
+            _ => Vec::new(),
+        };
+        run.done(changes)
+    }
+
+    /// The agent keeps the results of the commands that it has run, so none is run twice.
+    fn can_resume(&self) -> bool {
+        true
+    }
+}

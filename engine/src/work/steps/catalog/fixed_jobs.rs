@@ -1,0 +1,66 @@
+//! The management steps that send a fixed list of jobs and have no arguments: they restart the BMC,
+//! clear its job queue (Ironic `drac/management.py`), or change the secure boot keys.
+
+use super::require_redfish;
+use crate::work::steps::job::{JobRun, READY_LIMIT};
+use crate::work::steps::step::{Outcome, Step, StepRequest, StepResult};
+use crate::work::{Action, ActionResponse, Next};
+use baton_model::machine::{Call, CallResponse, Job};
+use baton_model::node::jobs::{CurrentJob, Jobs};
+use std::time::Duration;
+
+/// How long to wait after a BMC restart command. The BMC keeps responding for up to half of this
+/// time.
+const BMC_SHUTDOWN_WAIT: Duration = Duration::from_secs(60);
+
+pub(super) struct FixedJobs(pub(super) &'static [Job]);
+
+impl Step for FixedJobs {
+    type Progress = Jobs;
+
+    fn validate(&self, request: StepRequest<'_>) -> Result<(), String> {
+        require_redfish(request)
+    }
+
+    fn begin(&self, run: JobRun<'_>) -> StepResult {
+        if !run.has_progress() {
+            return Ok(Outcome::Pending(run.plan_jobs(self.0.to_vec(), Vec::new())));
+        }
+        let Some(job) = run.current_job() else {
+            return run.done(Vec::new());
+        };
+        let verify = verify(&job, &run.progress.current);
+        run.begin_stage(Ok(job), verify)
+    }
+
+    fn on_response(&self, run: JobRun<'_>, read: ActionResponse<'_>) -> Result<Next, String> {
+        match read.response {
+            CallResponse::Task(task) => run.on_task(task),
+            _ => Ok(Next::Continue),
+        }
+    }
+
+    fn finish(&self, run: JobRun<'_>, last: Option<CallResponse>) -> StepResult {
+        run.finish_stage(last)
+    }
+
+    /// The record has the progress of each job.
+    fn can_resume(&self) -> bool {
+        true
+    }
+}
+
+/// The result of these jobs cannot be read, so only the BMC's response or task confirms them.
+fn verify(job: &Job, current: &CurrentJob) -> Result<Vec<Action>, String> {
+    match &current.receipt {
+        Some(_) if *job == Job::RestartBmc => Ok(vec![
+            Action::Settle(BMC_SHUTDOWN_WAIT),
+            Action::poll(Call::ReadFirmware, READY_LIMIT),
+        ]),
+        Some(receipt) if current.is_confirmed || receipt.task.is_none() => Ok(Vec::new()),
+        _ => Err(format!(
+            "it is not known whether the BMC has carried out `{}`; baton does not send it twice",
+            job.operation()
+        )),
+    }
+}

@@ -1,0 +1,292 @@
+//! The catalog of steps. Each step is a file in this folder and a row in [`ALL`]. A step that is
+//! not in the catalog is left to the deploy agent.
+
+mod agent_step;
+mod bios;
+mod clear_foreign;
+mod clear_log;
+mod deploy;
+mod fake;
+mod firmware;
+mod fixed_jobs;
+mod pause;
+mod power;
+pub(crate) mod raid;
+mod speed_select;
+
+use super::step::{AnyStep, RamdiskRole, StepRequest};
+use baton_model::hardware::{self, PowerDriver};
+use baton_model::level;
+use baton_model::machine::Flow::{self, Clean, Deploy, Service};
+use baton_model::machine::Job;
+use baton_model::node::power::PowerRequest::{Off, On, Reboot};
+use baton_model::node::ramdisk::boots_from_volume;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::{is_for_children, is_manual, name, string_field};
+use bios::ChangeBios;
+use fixed_jobs::FixedJobs;
+use serde_json::Value;
+
+const ANY_FLOW: &[Flow] = &Flow::ALL;
+
+/// The steps of the hardware interfaces. Names and priorities are Ironic's.
+#[rustfmt::skip]
+pub(super) static ALL: &[StepDefinition] = &[
+    // Ironic's `switch_to_tenant_network` (priority 30) is a part of `tear_down_agent` here.
+    deploy_row("deploy.deploy", 100, RamdiskRole::Boot, &deploy::BootRamdisk),
+    deploy_row("deploy.write_image", 80, RamdiskRole::AgentStep, &agent_step::AgentStep),
+    deploy_row("deploy.prepare_instance_boot", 60, RamdiskRole::AgentCommands, &deploy::FinishDisk),
+    deploy_row("deploy.tear_down_agent", 40, RamdiskRole::ShutDown, &deploy::TearDownAgent),
+    deploy_row("deploy.boot_instance", 20, RamdiskRole::Unused, &power::BootInstance),
+    row("deploy.deploy", "ramdisk", &[Deploy], &deploy::BootLive).priority(100).ramdisk(RamdiskRole::Replace),
+
+    row("bios.apply_configuration", "redfish", ANY_FLOW, &ChangeBios::Apply).not_abortable(),
+    row("bios.factory_reset", "redfish", ANY_FLOW, &ChangeBios::FactoryReset).not_abortable(),
+    row("management.configure_intel_speedselect", "ipmitool", &[Deploy], &speed_select::SpeedSelect),
+    row("management.clear_event_log", "redfish", &[Clean], &clear_log::ClearLog).level(2).only_on_request(),
+    row("management.clear_event_log", "ipmitool", &[Clean], &clear_log::ClearLog).level(2).only_on_request(),
+
+    // Firmware updates are not allowed in a deployment: Nova switches the machine off as soon as a
+    // deployment fails, when the BMC may still be writing.
+    job_row("firmware.update", &[Clean, Service], &firmware::UpdateFirmware),
+    job_row("management.update_firmware", &[Clean, Service], &firmware::UpdateFirmware),
+    job_row("raid.apply_configuration", &[Deploy, Service], &raid::ConfigureRaid),
+    job_row("raid.create_configuration", &[Clean], &raid::ConfigureRaid),
+    job_row("raid.delete_configuration", ANY_FLOW, &raid::ConfigureRaid),
+    job_row("raid.clear_foreign_configuration", &[Clean, Service], &clear_foreign::ClearForeign),
+    job_row("management.reset_secure_boot_keys_to_default", &[Clean, Deploy], &FixedJobs(&[Job::ResetKeys])),
+    job_row("management.clear_secure_boot_keys", &[Clean, Deploy], &FixedJobs(&[Job::ClearKeys])),
+    job_row("management.reset_idrac", &[Clean], &FixedJobs(&[Job::RestartBmc])),
+    job_row("management.clear_job_queue", &[Clean], &FixedJobs(&[Job::ClearJobQueue])),
+    job_row("management.known_good_state", &[Clean], &FixedJobs(&[Job::RestartBmc, Job::ClearJobQueue])),
+
+    row("deploy.deploy", "fake", &[Deploy], &fake::Instant).priority(100),
+    row("vendor.log_passthrough", "fake", &[Clean], &fake::Instant).priority(1),
+    row("vendor.trigger_servicewait", "fake", &[Service], &fake::AwaitCallback),
+    row("bios.apply_configuration", "fake", ANY_FLOW, &fake::Instant),
+    row("bios.factory_reset", "fake", ANY_FLOW, &fake::Instant),
+    row("bios.cache_bios_settings", "fake", ANY_FLOW, &fake::Instant),
+    row("firmware.update", "fake", &[Clean, Service], &fake::Instant),
+    row("raid.create_configuration", "fake", ANY_FLOW, &fake::Instant),
+    row("raid.delete_configuration", "fake", ANY_FLOW, &fake::Instant),
+];
+
+/// The steps that every node has, whatever interface the request names.
+static BUILT_IN: &[StepDefinition] = &[
+    built_in_row("power_on", &power::Switch(On)),
+    built_in_row("power_off", &power::Switch(Off)),
+    built_in_row("reboot", &power::Switch(Reboot)),
+    built_in_row("hold", &pause::Hold),
+    built_in_row("wait", &pause::Wait),
+];
+
+/// The steps that accept `execute_on_child_nodes`.
+static FOR_CHILDREN: &[StepDefinition] = &[
+    built_in_row("power_on", &power::SwitchChildren(On)),
+    built_in_row("power_off", &power::SwitchChildren(Off)),
+    built_in_row("reboot", &power::SwitchChildren(Reboot)),
+];
+
+/// Stands for every step that only the deploy agent defines.
+static AGENT_DEFINED: StepDefinition =
+    built_in_row("", &agent_step::AgentStep).ramdisk(RamdiskRole::AgentStep);
+
+/// One row of the catalog.
+pub(in crate::work) struct StepDefinition {
+    /// `interface.step`, or only the step's own name for a built-in step.
+    name: &'static str,
+    /// The implementation of the interface that has this step, such as `redfish`.
+    implementation: &'static str,
+    pub(super) flows: &'static [Flow],
+    /// The priority in automated cleaning and in deployment. A step with 0 only runs on request.
+    pub(super) priority: u64,
+    pub(super) abortable: bool,
+    /// The feature level that introduced the step. A cluster below it refuses the request, because
+    /// an older conductor could not take the step over.
+    pub(super) level: u32,
+    /// Whether automated cleaning runs the deploy agent's step of this name instead. Most Redfish
+    /// nodes have the RAID interface `redfish` by default, and the step that deletes their software
+    /// RAID must not delete their hardware RAID.
+    only_on_request: bool,
+    pub(in crate::work) ramdisk: RamdiskRole,
+    pub(in crate::work) step: &'static dyn AnyStep,
+}
+
+const fn row(
+    name: &'static str,
+    implementation: &'static str,
+    flows: &'static [Flow],
+    step: &'static dyn AnyStep,
+) -> StepDefinition {
+    StepDefinition {
+        name,
+        implementation,
+        flows,
+        priority: 0,
+        abortable: true,
+        level: level::FIRST,
+        only_on_request: false,
+        ramdisk: RamdiskRole::Unused,
+        step,
+    }
+}
+
+const fn built_in_row(name: &'static str, step: &'static dyn AnyStep) -> StepDefinition {
+    row(name, "", ANY_FLOW, step)
+}
+
+/// Defines a step of the deploy interface `direct`, which writes an image.
+const fn deploy_row(
+    name: &'static str,
+    priority: u64,
+    role: RamdiskRole,
+    step: &'static dyn AnyStep,
+) -> StepDefinition {
+    let row = row(name, "direct", &[Deploy], step);
+    row.priority(priority).ramdisk(role)
+}
+
+/// Defines a step that runs jobs on a Redfish BMC.
+const fn job_row(
+    name: &'static str,
+    flows: &'static [Flow],
+    step: &'static dyn AnyStep,
+) -> StepDefinition {
+    let row = row(name, "redfish", flows, step);
+    row.level(2).not_abortable().only_on_request()
+}
+
+impl StepDefinition {
+    const fn priority(self, priority: u64) -> Self {
+        Self { priority, ..self }
+    }
+
+    const fn level(self, level: u32) -> Self {
+        Self { level, ..self }
+    }
+
+    const fn ramdisk(self, ramdisk: RamdiskRole) -> Self {
+        Self { ramdisk, ..self }
+    }
+
+    const fn not_abortable(mut self) -> Self {
+        self.abortable = false;
+        self
+    }
+
+    const fn only_on_request(mut self) -> Self {
+        self.only_on_request = true;
+        self
+    }
+
+    /// Returns the values of `interface` and `step` in Ironic's form of the step.
+    pub(super) fn name_parts(&self) -> (&'static str, &'static str) {
+        self.name.split_once('.').unwrap_or(("", self.name))
+    }
+
+    /// Whether the node uses the implementation that has this step.
+    pub(super) fn is_offered_by(&self, node: &NodeRecord) -> bool {
+        interface_of(node, self.name_parts().0) == self.implementation
+    }
+}
+
+/// Lists each step's name and implementation, once for each flow that allows the step.
+pub fn all_steps() -> impl Iterator<Item = (String, &'static str, Flow)> {
+    ALL.iter().flat_map(|row| {
+        let flows = row.flows.iter();
+        flows.map(|flow| (row.name.to_owned(), row.implementation, *flow))
+    })
+}
+
+/// Returns the rows with the name of this step, of all implementations.
+pub(super) fn rows_named(step: &Value) -> impl Iterator<Item = &'static StepDefinition> {
+    let parts = (string_field(step, "interface"), string_field(step, "step"));
+    ALL.iter().filter(move |row| row.name_parts() == parts)
+}
+
+/// Returns the keys under which steps save their progress.
+pub(super) fn progress_keys() -> impl Iterator<Item = &'static str> {
+    ALL.iter().filter_map(|row| row.step.progress_key())
+}
+
+fn built_in(step: &Value) -> Option<&'static StepDefinition> {
+    let rows = if is_for_children(step) {
+        FOR_CHILDREN
+    } else {
+        BUILT_IN
+    };
+    let name = string_field(step, "step");
+    rows.iter().find(|row| row.name == name)
+}
+
+/// Returns the definition that runs a step on this node; `None` if the node has no such step.
+pub(in crate::work) fn resolve(
+    node: &NodeRecord,
+    flow: Flow,
+    step: &Value,
+) -> Option<&'static StepDefinition> {
+    let built_in = built_in(step);
+    if built_in.is_some() || is_for_children(step) {
+        return built_in;
+    }
+    let is_automated = Flow::of(node.provision_state) == Some(Clean) && !is_manual(node);
+    let row = rows_named(step).find(|row| row.is_offered_by(node));
+    let row = row.filter(|row| !(is_automated && row.only_on_request));
+    match row.filter(|row| !row.step.is_left_to_agent(node, step)) {
+        Some(row) => row.flows.contains(&flow).then_some(row),
+        // Whether the agent has this step is only known once it has listed its steps.
+        None => (uses_agent(node) && !string_field(step, "interface").is_empty())
+            .then_some(&AGENT_DEFINED),
+    }
+}
+
+/// Whether the step is not in the catalog, and is defined only by the deploy agent.
+pub(super) fn is_agent_defined(node: &NodeRecord, flow: Flow, step: &Value) -> bool {
+    resolve(node, flow, step).is_some_and(|row| std::ptr::eq(row, &AGENT_DEFINED))
+}
+
+/// Returns the implementation that the node uses for an interface.
+pub(super) fn interface_of<'a>(node: &'a NodeRecord, kind: &str) -> &'a str {
+    let interfaces = &node.interfaces;
+    match kind {
+        "bios" => &interfaces.bios,
+        // Like `ramdisk`, a boot from a volume writes to no local disk.
+        "deploy" if boots_from_volume(node) => "ramdisk",
+        // Only whole-disk images are supported, so `autodetect` always means `direct`.
+        "deploy" if &*interfaces.deploy == "autodetect" => "direct",
+        "deploy" => &interfaces.deploy,
+        "firmware" => &interfaces.firmware,
+        "management" => &interfaces.management,
+        "power" => &interfaces.power,
+        "raid" => &interfaces.raid,
+        "vendor" => &interfaces.vendor,
+        _ => "",
+    }
+}
+
+/// Whether the deploy agent cleans and services the node, and deploys it if necessary.
+pub(in crate::work) fn uses_agent(node: &NodeRecord) -> bool {
+    matches!(interface_of(node, "deploy"), "direct" | "ramdisk")
+}
+
+/// Returns the injected error if the fake interface that has this step is configured to fail.
+pub(in crate::work) fn fake_failure(node: &NodeRecord, step: &Value) -> Option<String> {
+    let implementation = interface_of(node, string_field(step, "interface"));
+    hardware::fake::failure(node, implementation, &name(step)).filter(|_| built_in(step).is_none())
+}
+
+/// Refuses a Redfish step for a node whose BMC is reached over another protocol.
+fn require_redfish(request: StepRequest<'_>) -> Result<(), String> {
+    if PowerDriver::of(request.node) == PowerDriver::Redfish {
+        return Ok(());
+    }
+    Err("needs the power interface redfish, which reaches the same BMC.".to_owned())
+}
+
+/// Refuses a step whose BMC job may need a restart, if the machine must not be switched off.
+fn require_power_off(request: StepRequest<'_>) -> Result<(), String> {
+    if !request.node.disable_power_off {
+        return Ok(());
+    }
+    Err("may have to switch the machine off, and disable_power_off is set.".to_owned())
+}

@@ -1,0 +1,226 @@
+//! The stages that all steps with BMC jobs share: send the job, poll its task, and restart the
+//! machine if the job needs that. The step itself plans the jobs and verifies their results. Each
+//! [`Stage`] is saved before it begins (ADR 33).
+//!
+//! - A job that is announced in the lock is not sent again. If the response is lost, only its
+//!   visible result can complete the job.
+//! - The machine is switched off at most once per job, and only when the BMC reports that the job
+//!   is done or waits for a restart.
+//! - The node stays locked in a working state, where power sync, abort and undeploy cannot affect
+//!   it.
+
+use super::step::{Outcome, StepProgress, StepResult, StepRun, perform};
+use crate::work::{Action, Next, plan};
+use baton_model::command::NodeChange;
+use baton_model::machine::{BmcCommand, Call, CallResponse, Controller, Job, Task, TaskState};
+use baton_model::node::jobs::{self, CurrentJob, Jobs, PlannedJob, Stage};
+use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::ramdisk::Ramdisk;
+use std::time::Duration;
+
+/// How long a job may run: Ironic's `firmware_update_overall_timeout`.
+pub(super) const JOB_LIMIT: Duration = Duration::from_secs(7200);
+/// How long the result of a finished job may take to show. Some machines write firmware while they
+/// start, and start three times.
+pub(super) const RESULT_LIMIT: Duration = Duration::from_secs(1800);
+/// The time limit for a download, and for a starting machine until its BMC lists the RAID
+/// controllers.
+pub(super) const READY_LIMIT: Duration = Duration::from_secs(600);
+/// How long the power-off for a task is retried at a busy BMC. A task that was waiting longer ago
+/// may be writing firmware by now.
+const TASK_AGE_MAX: Duration = Duration::from_secs(15);
+
+impl StepProgress for Jobs {
+    const KEY: Option<&'static str> = Some(jobs::KEY);
+
+    fn retry_timeout(&self) -> Option<Duration> {
+        (self.current.stage == Stage::Watch).then_some(TASK_AGE_MAX)
+    }
+
+    /// A BMC that updates its own firmware may refuse logins, or present another certificate.
+    fn keeps_lock(&self) -> bool {
+        matches!(self.left.front(), Some(PlannedJob::Update(_)))
+            && matches!(self.current.stage, Stage::Watch | Stage::Verify)
+    }
+}
+
+/// A running step that consists of BMC jobs.
+pub(super) type JobRun<'a> = StepRun<'a, Jobs>;
+
+impl JobRun<'_> {
+    /// Returns the current job, unless it is a firmware update or all jobs are done.
+    pub(super) fn current_job(&self) -> Option<Job> {
+        match self.progress.left.front()? {
+            PlannedJob::Job(job) => Some(job.clone()),
+            PlannedJob::Update(_) => None,
+        }
+    }
+
+    /// Plans the current stage. `job` is sent in the stage `Send`, and `verify` is performed in the
+    /// stage `Verify`; an error of either one counts only in its stage.
+    pub(super) fn begin_stage(
+        self,
+        job: Result<Job, String>,
+        verify: Result<Vec<Action>, String>,
+    ) -> StepResult {
+        let current = &self.progress.current;
+        let task = current
+            .receipt
+            .as_ref()
+            .and_then(|receipt| receipt.task.clone());
+        perform(match (current.stage, task) {
+            (Stage::Fetch | Stage::Look, _) => vec![Action::poll(Call::ReadFirmware, READY_LIMIT)],
+            (Stage::Send, _) if !jobs::is_announced(self.view.node, current.id) => {
+                vec![Action::Send(BmcCommand::Job(Box::new((current.id, job?))))]
+            }
+            (Stage::Watch, Some(task)) => vec![Action::poll(Call::ReadTask(task), JOB_LIMIT)],
+            (Stage::Watch, None) if self.awaits_restart() => self.power(PowerRequest::Off)?,
+            (Stage::Send | Stage::Watch, _) => {
+                return Ok(Outcome::Pending(self.enter(Stage::Verify)));
+            }
+            (Stage::Start, _) => self.power(PowerRequest::On)?,
+            (Stage::Verify, _) => verify?,
+        })
+    }
+
+    /// Plans the current stage of a step whose jobs change RAID controllers. Such a step reads the
+    /// controllers before it plans its jobs, and again to verify each one.
+    pub(super) fn begin_storage_stage(self) -> StepResult {
+        if !self.has_progress() {
+            // Controllers have no power while the machine is off.
+            let mut actions = self.power(PowerRequest::On)?;
+            actions.push(Action::poll(Call::ReadStorage, READY_LIMIT));
+            return perform(actions);
+        }
+        let verify = vec![Action::poll(Call::ReadStorage, RESULT_LIMIT)];
+        match self.current_job() {
+            Some(job) => self.begin_stage(Ok(job), Ok(verify)),
+            None => self.done(Vec::new()),
+        }
+    }
+
+    /// Handles the state of the job's task. An error is the reason to poll again.
+    pub(super) fn on_task(mut self, task: &Task) -> Result<Next, String> {
+        let message = &task.words;
+        match task.state {
+            TaskState::Waiting | TaskState::Done if self.awaits_restart() => self.power_off(0),
+            TaskState::Waiting | TaskState::Running | TaskState::Uploaded => {
+                Err(format!("the task of the BMC is not finished: {message}"))
+            }
+            TaskState::Failed | TaskState::NotReceived => {
+                Ok(Next::Fail(format!("the task of the BMC failed: {message}")))
+            }
+            TaskState::Done | TaskState::Gone => {
+                self.progress.current.is_confirmed = task.state == TaskState::Done;
+                Ok(self.enter(Stage::Verify))
+            }
+        }
+    }
+
+    /// Moves to the next stage after the actions of the current one are done.
+    pub(super) fn finish_stage(mut self, last: Option<CallResponse>) -> StepResult {
+        let has_job = self.current_job().is_some();
+        let current = &mut self.progress.current;
+        Ok(Outcome::Pending(match (current.stage, last) {
+            (Stage::Send, Some(CallResponse::Receipt(receipt))) => {
+                current.receipt = Some(receipt);
+                self.enter(Stage::Watch)
+            }
+            (Stage::Send, _) => self.enter(Stage::Verify),
+            (Stage::Watch, last) => {
+                current.is_confirmed =
+                    matches!(last, Some(CallResponse::Task(task)) if task.state == TaskState::Done);
+                (current.stage, current.was_restarted) = (Stage::Start, true);
+                if Ramdisk::of(self.view.node).is_some() {
+                    self.step["reboot_requested"] = true.into();
+                }
+                let off = self.power_change(PowerState::Off);
+                self.save(vec![off])
+            }
+            (Stage::Start, _) => {
+                current.stage = if current.is_confirmed {
+                    Stage::Verify
+                } else {
+                    Stage::Watch
+                };
+                let on = self.power_change(PowerState::On);
+                self.save(vec![on])
+            }
+            (Stage::Verify, _) if has_job => self.complete_job(Vec::new()),
+            (Stage::Fetch | Stage::Look | Stage::Verify, _) => {
+                Next::Fail("Internal error: unexpected response".to_owned())
+            }
+        }))
+    }
+
+    /// Whether the BMC runs the job at the next restart, and the machine was not restarted yet.
+    pub(super) fn awaits_restart(&self) -> bool {
+        let current = &self.progress.current;
+        let receipt = current.receipt.as_ref();
+        !current.was_restarted && receipt.is_some_and(|receipt| receipt.at_restart)
+    }
+
+    /// Switches the machine off for the job, after a delay. This is not a stage of its own, so that
+    /// after a takeover the next conductor reads the task again first.
+    pub(super) fn power_off(&self, delay_s: u64) -> Result<Next, String> {
+        let mut actions = vec![Action::Settle(Duration::from_secs(delay_s))];
+        actions.extend(self.power(PowerRequest::Off)?);
+        Ok(Next::Run(actions))
+    }
+
+    fn power(&self, request: PowerRequest) -> Result<Vec<Action>, String> {
+        let (node, settings) = (self.view.node, self.view.context.settings);
+        plan::plan(node, request, None, None, settings).map_err(|refused| refused.text.into())
+    }
+
+    /// Completes the reason why the result of the job is not visible yet.
+    pub(super) fn not_verified(&self, reason: String) -> String {
+        match self.progress.current.receipt {
+            None => {
+                reason + "; the response to the command was lost, and baton does not send it twice"
+            }
+            Some(_) => reason,
+        }
+    }
+
+    /// Saves the list of jobs, and begins the first one.
+    pub(super) fn plan_jobs(mut self, jobs: Vec<Job>, changes: Vec<NodeChange>) -> Next {
+        self.progress.left = jobs.into_iter().map(PlannedJob::Job).collect();
+        self.start_job(changes)
+    }
+
+    /// Removes the current job from the list, and begins the next one.
+    pub(super) fn complete_job(mut self, changes: Vec<NodeChange>) -> Next {
+        self.progress.left.pop_front();
+        self.progress.failed_transfers = 0;
+        self.start_job(changes)
+    }
+
+    /// Begins the first job of the list, with a new id and token.
+    pub(super) fn start_job(mut self, changes: Vec<NodeChange>) -> Next {
+        let [high, low, ..] = self.view.context.randomness;
+        self.progress.current = CurrentJob {
+            stage: match self.progress.left.front() {
+                Some(PlannedJob::Update(_)) => Stage::Fetch,
+                _ => Stage::Send,
+            },
+            id: self.view.node.revision.0,
+            token: format!("{high:016x}{low:016x}").into(),
+            ..CurrentJob::default()
+        };
+        self.save(changes)
+    }
+
+    pub(super) fn enter(mut self, stage: Stage) -> Next {
+        self.progress.current.stage = stage;
+        self.save(Vec::new())
+    }
+}
+
+/// Fails as long as the BMC of a starting machine has not detected the disks.
+pub(super) fn check_disks_are_listed(controllers: &[Controller]) -> Result<(), String> {
+    if controllers.iter().all(|one| one.drives.is_empty()) {
+        return Err("the BMC shows no RAID controller with disks".to_owned());
+    }
+    Ok(())
+}

@@ -1,0 +1,20 @@
+//! The clean, deploy and service steps: which ones exist, what each one does, in which order they
+//! run, and what an interruption means for them. `work::flow` runs them one after another.
+
+pub(crate) mod catalog;
+mod interruption;
+mod job;
+mod list;
+mod raid_config;
+mod request;
+mod step;
+
+#[cfg(test)]
+mod tests;
+
+pub use catalog::all_steps;
+pub(super) use catalog::{fake_failure, resolve, uses_agent};
+pub(crate) use interruption::{defer_abort, has_begun, is_abort_pending, resume_error};
+pub(crate) use list::{automated, needs_agent_again, unlisted, with_offers};
+pub(super) use request::{check, request_changes, required_level, runbook_steps};
+pub(super) use step::{AnyStep, Outcome, RamdiskRole, StepResult, StepRun};

@@ -1,0 +1,166 @@
+//! Validates the steps of a provision request, and builds the changes that store them.
+
+use super::catalog::{progress_keys, resolve, rows_named};
+use super::list;
+use super::step::StepRequest;
+use baton_model::command::NodeChange;
+use baton_model::json::Json;
+use baton_model::level;
+use baton_model::machine::Flow;
+use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::provision::Verb;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::{LESSEE, LESSEE_IS_AUTOMATIC, Progress, is_for_children, name};
+use baton_model::object::{Object, runbook};
+use baton_model::settings::CleaningRunbooks;
+use serde_json::{Map, Value};
+use std::sync::Arc;
+
+/// Returns the flow that a verb starts, and its list of steps.
+fn requested(
+    node: &NodeRecord,
+    verb: Verb,
+    arguments: &Map<String, Value>,
+) -> Option<(Flow, Vec<Value>)> {
+    let (flow, key) = match verb {
+        Verb::Clean => (Flow::Clean, "clean_steps"),
+        Verb::Service => (Flow::Service, "service_steps"),
+        Verb::Deploy | Verb::Rebuild => return Some((Flow::Deploy, list::deploy(node, arguments))),
+        _ => return None,
+    };
+    let steps = arguments.get(key).and_then(Value::as_array);
+    Some((flow, steps.cloned().unwrap_or_default()))
+}
+
+/// Checks that the node can run the steps that come with a verb; an error has status 400 and names
+/// the step. `wait_max` limits each `wait` step, in seconds.
+pub(in crate::work) fn check(
+    node: &NodeRecord,
+    verb: Verb,
+    arguments: &Map<String, Value>,
+    wait_max: u32,
+) -> Result<(), Refused> {
+    let Some((flow, steps)) = requested(node, verb, arguments) else {
+        return Ok(());
+    };
+    let operation = match flow {
+        Flow::Clean => "cleaning",
+        Flow::Deploy => "deployment",
+        Flow::Service => "service",
+    };
+    steps.iter().try_for_each(|step| {
+        check_step(
+            flow,
+            StepRequest {
+                node,
+                step,
+                wait_max,
+            },
+        )
+        .map_err(|reason| {
+            let (id, step) = (node.id, name(step));
+            let text =
+                format!("Validation of node {id} for {operation} failed: step {step} {reason}");
+            Refused::new(400, text)
+        })
+    })
+}
+
+fn check_step(flow: Flow, request: StepRequest<'_>) -> Result<(), String> {
+    let step = request.step;
+    if let Some(key) = progress_keys().find(|key| step.get(key).is_some()) {
+        return Err(format!("has the key {key}, which only baton writes."));
+    }
+    rows_named(step).try_for_each(|row| row.step.check_arguments(step))?;
+    let reason = match resolve(request.node, flow, step) {
+        Some(definition) => return definition.step.validate(request),
+        None if is_for_children(step) => {
+            "cannot be executed on child nodes. Only power_on, power_off and reboot can."
+        }
+        None => {
+            "is not supported by the interfaces of the node. Steps inside the machine need the \
+             deploy interface direct or ramdisk."
+        }
+    };
+    Err(reason.to_owned())
+}
+
+/// Returns the feature level that the cluster needs for the steps that come with a verb.
+pub(in crate::work) fn required_level(
+    node: &NodeRecord,
+    verb: Verb,
+    arguments: &Map<String, Value>,
+) -> u32 {
+    let Some((flow, steps)) = requested(node, verb, arguments) else {
+        return level::FIRST;
+    };
+    let definitions = steps.iter().filter_map(|step| resolve(node, flow, step));
+    definitions.fold(level::FIRST, |level, definition| {
+        level.max(definition.level)
+    })
+}
+
+/// Returns the changes that a verb which starts a flow stores besides its state transition.
+pub(in crate::work) fn request_changes(
+    node: &NodeRecord,
+    verb: Verb,
+    arguments: &Map<String, Value>,
+) -> Vec<NodeChange> {
+    let Some((flow, steps)) = requested(node, verb, arguments) else {
+        return Vec::new();
+    };
+    let mut progress = Progress::of(node, flow);
+    let lessee = arguments.get(LESSEE).and_then(Value::as_str);
+    let lessee = lessee.filter(|_| node.lessee.is_none());
+    if lessee.is_some() {
+        progress
+            .info()
+            .insert(LESSEE_IS_AUTOMATIC.to_owned(), Value::Bool(true));
+    }
+    let mut changes = match flow {
+        Flow::Deploy => progress.begin_without(steps, list::left_out(arguments)),
+        Flow::Clean | Flow::Service => progress.begin(steps),
+    };
+    if let (Flow::Deploy, Some(drive)) = (flow, arguments.get("configdrive")) {
+        let mut info = node.instance_info.to_map();
+        info.insert("configdrive".to_owned(), drive.clone());
+        changes.push(NodeChange::InstanceInfo(Json::from_map(&info)));
+    }
+    changes.extend(lessee.map(|lessee| NodeChange::Edit(NodeEdit::Lessee(Some(lessee.into())))));
+    changes
+}
+
+/// Returns the validated steps of `found`, the node's runbook; `None` if the steps of the
+/// drivers are to be used.
+pub(in crate::work) fn runbook_steps(
+    runbooks: &CleaningRunbooks,
+    node: &NodeRecord,
+    found: Option<&Arc<Object>>,
+    wait_max: u32,
+) -> Result<Option<Vec<Value>>, String> {
+    let Some(wanted) = runbooks.configured_name(node) else {
+        return if runbooks.required {
+            Err("automated cleaning needs a runbook, and none is set for this node; see [conductor] \
+                     automated_cleaning_runbook"
+                    .to_owned())
+        } else {
+            Ok(None)
+        };
+    };
+    let Some(found) = found else {
+        return Err(format!(
+            "the runbook {wanted} for automated cleaning does not exist"
+        ));
+    };
+    if runbooks.checks_traits && !runbook::suits(found, node) {
+        return Err(format!(
+            "the runbook {wanted} for automated cleaning is not approved for this node: the node has neither its name nor \
+                 one of its traits among its own traits"
+        ));
+    }
+    let steps = runbook::steps(found);
+    let arguments = Map::from_iter([("clean_steps".to_owned(), Value::Array(steps.clone()))]);
+    check(node, Verb::Clean, &arguments, wait_max)
+        .map_err(|refused| format!("runbook {wanted}: {}", refused.text))?;
+    Ok(Some(steps))
+}

@@ -1,0 +1,124 @@
+//! Undeployment, `deleting` to `cleaning`: switches the machine off and removes its instance from
+//! the record.
+
+use super::{
+    Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
+    agent, by,
+};
+use baton_model::command::{LimitedWork, NodeChange};
+use baton_model::console;
+use baton_model::hardware::{PowerDriver, Slot, Validation, fake, validate};
+use baton_model::json::Json;
+use baton_model::machine::{BmcCommand, BmcError, Call, CallResponse, Network};
+use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::power::{PowerCause, PowerState};
+use baton_model::node::provision::Verb;
+use baton_model::node::ramdisk::BootMethod;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::end_lease;
+
+#[derive(Debug)]
+pub(super) struct TearDown;
+
+/// Removes the instance from the record. Cleaning follows under the same lock.
+fn forget_instance(view: NodeView<'_>, state: Option<PowerState>) -> Next {
+    let mut info = view.node.driver_internal_info.to_map();
+    let mut changes = Vec::from_iter(end_lease(&mut info));
+    changes.extend(agent::set_shutdown_pending(view, false));
+    changes.extend([
+        NodeChange::InternalInfo(Json::from_map(&info)),
+        NodeChange::ForgetRamdisk,
+        view.power(state, PowerCause::Step),
+        NodeChange::ForgetInstance,
+        by(Verb::Clean),
+    ]);
+    Next::Save(changes)
+}
+
+/// Returns the action that empties all virtual drives, whatever the boot interface, because users
+/// can insert media too. If the node has an owner or a lessee, who may have done so, a failure to
+/// eject fails the undeployment.
+fn eject_all(node: &NodeRecord) -> Option<Action> {
+    let has_drives = PowerDriver::of(node) == PowerDriver::Redfish
+        || BootMethod::of(node) == Some(BootMethod::Media);
+    let has_project = node.owner.is_some() || node.lessee.is_some();
+    let action = if has_project {
+        Action::Send
+    } else {
+        Action::TrySend
+    };
+    has_drives.then(|| action(BmcCommand::EjectMedia(None)))
+}
+
+impl WorkKind for TearDown {
+    /// Even a failed tear-down removes the instance, so it must not begin if the machine cannot be
+    /// reached.
+    fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
+        match validate(node, Slot::Power, rules.provided) {
+            Validation::Bad(reason) if PowerDriver::of(node).has_bmc() => {
+                let text = format!(
+                    "Failed to validate power driver interface for node {}. Can not delete instance. Error: {reason}",
+                    node.id
+                );
+                Err(Refused::new(400, text))
+            }
+            Validation::Good | Validation::Bad(_) => Ok(()),
+        }
+    }
+
+    fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
+        // In a waiting state, the running work has already been ended for this request, so the
+        // limit must not refuse it.
+        let is_free = !view.node.provision_state.is_waiting();
+        let limit = is_free.then_some(NodeChange::CheckLimit {
+            work: LimitedWork::Unprovisioning,
+            max: view.context.settings.limits.concurrent_clean,
+        });
+        // Disable the console, as Ironic does, so that a user who knows its port cannot reach the
+        // next tenant's machine.
+        let console = console::is_enabled(view.node)
+            .then_some(NodeChange::Edit(NodeEdit::ConsoleEnabled(false)));
+        let changes = limit.into_iter().chain(console).chain(agent::revoke(view));
+        LockEntry::provision(changes.collect())
+    }
+
+    fn begin(&self, view: NodeView<'_>) -> Next {
+        if let Some(error) = fake::failure(view.node, &view.node.interfaces.deploy, "tear_down") {
+            Next::Fail(error)
+        } else if PowerDriver::of(view.node).has_bmc() {
+            Next::Run(vec![Action::call(Call::ReadPower)])
+        } else {
+            forget_instance(view, view.node.power_state)
+        }
+    }
+
+    fn on_response(&self, view: NodeView<'_>, heard: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        let mut actions = Vec::new();
+        if heard.power() != Some(PowerState::Off) {
+            actions = agent::stop(view);
+        }
+        // Reset the firmware settings now: during cleaning, the settings of the instance are no
+        // longer in the record.
+        actions.extend(agent::firmware_settings(view.node, false));
+        actions.extend(eject_all(view.node));
+        actions.extend(agent::connect(view, Network::Nothing));
+        actions.extend(agent::reboot_if_running(view));
+        Ok(Next::Run(actions))
+    }
+
+    /// A BMC without virtual drives has nothing to eject.
+    fn on_command_failure(&self, _: NodeView<'_>, refusal: CommandFailure<'_>) -> Remedy {
+        match (refusal.command, refusal.error.bmc()) {
+            (BmcCommand::EjectMedia(_), Some(BmcError::Unsupported { .. })) => Remedy::Continue,
+            _ => Remedy::None,
+        }
+    }
+
+    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
+        forget_instance(view, Some(agent::stopped(view.node)))
+    }
+
+    fn failure_message(&self, _: &NodeRecord, error: &str, _: bool) -> String {
+        format!("Failed to tear down: {error}")
+    }
+}

@@ -1,0 +1,73 @@
+//! Verification, `enroll` to `manageable`: checks that the BMC responds.
+
+use super::{Action, ActionResponse, LockEntry, Next, NodeView, Rules, WorkKind, by};
+use baton_model::hardware::{PowerDriver, fake};
+use baton_model::machine::{Call, CallResponse, PowerReading};
+use baton_model::node::edit::Refused;
+use baton_model::node::power::{PowerCause, PowerState};
+use baton_model::node::provision::Verb;
+use baton_model::node::record::NodeRecord;
+use std::time::Duration;
+
+/// How long a machine may report a transitional power state.
+const TRANSITION_LIMIT: Duration = Duration::from_secs(600);
+
+#[derive(Debug)]
+pub(super) struct Verify;
+
+fn done(view: NodeView<'_>, state: Option<PowerState>) -> Next {
+    Next::Done(vec![view.power(state, PowerCause::Verify), by(Verb::Done)])
+}
+
+impl WorkKind for Verify {
+    fn check(&self, _: &NodeRecord, _: Rules) -> Result<(), Refused> {
+        Ok(())
+    }
+
+    fn lock_entry(&self, _: NodeView<'_>) -> LockEntry {
+        LockEntry::provision(Vec::new())
+    }
+
+    fn begin(&self, view: NodeView<'_>) -> Next {
+        let power = &view.node.interfaces.power;
+        if let Some(error) = fake::failure(view.node, power, "power") {
+            return Next::Fail(error);
+        }
+        match PowerDriver::of(view.node) {
+            PowerDriver::Ipmi | PowerDriver::Redfish => Next::Run(vec![Action::Call {
+                call: Call::ReadPower,
+                limit: TRANSITION_LIMIT,
+                retries_errors: false,
+            }]),
+            PowerDriver::Fake => done(view, view.node.power_state),
+            PowerDriver::None => {
+                Next::Fail(format!("the power interface '{power}' can not read power"))
+            }
+        }
+    }
+
+    fn on_response(&self, view: NodeView<'_>, heard: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        match heard.response {
+            CallResponse::Power(read)
+                if matches!(
+                    read.power,
+                    PowerReading::PoweringOn | PowerReading::PoweringOff
+                ) =>
+            {
+                Err("the machine is still changing its power state".into())
+            }
+            _ => Ok(done(view, heard.power())),
+        }
+    }
+
+    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
+        done(view, view.node.power_state)
+    }
+
+    fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {
+        format!(
+            "Failed to get power state for node {}. Error: {error}",
+            node.id
+        )
+    }
+}

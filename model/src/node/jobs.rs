@@ -1,0 +1,153 @@
+//! The stored progress of the steps that consist of BMC jobs, such as firmware updates.
+//!
+//! It is stored as JSON, so the names of fields and variants must not change, and a new field needs
+//! `#[serde(default)]`.
+
+use super::record::NodeRecord;
+use crate::machine::{BmcCommand, FirmwareFile, FirmwareSource, Flow, Job, Receipt};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use std::collections::{BTreeMap, VecDeque};
+
+/// The key of [`Jobs`] in the running step of a step list, so that the progress is removed from the
+/// record together with the list.
+pub const KEY: &str = "bmc_jobs";
+
+/// Versions by component.
+pub type Versions = BTreeMap<String, String>;
+
+/// One file of a step.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Update {
+    #[serde(flatten)]
+    /// The URL and the checksum of the file.
+    pub source: FirmwareSource,
+    /// `bios`, `bmc` or `nic:ID`; `None` for `management.update_firmware`.
+    pub component: Option<Box<str>>,
+    /// Seconds to wait after the BMC's task for this file has finished.
+    pub wait: Option<u64>,
+    /// Redfish's `Targets`, if the user has named them.
+    pub targets: Option<Vec<Box<str>>>,
+}
+
+/// A job in the list of a step.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum PlannedJob {
+    /// A firmware update. Its `Job` is built only when it is sent, because it contains the URL of
+    /// the sending conductor.
+    Update(Update),
+    /// Any other job, ready to be sent.
+    Job(Job),
+}
+
+/// The stage of the current job, which is the first in `Jobs::left`.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum Stage {
+    /// The firmware file is being fetched.
+    #[default]
+    Fetch,
+    /// The firmware versions before the update are being read.
+    Look,
+    /// The job is sent, unless the lock shows that it was already announced.
+    Send,
+    /// The BMC's task for the job is being polled.
+    Watch,
+    /// The machine was switched off for the job, and is being switched on.
+    Start,
+    /// The BMC is polled until it shows the result of the job.
+    Verify,
+}
+
+/// The progress of the current job.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct CurrentJob {
+    /// The stage that has to run next, or is running.
+    pub stage: Stage,
+    /// Distinguishes the announcement of this job from that of any other job.
+    pub id: u64,
+    /// The unguessable part of the URL of the job's file. The API masks keys with this name.
+    pub token: Box<str>,
+    /// The firmware file, once a conductor has fetched and checked it.
+    pub file: Option<FirmwareFile>,
+    /// The firmware versions before the update.
+    pub before: Versions,
+    /// The BMC's response to the job. If it is `None` after the job was sent, it is unknown whether
+    /// the BMC has received the job.
+    pub receipt: Option<Receipt>,
+    /// Whether the BMC has reported success.
+    pub is_confirmed: bool,
+    /// Whether the machine was switched off for this job.
+    pub was_restarted: bool,
+    /// The task of the file upload, once only the last bytes are left to send.
+    pub upload: Option<Box<str>>,
+}
+
+/// The progress of a step that consists of jobs.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Jobs {
+    /// The jobs that are not verified yet, starting with the current one.
+    pub left: VecDeque<PlannedJob>,
+    /// The progress of the first job in `left`.
+    pub current: CurrentJob,
+    /// How often the transfer of the current job's file to the BMC has failed.
+    pub failed_transfers: u8,
+    /// The paths of the volumes before the current job.
+    pub volumes: Vec<Box<str>>,
+}
+
+impl Jobs {
+    /// Reads the progress from a step; `None` if its jobs are not planned yet.
+    pub fn of(step: &Value) -> Option<Result<Self, serde_json::Error>> {
+        step.get(KEY).map(Self::deserialize)
+    }
+}
+
+/// Returns the steps of all flows in `driver_internal_info`.
+fn all_steps(info: &Map<String, Value>) -> impl Iterator<Item = &Value> {
+    let lists = Flow::ALL.map(|flow| info.get(&format!("{}_steps", flow.as_str())));
+    let lists = lists.into_iter().flatten().filter_map(Value::as_array);
+    lists.flatten()
+}
+
+/// Whether the job with this id is the command that is announced in the node's lock.
+pub fn is_announced(node: &NodeRecord, id: u64) -> bool {
+    let write = node
+        .intent
+        .as_ref()
+        .and_then(|intent| intent.write.as_ref());
+    matches!(write.map(|write| &write.command), Some(BmcCommand::Job(job)) if job.0 == id)
+}
+
+/// Whether the BMC may have received a firmware or RAID job whose result has not been verified.
+#[must_use]
+pub fn may_be_running(node: &NodeRecord) -> bool {
+    let info = node.driver_internal_info.to_map();
+    all_steps(&info).filter_map(Jobs::of).any(|jobs| {
+        let Ok(jobs) = jobs else { return true };
+        let writes = jobs.left.front().is_some_and(|first| match first {
+            PlannedJob::Update(_) => true,
+            PlannedJob::Job(job) => job.writes(),
+        });
+        writes
+            && match jobs.current.stage {
+                Stage::Fetch | Stage::Look => false,
+                Stage::Send => is_announced(node, jobs.current.id),
+                Stage::Watch | Stage::Start | Stage::Verify => true,
+            }
+    })
+}
+
+/// Returns the firmware file that the node's BMC may download now with this token.
+#[must_use]
+pub fn offered(node: &NodeRecord, token: &str) -> Option<(FirmwareSource, FirmwareFile)> {
+    let info = node.driver_internal_info.to_map();
+    all_steps(&info).find_map(|step| {
+        let mut jobs = Jobs::of(step)?.ok()?;
+        match jobs.left.pop_front()? {
+            PlannedJob::Update(update) if *jobs.current.token == *token => {
+                Some((update.source, jobs.current.file?))
+            }
+            _ => None,
+        }
+    })
+}

@@ -1,0 +1,230 @@
+//! The configuration options that decisions about a node depend on.
+
+use super::CleaningRunbooks;
+use crate::corrections::Limit;
+use crate::hardware::Provided;
+use crate::inspection::options::InspectionOptions;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The options of the node core; see `[conductor]` in the configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeSettings {
+    /// `sync_power_state_interval`; `None` switches power sync off.
+    pub sync_interval: Option<Duration>,
+    /// `power_state_sync_max_retries`
+    pub sync_retries_max: u32,
+    /// `force_power_state_during_sync`
+    pub force: bool,
+    /// The limits that keep power sync from switching many machines, or broken ones.
+    pub safeguards: Safeguards,
+    /// `enable_health_monitoring`
+    pub health: bool,
+    /// `[sensor_data]interval`; `None` if sensors are read only on request.
+    pub sensor_interval: Option<Duration>,
+    /// `[sensor_data]enable_for_undeployed_nodes`
+    pub sensors_of_undeployed: bool,
+    /// `power_failure_recovery_interval`; `None` switches recovery off.
+    pub recovery_interval: Option<Duration>,
+    /// `[sync_pool]auth_breaker_open`: the time for which a refused login counts.
+    pub login_window: Duration,
+    /// `power_state_change_timeout`
+    pub change_timeout: Duration,
+    /// `soft_power_off_timeout`
+    pub soft_timeout: Duration,
+    /// `node_lock_wait`: how long a request waits for the lock before it gets Ironic's 409.
+    pub lock_wait: Duration,
+    /// `[nova]send_power_notifications` with a `[nova]` section present.
+    pub notify: bool,
+    /// `automated_clean`
+    pub automated_clean: bool,
+    /// `node_history`; gates the clearing of `last_error` by power sync, as in Ironic.
+    pub node_history: bool,
+    /// How long a node may wait for its ramdisk or for an asynchronous step.
+    pub waits: WaitLimits,
+    /// `[inspector]`
+    pub inspection: InspectionOptions,
+    /// Delay of every call of the fake power interface (`[fake]power_delay`).
+    pub fake_delay: RandomDelay,
+    /// How often a change of the boot device is tried.
+    pub boot_tries: BootTries,
+    /// The concurrency limits, and the maximum duration of a `wait` step.
+    pub limits: Limits,
+    /// Where machines and their BMCs fetch files from this conductor; `None` if they cannot.
+    pub files_url: Option<Box<str>>,
+    /// The services and defaults that the configuration provides.
+    pub provided: Provided,
+    /// `fast_track`: leave the deploy agent running after cleaning and inspection, and use it again
+    /// if it has called within this time; `None` if each work boots it.
+    pub fast_track: Option<Duration>,
+    /// `allow_provisioning_in_maintenance`: steps pause while the node is in maintenance, and do
+    /// not fail.
+    pub pauses: bool,
+    /// Priorities of clean steps, by `interface.step`, that replace those of the deploy agent.
+    pub clean_priorities: BTreeMap<Box<str>, u32>,
+    /// `automated_cleaning_step_source` and the runbooks; `None` if the steps of the drivers clean.
+    pub cleaning_runbooks: Option<CleaningRunbooks>,
+}
+
+/// The limits of power sync; see `[conductor]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Safeguards {
+    /// `power_corrections_max` and `power_corrections_window`. `None` without `power_sync_brake`:
+    /// then every machine is corrected at once, as in Ironic.
+    pub limit: Option<Limit>,
+    /// `power_on_interval_ms`
+    pub start_interval: Duration,
+    /// `pace_api_power_on`
+    pub paces_requests: bool,
+    /// `power_on_after_outage`
+    pub starts_after_outage: bool,
+}
+
+impl Default for Safeguards {
+    fn default() -> Self {
+        Self {
+            limit: Some(Limit {
+                max: 5,
+                window_ms: 600_000,
+            }),
+            start_interval: Duration::from_millis(500),
+            paces_requests: false,
+            starts_after_outage: false,
+        }
+    }
+}
+
+/// A random delay with a triangular distribution in which shorter delays are likelier, like
+/// Ironic's `[fake]*_delay`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct RandomDelay {
+    /// The lower bound.
+    pub shortest: Duration,
+    /// The upper bound; equal to `shortest` for a fixed delay.
+    pub longest: Duration,
+}
+
+impl RandomDelay {
+    /// Maps a uniformly random number to a delay.
+    #[must_use]
+    pub fn sample(self, random: u64) -> Duration {
+        /// Two million steps are finer than any clock here.
+        const STEPS: u32 = 1 << 21;
+        let step = u32::try_from(random % u64::from(STEPS)).unwrap_or(0);
+        let left = f64::from(STEPS - step) / f64::from(STEPS);
+        let width = self.longest.saturating_sub(self.shortest);
+        self.longest - width.mul_f64(left.sqrt())
+    }
+}
+
+/// Retries for setting the boot device of a Redfish BMC that temporarily refuses it; see
+/// `[redfish]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BootTries {
+    /// `post_boot_retry_attempts`
+    pub max: u32,
+    /// `post_boot_retry_delay`: the shortest pause, which grows up to sixfold.
+    pub pause: Duration,
+}
+
+impl Default for BootTries {
+    fn default() -> Self {
+        Self {
+            max: 6,
+            pause: Duration::from_secs(5),
+        }
+    }
+}
+
+impl BootTries {
+    /// Returns the backoff after `tries` attempts, or `None` after the last. It starts at one
+    /// second and doubles, within its bounds.
+    #[must_use]
+    pub fn pause_after(self, tries: u32) -> Option<Duration> {
+        let grown = Duration::from_secs(1 << tries.saturating_sub(1).min(16));
+        (tries < self.max).then(|| grown.clamp(self.pause, self.pause * 6))
+    }
+}
+
+/// Limits of work; see `[conductor]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// `max_conductor_wait_step_seconds`
+    pub wait_step_seconds: u32,
+    /// `max_concurrent_deploy`
+    pub concurrent_deploy: u32,
+    /// `max_concurrent_clean`
+    pub concurrent_clean: u32,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            wait_step_seconds: 30,
+            concurrent_deploy: 250,
+            concurrent_clean: 50,
+        }
+    }
+}
+
+/// The time limits of waiting states; `None` waits for ever. Holds wait for a user and have no
+/// limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WaitLimits {
+    /// `deploy_callback_timeout`
+    pub deploy: Option<Duration>,
+    /// `clean_callback_timeout`
+    pub clean: Option<Duration>,
+    /// `inspect_wait_timeout`
+    pub inspect: Option<Duration>,
+    /// `rescue_callback_timeout`
+    pub rescue: Option<Duration>,
+    /// `service_callback_timeout`
+    pub service: Option<Duration>,
+}
+
+impl Default for WaitLimits {
+    fn default() -> Self {
+        let half_an_hour = Some(Duration::from_secs(1800));
+        Self {
+            deploy: half_an_hour,
+            clean: half_an_hour,
+            inspect: half_an_hour,
+            rescue: half_an_hour,
+            service: half_an_hour,
+        }
+    }
+}
+
+impl Default for NodeSettings {
+    fn default() -> Self {
+        Self {
+            sync_interval: Some(Duration::from_secs(120)),
+            sync_retries_max: 3,
+            force: true,
+            safeguards: Safeguards::default(),
+            health: true,
+            sensor_interval: None,
+            sensors_of_undeployed: false,
+            recovery_interval: Some(Duration::from_secs(300)),
+            login_window: Duration::from_secs(900),
+            change_timeout: Duration::from_secs(60),
+            soft_timeout: Duration::from_secs(600),
+            lock_wait: Duration::from_secs(10),
+            notify: false,
+            automated_clean: true,
+            node_history: true,
+            waits: WaitLimits::default(),
+            inspection: InspectionOptions::default(),
+            fake_delay: RandomDelay::default(),
+            boot_tries: BootTries::default(),
+            limits: Limits::default(),
+            files_url: None,
+            provided: Provided::default(),
+            fast_track: None,
+            pauses: true,
+            clean_priorities: BTreeMap::new(),
+            cleaning_runbooks: None,
+        }
+    }
+}

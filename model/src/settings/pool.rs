@@ -1,0 +1,185 @@
+//! The settings of the pool, with the reasons for their defaults.
+
+use std::time::Duration;
+
+/// The factor for the timeout of a first contact. A Redfish BMC gets requests for its root, a
+/// session, its systems and the power state, and a slow one takes more than a second for each.
+pub const FIRST_CONTACT: u32 = 3;
+
+/// How the pool paces. The defaults suit a management network of a few racks up to 100,000 BMCs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PoolSettings {
+    /// The concurrency limit after start and after a window without any response. 128 concurrent
+    /// logins of 50 ms each reach the 5,000 machines of a takeover in two seconds. Each BMC gets
+    /// only one, so each switch port carries just a few packets.
+    pub limit_initial: usize,
+    /// The lowest concurrency limit. With 8 calls of 5 ms each, the pool still makes 1,600 reads a
+    /// second.
+    pub limit_min: usize,
+    /// The highest concurrency limit. 100,000 BMCs at 300 ms (slow Redfish) read once a minute keep
+    /// 500 calls in flight; four times that allows for a slower fleet. A call holds about 10 KiB.
+    pub limit_max: usize,
+    /// Extra slots that only users' jobs (and the starvation guard) may take when the limit is
+    /// reached, so that a person does not wait behind slow reads.
+    pub user_reserve: usize,
+    /// Limit of concurrent calls to BMCs that did not respond last time, in addition to the main
+    /// limit. They occupy a slot for seconds and cause little load; 512 slots probe 10,000 dead
+    /// BMCs of 5 s each in 100 s.
+    pub suspects_max: usize,
+    /// In flight per address block. A /24 of 254 BMCs at 5 ms each is read in 20 ms; behind one
+    /// switch more would only queue.
+    pub block_max: usize,
+    /// Calls to suspect BMCs in flight per address block, so that a dead rack is probed gently.
+    pub block_suspects_max: usize,
+    /// Jobs waiting in all. A conductor owns up to 100,000 nodes with one read outstanding each,
+    /// and a burst of 10,000 requests on top must fit.
+    pub queue_max: usize,
+    /// Jobs waiting per BMC. A node submits one job at a time, so 8 allows for a chassis with eight
+    /// nodes behind one BMC.
+    pub queue_per_bmc_max: usize,
+    /// BMCs remembered at once; five times the fleet that one conductor is meant for. 100 MiB at
+    /// the very worst.
+    pub bmcs_max: usize,
+    /// Limit of estimated datagrams or segments per second. 100,000 small packets are 100 Mbit/s, a
+    /// tenth of a gigabit uplink; the adaptive limit handles slower links. It allows 8,000 reads
+    /// with a login per second, as needed after a takeover.
+    pub packets_per_second: u64,
+    /// The burst size of the token bucket: one second's worth, which a takeover needs. The adaptive
+    /// limit still bounds the calls in flight.
+    pub packets_burst: u64,
+    /// Packets of a call within a BMC session: request and response.
+    pub packets_warm: u64,
+    /// Packets of a call that has to log in first: ten for RMCP+ (capabilities, open session, RAKP
+    /// 1 to 4, privilege) and two for the call itself.
+    pub packets_cold: u64,
+    /// How long after a response the BMC session is reused. It expires after 60 s (IPMI 2.0
+    /// §6.12.15), and our client ends it ten seconds earlier.
+    pub warm_for: Duration,
+    /// Least time between the end of one power command and the next one at the same IPMI BMC
+    /// (`[ipmi]min_command_interval`, Ironic's default).
+    pub write_interval: Duration,
+    /// Least time between the end of a read and the next call to the same IPMI BMC. Ironic spaces
+    /// reads as well, since each is a new process and a new session; baton reuses sessions, so
+    /// reads need no pause.
+    pub read_interval: Duration,
+    /// The timeout of a read at a BMC without a measured round-trip time. A user's job, mostly an
+    /// enrollment, gets [`FIRST_CONTACT`] times as much.
+    pub read_timeout_initial: Duration,
+    /// The lowest learned timeout of a read; allows for three retransmissions.
+    pub read_timeout_min: Duration,
+    /// The lowest timeout of a read that begins with an IPMI login. A login whose packet was lost
+    /// starts over after two seconds, and may do so twice.
+    pub login_timeout_min: Duration,
+    /// The highest learned timeout of a read, doubled if a login comes first. A slower BMC counts
+    /// as dead for power sync.
+    pub read_timeout_max: Duration,
+    /// The lowest timeout of a command: some BMCs respond only after the power has changed.
+    pub write_timeout_min: Duration,
+    /// The highest timeout of a command; see [`PoolSettings::write_timeout_min`].
+    pub write_timeout_max: Duration,
+    /// The timeout of a call that is slow in the BMC or takes many requests: virtual media, BIOS
+    /// settings, an inspection. Ironic gives each single request 60 s, and a machine with 40 drives
+    /// takes 150 requests.
+    pub walk_timeout: Duration,
+    /// The lowest timeout of a probe through an open breaker. A BMC that is known to be slower gets
+    /// its learned timeout.
+    pub probe_timeout: Duration,
+    /// A job with less time than this until its deadline is rejected, because its timeout would be
+    /// meaningless.
+    pub left_min: Duration,
+    /// Consecutive timeouts that open the circuit breaker. With 5 % of datagrams lost, a call of
+    /// four attempts fails in 1 of 160,000 cases, so three in a row are practically never caused by
+    /// loss.
+    pub open_after: u32,
+    /// The first backoff of an open breaker; it doubles with every failed probe.
+    pub probe_backoff_min: Duration,
+    /// The longest backoff of an open breaker, and so the longest time to notice a recovered BMC.
+    /// It is below Ironic's `power_failure_recovery_interval` of 300 s, so a recovery read always
+    /// reaches the BMC.
+    pub probe_backoff_max: Duration,
+    /// Least time between users' probes through an open breaker.
+    pub user_probe_interval: Duration,
+    /// How long an auth breaker stays open without new credentials. Common BMC lockouts last 5 to
+    /// 10 minutes and start again with every try.
+    pub auth_backoff: Duration,
+    /// The pause after a "busy" response without `Retry-After`.
+    pub busy_pause: Duration,
+    /// Longest pause that a BMC may ask for.
+    pub busy_pause_max: Duration,
+    /// The starvation guard: one start in this many goes to a less urgent job, if one waits. Under
+    /// a flood of users' requests, power sync still gets an eighth, which at 2,000 starts a second
+    /// reads 100,000 nodes in 7 minutes.
+    pub guard_every: u64,
+    /// What was learned about a BMC is dropped after this long without a job.
+    pub forget_after: Duration,
+}
+
+impl Default for PoolSettings {
+    fn default() -> Self {
+        Self {
+            limit_initial: 128,
+            limit_min: 8,
+            limit_max: 2048,
+            user_reserve: 16,
+            suspects_max: 512,
+            block_max: 64,
+            block_suspects_max: 16,
+            queue_max: 131_072,
+            queue_per_bmc_max: 8,
+            bmcs_max: 524_288,
+            packets_per_second: 100_000,
+            packets_burst: 100_000,
+            packets_warm: 2,
+            packets_cold: 12,
+            warm_for: Duration::from_secs(50),
+            write_interval: Duration::from_secs(5),
+            read_interval: Duration::ZERO,
+            read_timeout_initial: Duration::from_secs(5),
+            read_timeout_min: Duration::from_secs(2),
+            login_timeout_min: Duration::from_secs(5),
+            read_timeout_max: Duration::from_secs(15),
+            write_timeout_min: Duration::from_secs(10),
+            write_timeout_max: Duration::from_secs(30),
+            walk_timeout: Duration::from_secs(110),
+            probe_timeout: Duration::from_secs(5),
+            left_min: Duration::from_millis(250),
+            open_after: 3,
+            probe_backoff_min: Duration::from_secs(10),
+            probe_backoff_max: Duration::from_secs(120),
+            user_probe_interval: Duration::from_secs(5),
+            auth_backoff: Duration::from_secs(900),
+            busy_pause: Duration::from_secs(2),
+            busy_pause_max: Duration::from_secs(60),
+            guard_every: 8,
+            forget_after: Duration::from_secs(3600),
+        }
+    }
+}
+
+impl PoolSettings {
+    /// Returns the settings clamped to ranges in which the pool makes progress. The configuration
+    /// is validated elsewhere; this only keeps a mistake from stopping the fleet.
+    #[must_use]
+    pub fn clamped(mut self) -> Self {
+        self.limit_min = self.limit_min.max(1);
+        self.limit_max = self.limit_max.max(self.limit_min);
+        self.limit_initial = self.limit_initial.clamp(self.limit_min, self.limit_max);
+        self.suspects_max = self.suspects_max.max(1);
+        self.block_max = self.block_max.max(1);
+        self.block_suspects_max = self.block_suspects_max.max(1);
+        self.queue_max = self.queue_max.max(1);
+        self.queue_per_bmc_max = self.queue_per_bmc_max.max(1);
+        self.bmcs_max = self.bmcs_max.max(1);
+        self.packets_warm = self.packets_warm.max(1);
+        self.packets_cold = self.packets_cold.max(self.packets_warm);
+        self.packets_per_second = self.packets_per_second.max(1);
+        self.packets_burst = self.packets_burst.max(self.packets_cold);
+        self.read_timeout_min = self.read_timeout_min.max(self.left_min);
+        self.read_timeout_max = self.read_timeout_max.max(self.read_timeout_min);
+        self.write_timeout_max = self.write_timeout_max.max(self.write_timeout_min);
+        self.probe_backoff_max = self.probe_backoff_max.max(self.probe_backoff_min);
+        self.open_after = self.open_after.max(1);
+        self.guard_every = self.guard_every.max(2);
+        self
+    }
+}
