@@ -9,19 +9,12 @@
 use super::conversation::Conversation;
 use super::decode::{self, link_at};
 use crate::mark::mark_of;
+use crate::vendor::Extensions;
 use baton_model::ids::WallMs;
 use baton_model::machine::{BmcError, Health, LOG_ENTRIES_MAX, LogEntry, LogPart, LogSource};
 use hyper::Uri;
 use serde_json::{Value, json};
 
-/// The ids of the hardware event log under a system, in order of preference: HPE, Lenovo twice,
-/// Supermicro, OpenBMC, others.
-const OF_SYSTEM: &[&str] = &["IML", "PlatformLog", WITH_AUDIT, "Log1", "EventLog", "SEL"];
-/// Lenovo records logins in this log too.
-const WITH_AUDIT: &str = "StandardLog";
-/// The ids of the hardware event log under a manager: Dell and AMI. Under a manager, `Log1` and
-/// `EventLog` record logins, and must not be cleared.
-const OF_MANAGER: &[&str] = &["SEL"];
 /// Maximum resources searched for the log: enough for a system and three managers.
 const SEARCH_MAX: usize = 16;
 
@@ -68,7 +61,8 @@ impl Conversation<'_> {
             let Some(path) = places.first().cloned() else {
                 break;
             };
-            if last_segment(&path).eq_ignore_ascii_case(WITH_AUDIT) {
+            let id = last_segment(&path);
+            if Extensions::all(|oem| &oem.audit_logs).any(|known| id.eq_ignore_ascii_case(known)) {
                 return Err(self.unsupported("its event log is also its audit log"));
             }
             let Some(service) = self.search_log(&mut places).await? else {
@@ -109,11 +103,11 @@ impl Conversation<'_> {
         };
         let services = decode::members(&found);
         let ids = if path.contains("/Managers/") {
-            OF_MANAGER
+            Extensions::all(|oem| &oem.manager_logs)
         } else {
-            OF_SYSTEM
+            Extensions::all(|oem| &oem.system_logs)
         };
-        let known = ids.iter().filter_map(|id| {
+        let known = ids.filter_map(|id| {
             services
                 .iter()
                 .find(|path| last_segment(path.path()).eq_ignore_ascii_case(id))

@@ -1,6 +1,5 @@
 //! Sending jobs, and reading their tasks. Sources: DSP0266 §Asynchronous operations; DSP2046
-//! UpdateService, Task, Manager and SecureBoot; Ironic `drac/management.py` for Dell's job queue;
-//! sushy `oem/dell` for its RAID service.
+//! UpdateService, Task, Manager and SecureBoot.
 
 use super::change::JobRequest;
 use super::conversation::Conversation;
@@ -8,19 +7,11 @@ use super::decode;
 use super::exchange::HttpResponse;
 use super::multipart::Form;
 use super::upload;
+use crate::vendor::{Extensions, OemAction};
 use baton_model::machine::{BmcError, Job, Receipt, Task, TaskState};
 use bytes::Bytes;
 use hyper::{Method, StatusCode, Uri, header};
 use serde_json::{Value, json};
-
-/// Messages of a task that waits for the machine to restart: those of DMTF's registries Base and
-/// Update, and Dell's "scheduled".
-const WANTS_RESTART: [&str; 4] = [
-    "ResetRequired",
-    "AwaitToActivate",
-    "AwaitToUpdate",
-    "JCP001",
-];
 
 /// How a job begins.
 enum Start<'a> {
@@ -34,12 +25,12 @@ fn message_id(message: &Value) -> Option<&str> {
 }
 
 /// Whether a message reports that the BMC could not download the firmware file. DMTF's message is
-/// used for any URL, so it must mention that of the file. `RED006` is Dell's. `TransferFailed` does
-/// not count, because it is about the transfer from the BMC to the component.
+/// used for any URL, so it must mention that of the file. `TransferFailed` does not count, because
+/// it is about the transfer from the BMC to the component.
 fn is_not_fetched(message: &Value) -> bool {
     match message_id(message) {
         Some("CouldNotEstablishConnection") => message.to_string().contains("/firmware/"),
-        id => id == Some("RED006"),
+        id => Extensions::all(|oem| &oem.not_fetched).any(|known| id == Some(known)),
     }
 }
 
@@ -83,7 +74,7 @@ fn task(resource: &Value) -> Option<Task> {
     let parts = [Some(word), percent.as_deref(), message["Message"].as_str()];
     Some(Task {
         state,
-        wants_restart: id.is_some_and(|id| WANTS_RESTART.contains(&id)),
+        wants_restart: Extensions::all(|oem| &oem.wants_restart).any(|known| id == Some(known)),
         words: parts
             .into_iter()
             .flatten()
@@ -227,12 +218,10 @@ impl Conversation<'_> {
                     .await;
             }
             Job::FinishUpload(task) => return Ok(Start::FinishUpload(task)),
-            Job::ClearForeign(controller) => (
-                self.linked(&system, "/Links/Oem/Dell/DellRaidService")
-                    .await?,
-                "#DellRaidService.ClearForeignConfig",
-                json!({"TargetFQDD": controller}),
-            ),
+            Job::ClearForeign(controller) => {
+                let action = Extensions::action(self.link.vendor, |oem| &oem.clear_foreign);
+                return self.by_oem_action(&system, action, controller).await;
+            }
             Job::RestartBmc => {
                 let manager = self.first_manager(&system).await?;
                 let allowed =
@@ -249,14 +238,8 @@ impl Conversation<'_> {
             }
             Job::ClearJobQueue => {
                 let manager = self.first_manager(&system).await?;
-                let service = self
-                    .linked(&manager, "/Links/Oem/Dell/DellJobService")
-                    .await?;
-                (
-                    service,
-                    "#DellJobService.DeleteJobQueue",
-                    json!({"JobID": "JID_CLEARALL"}),
-                )
+                let action = Extensions::action(self.link.vendor, |oem| &oem.clear_job_queue);
+                return self.by_oem_action(&manager, action, "").await;
             }
             Job::ResetKeys | Job::ClearKeys => {
                 let kind = if *job == Job::ResetKeys {
@@ -272,6 +255,22 @@ impl Conversation<'_> {
             }
         };
         self.by_action(&resource.unwrap_or_default(), action, body)
+    }
+
+    /// Prepares an action of the vendor's resource that `parent` links to.
+    async fn by_oem_action(
+        &mut self,
+        parent: &Value,
+        action: Option<&OemAction>,
+        controller: &str,
+    ) -> Result<Start<'static>, BmcError> {
+        let oem = action.ok_or_else(|| self.unsupported("no vendor file has this action"))?;
+        let resource = self.linked(parent, &oem.link).await?.unwrap_or_default();
+        let body = oem
+            .body
+            .iter()
+            .map(|(name, value)| (&**name, value.replace("{controller}", controller)));
+        self.by_action(&resource, &oem.action, body.collect())
     }
 
     fn by_action(

@@ -8,6 +8,7 @@ use super::change::JobRequest;
 use super::conversation::Conversation;
 use super::decode;
 use super::resource::links;
+use crate::vendor::Extensions;
 use baton_model::machine::{BmcError, Controller, Drive, NewVolume, Volume};
 use hyper::Uri;
 use serde_json::{Value, json};
@@ -28,12 +29,7 @@ fn plain(path: &Uri) -> Box<str> {
 fn drive((path, found): &(Uri, Value)) -> Drive {
     let bytes = found["CapacityBytes"].as_u64().unwrap_or_default();
     let status = &found["Status"];
-    let states = [
-        "/Oem/Dell/DellPhysicalDisk/RaidStatus",
-        "/Oem/Lenovo/DriveStatus",
-    ];
-    let mut states = states
-        .iter()
+    let mut states = Extensions::all(|oem| &oem.drive_states)
         .filter_map(|pointer| found.pointer(pointer)?.as_str());
     let unfit = if states.any(|state| state.to_ascii_lowercase().contains("foreign")) {
         Some(Drive::FOREIGN)

@@ -7,6 +7,7 @@ use super::conversation::Conversation;
 use super::decode;
 use super::exchange::{ExchangeError, HttpResponse};
 use super::multipart::{File, Form, Open, Transfer, Upload};
+use crate::vendor::Extensions;
 use baton_model::machine::{BmcError, Receipt, Task, TaskState};
 use bytes::Bytes;
 use hyper::body::Body;
@@ -60,12 +61,14 @@ impl Conversation<'_> {
         system: &Value,
         targets: Option<&[Box<str>]>,
     ) -> Result<Value, BmcError> {
-        // OpenBMC requires its manager as the target. For other BMCs, an empty list means all
+        // Some BMCs require their manager as the target. For the others, an empty list means all
         // components that the file applies to.
         let managers = self.managers(system).await?;
         let paths = managers.iter().map(Uri::path);
         let usual: Vec<Box<str>> = paths
-            .filter(|path| path.ends_with("/Managers/bmc"))
+            .filter(|path| {
+                Extensions::all(|oem| &oem.upload_targets).any(|end| path.ends_with(end))
+            })
             .map(Into::into)
             .collect();
         Ok(

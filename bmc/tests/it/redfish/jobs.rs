@@ -22,7 +22,7 @@ async fn serving(resources: Value) -> Server {
         Some(_) if seen.method == "POST" => http_response(204, &[], ""),
         Some(resource) => json_response(resource),
         None if seen.path == system => json_response(&json!({
-            "PowerState": "On", "Storage": link("/all"), "Links": {"ManagedBy": [link("/manager")]},
+            "PowerState": "On", "Storage": link("/all"), "Links": {"ManagedBy": [link("/manager")], "Oem": {"Dell": {"DellRaidService": link("/service")}}},
         })),
         None => bmc.respond(seen),
     })
@@ -166,5 +166,24 @@ async fn the_job_queue_of_a_dell_is_cleared() {
     assert_eq!(
         (&*last.path, &*last.body),
         ("/clear", r#"{"JobID":"JID_CLEARALL"}"#)
+    );
+}
+
+#[tokio::test]
+async fn a_foreign_configuration_is_cleared_on_the_named_controller() {
+    let server = serving(json!({
+        "/service": {"Actions": {"#DellRaidService.ClearForeignConfig": {"target": "/clear"}}},
+        "/clear": {},
+    }))
+    .await;
+    let job = start(Job::ClearForeign("RAID.Slot.1-1".into()));
+    let result = client()
+        .call_once(&target(&server.origin, json!({})), job)
+        .await;
+    result.expect("accepted");
+    let last = server.take_requests().pop().expect("a request");
+    assert_eq!(
+        (&*last.path, &*last.body),
+        ("/clear", r#"{"TargetFQDD":"RAID.Slot.1-1"}"#)
     );
 }
