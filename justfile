@@ -10,7 +10,8 @@ default:
 check: && tidy deny
     cargo fmt --all --check
     scripts/lint
-    cargo clippy --workspace --all-targets -- -D warnings
+    cargo clippy --workspace --all-targets --features ssh -- -D warnings
+    cargo clippy -p baton-bmc -p baton-bmc-sim -- -D warnings
 
 # Layering, headers, error pages, golden formats.
 tidy:
@@ -23,7 +24,7 @@ deny:
 # Mend what can be mended without thought, and refresh the files that are made from code.
 fix:
     cargo fmt --all
-    cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
+    cargo clippy --workspace --all-targets --features ssh --fix --allow-dirty --allow-staged
     cargo run --quiet -p baton-xtask -- docs
 
 # All tests; arguments go to cargo nextest: `just test -p baton-model`.
@@ -41,8 +42,8 @@ blackbox minutes="5" seed="1":
 
 # Three conductors and sixty simulated machines on this machine; arguments go to `baton dev`.
 dev *args:
-    cargo run --release -- dev "$@"
+    cargo run --release --features ssh -- dev "$@"
 
 # The API documentation of all crates.
 doc:
-    cargo doc --workspace --no-deps --document-private-items --open
+    cargo doc --workspace --features ssh --no-deps --document-private-items --open

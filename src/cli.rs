@@ -28,9 +28,19 @@ pub(crate) const EXIT_CONFIG: u8 = 78;
 /// `EX_IOERR`: the store could not be opened and was left unchanged. The service manager may retry.
 pub(crate) const EXIT_STORE: u8 = 74;
 
-/// What `--version` prints after the name. Scripts read the number as the second word.
-static VERSION: LazyLock<String> =
-    LazyLock::new(|| format!("{} (feature level {LEVEL})", env!("CARGO_PKG_VERSION")));
+/// What `--version` prints after the name. Scripts read the number as the second word, and
+/// `scripts/package` refuses a program "without SSH".
+static VERSION: LazyLock<String> = LazyLock::new(|| {
+    let missing = if baton_bmc::HAS_SSH {
+        ""
+    } else {
+        ", without SSH consoles"
+    };
+    format!(
+        "{} (feature level {LEVEL}){missing}",
+        env!("CARGO_PKG_VERSION")
+    )
+});
 
 /// Manages bare-metal machines as a cluster of conductors, with the API of OpenStack Ironic.
 #[derive(Debug, Parser)]

@@ -1,7 +1,11 @@
 //! [`BmcClient`]: the production implementation of the [`Machines`] port. It passes each call to
 //! the client for the protocol of the node's BMC, and makes no decisions.
 
-use crate::console::{logins::Logins, ssh, viewer, vnc};
+#[cfg(not(feature = "ssh"))]
+use crate::console::no_ssh as ssh;
+#[cfg(feature = "ssh")]
+use crate::console::ssh;
+use crate::console::{logins::Logins, viewer, vnc};
 use crate::ipmi::IpmiClient;
 use crate::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::BmcTarget;

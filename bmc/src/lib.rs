@@ -14,3 +14,6 @@ mod mark;
 mod reconnect;
 pub mod redfish;
 pub mod vendor;
+
+/// Whether this build has serial consoles over SSH: the cargo feature `ssh`.
+pub const HAS_SSH: bool = cfg!(feature = "ssh");

@@ -1,6 +1,8 @@
 //! The package, installed by the Ansible role on three hosts.
 
 use crate::support::BATON;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -20,4 +22,23 @@ fn the_package_and_the_role_make_a_cluster_of_three_hosts() {
     assert!(made.contains(".rpm"), "{made}");
     let printed = run("tests/ansible/run", package.expect("a Debian package"));
     assert!(printed.contains("conductors  2 of 3 up"), "{printed}");
+}
+
+#[test]
+fn a_program_without_ssh_consoles_is_not_packaged() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let program = folder.path().join("baton");
+    let script = "#!/bin/sh\necho 'baton 0.3.0 (feature level 3), without SSH consoles'\n";
+    std::fs::write(&program, script).expect("it is written");
+    std::fs::set_permissions(&program, Permissions::from_mode(0o700)).expect("it is executable");
+    let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/package");
+    let ended = Command::new(package)
+        .arg(program)
+        .output()
+        .expect("it starts");
+    let stderr = String::from_utf8_lossy(&ended.stderr);
+    assert!(
+        !ended.status.success() && stderr.contains("--features ssh"),
+        "{stderr}"
+    );
 }

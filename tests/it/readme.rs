@@ -35,3 +35,26 @@ fn cargo_run_in_the_root_means_baton() {
         .collect();
     assert_eq!(named, ["baton"]);
 }
+
+/// Cargo unifies features across the default members, so any of them could enable `ssh`.
+#[test]
+fn only_the_feature_ssh_builds_the_ssh_library() {
+    let builds_russh = |features: &str| {
+        let output = Command::new(env!("CARGO"))
+            .args([
+                "tree",
+                "--offline",
+                "--edges",
+                "normal",
+                "--features",
+                features,
+            ])
+            .current_dir(env!("CARGO_MANIFEST_DIR"))
+            .output()
+            .expect("cargo runs");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stdout).contains(" russh v")
+    };
+    assert!(!builds_russh(""));
+    assert!(builds_russh("ssh"));
+}

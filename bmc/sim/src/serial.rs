@@ -1,5 +1,10 @@
 //! The serial port of a simulated machine, and the shell of its BMC in front of it.
 
+#![cfg_attr(
+    not(feature = "ssh"),
+    expect(dead_code, reason = "only SSH reaches the shell")
+)]
+
 /// Returns the machine's output for a key: an echo, or a login prompt for Enter. The machine prints
 /// nothing else.
 pub(crate) const fn echo_of(key: &u8) -> &[u8] {

@@ -1,9 +1,14 @@
 //! The consoles of Redfish BMCs. Redfish only reports where the consoles are; they use other
 //! protocols.
 
+#[cfg(feature = "ssh")]
 mod entry;
 pub(crate) mod logins;
+#[cfg(any(test, not(feature = "ssh")))]
+pub(crate) mod no_ssh;
+#[cfg(feature = "ssh")]
 mod shell;
+#[cfg(feature = "ssh")]
 pub(crate) mod ssh;
 mod tcp;
 pub(crate) mod viewer;

@@ -16,6 +16,10 @@ use std::time::Duration;
 const BUDGET: Duration = Duration::from_secs(30);
 
 /// The consoles of one system. Values that the BMC does not report are null.
+#[cfg_attr(
+    not(feature = "ssh"),
+    expect(dead_code, reason = "most fields are for SSH")
+)]
 pub(crate) struct ConsoleOffer {
     pub(crate) vendor: &'static Vendor,
     /// `SerialConsole.SSH` of the system.

@@ -68,7 +68,7 @@ fn cargo() -> Command {
 /// Builds `baton` with these features, in the profile of this program.
 fn build(features: &[Option<&str>]) -> anyhow::Result<PathBuf> {
     let features = features.iter().flatten().copied();
-    let features: Vec<&str> = features.chain([HOLDABLE]).collect();
+    let features: Vec<&str> = features.chain([HOLDABLE, "ssh"]).collect();
     let mut command = cargo();
     command.args(["build", "--quiet", "-p", "baton", "--bin", "baton"]);
     command.args(["--features", &features.join(",")]);

@@ -6,6 +6,7 @@ mod addressing;
 pub mod config;
 mod http;
 mod shared;
+#[cfg(feature = "ssh")]
 mod ssh;
 mod tls;
 mod udp;
@@ -157,6 +158,7 @@ impl Farm {
             switched: AtomicBool::new(false),
             switch: Mutex::new(None),
         });
+        #[cfg(feature = "ssh")]
         ssh::assign_ports(&shared);
         shared.set_switch(config.switch);
         let stop = CancellationToken::new();

@@ -9,7 +9,7 @@ use super::addressing::{BoundEndpoints, ordinal_of};
 use super::config::Layout;
 use super::tls::Tls;
 use super::udp::only_loopback;
-use super::{FarmError, Shared, ssh};
+use super::{FarmError, Shared};
 use crate::fault::FaultKind;
 use connection::{ClientConnection, refuse_handshake, stay_silent};
 use socket2::{Domain, Protocol, Socket, Type};
@@ -218,13 +218,16 @@ impl ConnectionAcceptor {
             }
             ConnectionHandling::Plain | ConnectionHandling::Tls(_) => {
                 self.tasks.spawn(stop.run_until_cancelled_owned(async move {
-                    match (machine, ssh::is_ssh_client(&stream).await, handling) {
-                        (Some(machine), true, _) => drop(
-                            Box::pin(ssh::serve(Arc::clone(&caller.shared), machine, stream)).await,
-                        ),
-                        (.., ConnectionHandling::Tls(config)) => {
-                            caller.serve_tls(stream, config).await
-                        }
+                    #[cfg(feature = "ssh")]
+                    if super::ssh::is_ssh_client(&stream).await
+                        && let Some(machine) = machine
+                    {
+                        let shared = Arc::clone(&caller.shared);
+                        drop(Box::pin(super::ssh::serve(shared, machine, stream)).await);
+                        return;
+                    }
+                    match handling {
+                        ConnectionHandling::Tls(config) => caller.serve_tls(stream, config).await,
                         _ => caller.serve(stream).await,
                     }
                 }));
