@@ -445,7 +445,7 @@ impl ClusterState {
         state
     }
 
-    pub fn put_node(&mut self, node: Arc<NodeRecord>) {
+    pub(crate) fn put_node(&mut self, node: Arc<NodeRecord>) {
         // Most changes affect no index.
         if let Some(old) = self.nodes.get_mut(&node.id)
             && has_same_index_keys(old, &node)
@@ -531,7 +531,7 @@ impl ClusterState {
         };
     }
 
-    pub fn raise_level(&mut self, level: u32) {
+    pub(crate) fn raise_level(&mut self, level: u32) {
         self.level = Some(self.level().max(level));
     }
 

@@ -43,7 +43,7 @@ use baton_model::object::{Kind, Object};
 use baton_model::outbox::Delivery;
 use baton_model::port::cluster::ProposeError;
 use baton_model::port::node::{Caller, NodeError, NodeRequest, NodeResponse, ProbeResult};
-use baton_model::state::ClusterState;
+use baton_model::state::{ClusterState, Stored};
 use proptest::prelude::*;
 use uuid::Uuid;
 
@@ -155,6 +155,11 @@ fn dead() -> Result<PowerReading, CallError> {
 }
 
 impl World {
+    /// Adds or replaces a record without a log entry.
+    fn store(&mut self, record: Stored) {
+        self.state = ClusterState::restore(self.state.all_stored().chain([record]));
+    }
+
     fn new(edit: impl FnOnce(&mut NodeRecord)) -> Self {
         let mut record = NodeRecord::new(NODE, "ipmi".into(), WallMs(0));
         record.interfaces.power = "ipmitool".into();
@@ -653,7 +658,7 @@ fn the_next_read_is_never_further_off_than_an_interval_however_much_work_ends() 
 #[test]
 fn a_machine_switched_off_behind_our_back_is_forced_on_after_two_agreeing_reads() {
     let mut world = World::new(|_| {});
-    world.state.raise_level(2);
+    world.store(Stored::Level(2));
     world.bmc = Ok(PowerReading::Off);
     world.interval();
     assert_eq!(world.commands, vec![ON]);

@@ -72,7 +72,7 @@ fn http_boot_that_cannot_persist_is_set_for_each_boot() {
         node.interfaces.deploy = "ramdisk".into();
         node.instance_info = object(json!({"boot_iso": "http://h/live.iso"}));
     });
-    world.state.raise_level(2);
+    world.store(Stored::Level(2));
     world.command_results.extend([Ok(()), Err(declined())]);
     world.verb(Verb::Deploy, json!({})).unwrap();
     world.advance(Duration::from_secs(15));
@@ -137,7 +137,7 @@ fn http_boot_needs_uefi_and_upgraded_conductors() {
     world.advance(Duration::from_secs(5));
     assert!(world.last_error().contains("upgraded"));
     let mut world = machine("uefi");
-    world.state.raise_level(2);
+    world.store(Stored::Level(2));
     deploy(&mut world);
     assert!(
         matches!(&world.commands[1], BmcCommand::SetHttpBoot(http_boot) if is_medium_url(&http_boot.1))
@@ -157,7 +157,7 @@ fn the_registry_waits_for_upgraded_conductors_and_for_capacity() {
         (2, CallResponse::Running("".into()), None),
         (2, found, Some(id)),
     ] {
-        world.state.raise_level(level);
+        world.store(Stored::Level(level));
         world.registry = response;
         world.advance(Duration::from_secs(200));
         assert_eq!(world.record().bios_registry, expected);

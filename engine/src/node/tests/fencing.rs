@@ -205,7 +205,7 @@ fn an_interrupted_reboot_goes_on_where_the_last_announcement_left_it() {
             command: action.clone(),
             accepted,
         });
-        world.state.put_node(Arc::new(record));
+        world.store(Stored::Node(Arc::new(record)));
         world.lease_until = Mono(u64::MAX);
         world.obeys = true;
         world.bmc = Ok(found);

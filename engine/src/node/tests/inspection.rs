@@ -321,7 +321,7 @@ fn two_different_reports_fail_an_inspection_and_a_repeated_one_does_not() {
         ("Ethernet48", ProvisionState::InspectFailed),
     ] {
         let mut world = World::with_agent(|_| {});
-        world.state.raise_level(3);
+        world.store(Stored::Level(3));
         world.inspect();
         world.advance(Duration::from_secs(5));
         for port in ["Ethernet0", second, "Ethernet0"] {

@@ -16,7 +16,7 @@ pub(super) fn machine() -> World {
         node.interfaces.firmware = "redfish".into();
         node.interfaces.raid = "redfish".into();
     });
-    world.state.raise_level(2);
+    world.store(Stored::Level(2));
     world.has_bios("1");
     world
 }
