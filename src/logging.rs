@@ -52,8 +52,25 @@ fn parse(filter: &str) -> anyhow::Result<Targets> {
     } else {
         ",openraft=error,openraft::raft=off"
     };
+    // Filters that were written for earlier releases name two crates as they were called then.
+    let targets = filter
+        .replace("baton_compute", "baton_openstack")
+        .replace("baton_deploy", "baton_provision");
     // The SSH library logs packets, with passwords and keys in them.
-    format!("{filter}{quiet},russh=off")
+    format!("{targets}{quiet},russh=off")
         .parse()
         .with_context(|| format!("`log.level` is not a log filter: `{filter}`"))
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::Level;
+
+    #[test]
+    fn the_previous_names_of_crates_still_select_their_messages() {
+        let filter = super::parse("warn,baton_compute=debug,baton_deploy::serve=debug").unwrap();
+        assert!(filter.would_enable("baton_openstack::neutron", &Level::DEBUG));
+        assert!(filter.would_enable("baton_provision::serve", &Level::DEBUG));
+        assert!(!filter.would_enable("baton_provision::image", &Level::DEBUG));
+    }
 }

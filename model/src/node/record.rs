@@ -89,7 +89,7 @@ impl Interfaces {
 /// Limit of request ids that a node stores to recognise retries. The forwarding conductor retries a
 /// request within seconds, with the same id, if the owner failed before responding. In the
 /// meantime, as many other requests may have run as can wait for the lock
-/// (`node::core::QUEUE_MAX`). After a while without requests the ids are dropped, so most nodes
+/// (`QUEUE_MAX` in the engine). After a while without requests the ids are dropped, so most nodes
 /// store only one.
 pub const REQUESTS_REMEMBERED: usize = 128;
 

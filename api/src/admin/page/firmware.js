@@ -2,7 +2,7 @@
 
 import { drawer, el, section, table } from './draw.js';
 
-/** The stages of a job (model/src/node/jobs). */
+/** The stages of a job (model/src/node/jobs.rs). */
 const STAGES = {
   Fetch: 'fetching the file', Look: 'reading the versions', Send: 'sending the request to the BMC', Watch: 'waiting for the BMC',
   Start: 'restarting the machine', Verify: 'waiting for the new version',
