@@ -4,7 +4,7 @@
 //! OTLP in JSON is one request with one document, which needs no library.
 
 use baton_config::{Config, tls};
-use baton_http::{Limits, Transport, json_request};
+use baton_http::{Transport, json_request};
 use baton_model::ids::WallMs;
 use baton_model::port::node::{EndedWork, FAILED, PRINTS};
 use hyper::Request;
@@ -15,11 +15,11 @@ use tokio::sync::mpsc::Receiver;
 /// Traces in one request.
 const BATCH: usize = 100;
 
-/// Generous, because no work waits for the collector and its response is a short status.
-const LIMITS: Limits = Limits {
-    timeout: Duration::from_secs(20),
-    response_bytes: 16 << 20,
-};
+/// Timeout of one request. It can be long, because no work waits for the collector.
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Maximum size of a response; far more than the short status that a collector sends.
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// Sends finished work to the collector until the channel closes. Traces that the collector does
 /// not accept are dropped, so that tracing never delays work.
@@ -29,8 +29,8 @@ pub async fn export(config: Config, mut ended: Receiver<EndedWork>) {
     };
     let host = config.host();
     let url = format!("{}/v1/traces", base.trim_end_matches('/'));
-    let trust = tls::trusting(tls::system_authorities());
-    let collector = Transport::new(trust.with_no_client_auth(), None, LIMITS);
+    let trust = tls::trusting(tls::system_authorities()).with_no_client_auth();
+    let collector = Transport::new(trust, None, TIMEOUT, RESPONSE_BYTES_MAX);
     let mut batch = Vec::new();
     let mut was_ok = true;
     while ended.recv_many(&mut batch, BATCH).await > 0 {

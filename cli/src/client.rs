@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_config::tls::{system_authorities, trusting};
-use baton_http::{HttpRequest, Limits, Transport, json_request};
+use baton_http::{HttpRequest, Transport, json_request};
 use http_body_util::BodyExt as _;
 use hyper::{Method, Request};
 use rustls::RootCertStore;
@@ -80,12 +80,8 @@ impl Client {
         name: Option<ServerName<'static>>,
     ) -> Self {
         let tls = trusting(authorities).with_no_client_auth();
-        let limits = Limits {
-            timeout: LIMIT,
-            response_bytes: RESPONSE_BYTES_MAX,
-        };
         Self {
-            http: Transport::new(tls, name, limits),
+            http: Transport::new(tls, name, LIMIT, RESPONSE_BYTES_MAX),
             base,
             credentials: None,
         }

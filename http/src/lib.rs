@@ -22,7 +22,6 @@ use serde_json::Value;
 use std::error::Error;
 use std::time::Duration;
 use tokio::time::error::Elapsed;
-use tokio::time::timeout;
 
 /// Idle connections are closed before servers and load balancers do it (Apache's default is 5 s,
 /// HAProxy's 10 s and more).
@@ -72,31 +71,29 @@ pub enum NoResponse {
     Timeout(#[from] Elapsed),
 }
 
-/// The limits of one exchange.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// Time from the start of connecting to the end of the response.
-    pub timeout: Duration,
-    /// Maximum size of a response body.
-    pub response_bytes: usize,
-}
-
 /// An HTTP/1.1 client. Clones share their connections.
 #[derive(Clone, Debug)]
 pub struct Transport {
     client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
-    limits: Limits,
+    timeout: Duration,
+    response_bytes_max: usize,
 }
 
 impl Transport {
     /// Creates a client for `http` and `https`. A server's certificate must be valid for `name`, or
-    /// else for the host in the URL.
+    /// else for the host in the URL. `timeout` runs from the start of connecting to the end of the
+    /// response.
     #[must_use]
-    pub fn new(tls: ClientConfig, name: Option<ServerName<'static>>, limits: Limits) -> Self {
+    pub fn new(
+        tls: ClientConfig,
+        name: Option<ServerName<'static>>,
+        timeout: Duration,
+        response_bytes_max: usize,
+    ) -> Self {
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(limits.timeout));
+        tcp.set_connect_timeout(Some(timeout));
         let mut connector = HttpsConnectorBuilder::new()
             .with_tls_config(tls)
             .https_or_http();
@@ -107,14 +104,18 @@ impl Transport {
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_MAX)
             .build(connector.enable_http1().wrap_connector(tcp));
-        Self { client, limits }
+        Self {
+            client,
+            timeout,
+            response_bytes_max,
+        }
     }
 
     /// Creates a client for `http` only: it trusts no certificate.
     #[must_use]
-    pub fn plain(limits: Limits) -> Self {
+    pub fn plain(timeout: Duration, response_bytes_max: usize) -> Self {
         let tls = ClientConfig::builder().with_root_certificates(RootCertStore::empty());
-        Self::new(tls.with_no_client_auth(), None, limits)
+        Self::new(tls.with_no_client_auth(), None, timeout, response_bytes_max)
     }
 
     /// Sends a request and reads the response, both within one timeout.
@@ -123,7 +124,7 @@ impl Transport {
     /// [`NoResponse`]
     pub async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, NoResponse> {
         let whole = async { self.read(self.start(request).await?).await };
-        timeout(self.limits.timeout, whole).await?
+        tokio::time::timeout(self.timeout, whole).await?
     }
 
     /// Sends a request and waits for the response headers. The caller must set a timeout.
@@ -146,7 +147,7 @@ impl Transport {
     /// [`NoResponse::Body`].
     pub async fn read(&self, response: Response<Incoming>) -> Result<HttpResponse, NoResponse> {
         let (head, body) = response.into_parts();
-        let body = Limited::new(body, self.limits.response_bytes);
+        let body = Limited::new(body, self.response_bytes_max);
         Ok(HttpResponse {
             status: head.status.as_u16(),
             headers: head.headers,
@@ -161,14 +162,11 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::{TcpListener, TcpSocket};
 
-    const LIMITS: Limits = Limits {
-        timeout: Duration::from_secs(30),
-        response_bytes: 8,
-    };
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
-    async fn get(url: String, limits: Limits) -> Result<HttpResponse, NoResponse> {
+    async fn get(url: String, timeout: Duration) -> Result<HttpResponse, NoResponse> {
         let request = json_request(Request::get(url), &Value::Null).unwrap();
-        Transport::plain(limits).exchange(request).await
+        Transport::plain(timeout, 8).exchange(request).await
     }
 
     /// Starts a server that sends `response` to one request, and returns its URL. It then closes
@@ -193,11 +191,11 @@ mod tests {
     #[tokio::test]
     async fn a_body_may_be_as_long_as_the_limit_and_no_longer() {
         let fits = serve("HTTP/1.0 409 -\r\n\r\n12345678", false).await;
-        let response = get(fits, LIMITS).await.unwrap();
+        let response = get(fits, TIMEOUT).await.unwrap();
         assert_eq!(response.status, 409);
         assert_eq!(response.json().unwrap(), 12_345_678);
         let long = serve("HTTP/1.0 200 -\r\n\r\n123456789", false).await;
-        assert!(matches!(get(long, LIMITS).await, Err(NoResponse::Body(_))));
+        assert!(matches!(get(long, TIMEOUT).await, Err(NoResponse::Body(_))));
     }
 
     #[tokio::test]
@@ -205,17 +203,16 @@ mod tests {
         // A bound socket that does not listen refuses connections, and keeps its port.
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-        let refused = get(format!("http://{}/", socket.local_addr().unwrap()), LIMITS).await;
+        let refused = get(format!("http://{}/", socket.local_addr().unwrap()), TIMEOUT).await;
         assert!(matches!(refused, Err(NoResponse::Connect(_))));
-        let closed = get(serve("", false).await, LIMITS).await;
+        let closed = get(serve("", false).await, TIMEOUT).await;
         assert!(matches!(closed, Err(NoResponse::Request(_))));
     }
 
     #[tokio::test]
     async fn the_timeout_includes_the_body() {
         let url = serve("HTTP/1.0 200 -\r\ncontent-length: 2\r\n\r\n1", true).await;
-        let timeout = Duration::from_millis(500);
-        let stalled = get(url, Limits { timeout, ..LIMITS }).await;
+        let stalled = get(url, Duration::from_millis(500)).await;
         assert!(matches!(stalled, Err(NoResponse::Timeout(_))));
     }
 }

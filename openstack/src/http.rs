@@ -1,7 +1,7 @@
 //! The limits of requests to OpenStack services, and the classification of transport errors.
 
 use crate::options::{ComputeOptions, OptionsError};
-use baton_http::{Limits, NoResponse, Transport};
+use baton_http::{NoResponse, Transport};
 use baton_model::causes::with_causes;
 use baton_model::port::compute::UnavailableCause;
 
@@ -11,11 +11,8 @@ const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
 /// Creates the HTTP client for a service and for Keystone.
 pub(crate) fn transport(options: &ComputeOptions) -> Result<Transport, OptionsError> {
-    let limits = Limits {
-        timeout: options.timeout,
-        response_bytes: RESPONSE_BYTES_MAX,
-    };
-    Ok(Transport::new(options.tls()?, None, limits))
+    let (tls, timeout) = (options.tls()?, options.timeout);
+    Ok(Transport::new(tls, None, timeout, RESPONSE_BYTES_MAX))
 }
 
 /// Returns the cause of a failed exchange, and its text.

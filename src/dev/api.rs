@@ -1,18 +1,17 @@
 //! A client for the local APIs, which may still be starting or be electing a leader.
 
 use super::Failure;
-use baton_http::{Limits, Transport, json_request};
+use baton_http::{Transport, json_request};
 use hyper::{Method, Request};
 use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-const LIMITS: Limits = Limits {
-    // Allows for a failover and for waiting for the node's lock.
-    timeout: Duration::from_secs(20),
-    // The largest response lists a rack of the demo: up to 25,000 nodes, far below 2 KB each.
-    response_bytes: 64 << 20,
-};
+/// Timeout of one request; allows for a failover and for waiting for the node's lock.
+const REQUEST_LIMIT: Duration = Duration::from_secs(20);
+
+/// Maximum size of a response. The largest lists a rack of the demo: up to 25,000 nodes.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// How long a request is retried. A machine with twenty busy programs on two cores takes half a
 /// minute to elect a leader.
@@ -29,7 +28,7 @@ pub(super) struct Api {
 
 impl Api {
     pub(super) fn new(port: u16) -> Self {
-        let client = Transport::plain(LIMITS);
+        let client = Transport::plain(REQUEST_LIMIT, RESPONSE_BYTES_MAX);
         Self { client, port }
     }
 

@@ -1,15 +1,18 @@
-//! A minimal HTTP client with one connection per request. It distinguishes requests that were never
+//! An HTTP client with one connection per request. It distinguishes requests that were never
 //! sent from those with an unknown outcome.
 
+use baton_http::{Transport, json_request};
+use baton_model::causes::with_causes;
+use hyper::Request;
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
-use tokio::time::timeout;
 
 /// The bearer token for the admin API.
 pub(super) const TOKEN: &str = "open-sesame";
+
+/// Maximum size of a response. The largest is a page of 1000 nodes with all their fields.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// The reason why a request got no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +26,7 @@ pub(super) enum NoResponse {
 /// The status and body of a response. A body that is not JSON becomes null.
 pub(super) type HttpResult = Result<(u16, Value), NoResponse>;
 
-/// Sends a request. `limit` is the timeout for connecting, and again for the response.
+/// Sends a request. `limit` is the timeout for connecting and the response together.
 pub(super) async fn request(
     at: SocketAddr,
     method: &str,
@@ -31,52 +34,24 @@ pub(super) async fn request(
     body: &Value,
     limit: Duration,
 ) -> HttpResult {
-    let connected = timeout(limit, TcpStream::connect(at)).await;
-    let Ok(Ok(stream)) = connected else {
-        return Err(NoResponse::NotSent);
-    };
-    match timeout(limit, exchange(stream, at.port(), method, path, body)).await {
-        Ok(Ok(response)) => Ok(response),
-        Ok(Err(error)) => Err(NoResponse::Unknown(error)),
-        Err(_) => Err(NoResponse::Unknown(format!("no answer in {limit:?}"))),
-    }
-}
-
-async fn exchange(
-    mut stream: TcpStream,
-    port: u16,
-    method: &str,
-    path: &str,
-    body: &Value,
-) -> Result<(u16, Value), String> {
-    let body = if body.is_null() {
-        String::new()
-    } else {
-        body.to_string()
-    };
-    // HTTP/1.0 has neither chunked encoding nor keep-alive.
-    let request = format!(
-        "{method} {path} HTTP/1.0\r\nhost: 127.0.0.1:{port}\r\nauthorization: Bearer {TOKEN}\r\n\
-         content-type: application/json\r\nx-openstack-ironic-api-version: 1.95\r\ncontent-length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    let written = stream.write_all(request.as_bytes()).await;
-    written.map_err(|error| error.to_string())?;
-    let mut response = Vec::new();
-    let read = stream.read_to_end(&mut response).await;
-    read.map_err(|error| error.to_string())?;
-    let text = String::from_utf8_lossy(&response);
-    let status = text.get(9..12).and_then(|status| status.parse().ok());
-    let (status, (head, body)) = status
-        .zip(text.split_once("\r\n\r\n"))
-        .ok_or("the connection ended before an answer")?;
-    let length = head.lines().find_map(|line| {
-        let (name, value) = line.split_once(':')?;
-        let is_length = name.eq_ignore_ascii_case("content-length");
-        is_length.then(|| value.trim().parse::<usize>().ok())?
-    });
-    if length.is_some_and(|length| body.len() < length) {
-        return Err("the connection ended in the middle of an answer".to_owned());
-    }
-    Ok((status, serde_json::from_str(body).unwrap_or(Value::Null)))
+    let head = Request::builder()
+        .method(method)
+        .uri(format!("http://{at}{path}"))
+        .header("host", format!("127.0.0.1:{}", at.port()))
+        .header("authorization", format!("Bearer {TOKEN}"))
+        .header("x-openstack-ironic-api-version", "1.95");
+    let request = json_request(head, body).expect("the harness builds valid paths");
+    // With a reused connection, a request to a killed conductor would count as sent.
+    let client = Transport::plain(limit, RESPONSE_BYTES_MAX);
+    let response = client
+        .exchange(request)
+        .await
+        .map_err(|error| match error {
+            baton_http::NoResponse::Connect(_) => NoResponse::NotSent,
+            baton_http::NoResponse::Timeout(_) => {
+                NoResponse::Unknown(format!("no answer in {limit:?}"))
+            }
+            other => NoResponse::Unknown(with_causes(&other)),
+        })?;
+    Ok((response.status, response.json().unwrap_or_default()))
 }

@@ -9,7 +9,7 @@ use crate::http::error::ApiError;
 use axum::http::{HeaderValue, StatusCode};
 use baton_config::sections::KeystoneSection;
 use baton_config::tls;
-use baton_http::{Limits, Transport};
+use baton_http::Transport;
 use baton_model::causes::with_causes;
 use http_body_util::Full;
 use hyper::Request;
@@ -133,15 +133,12 @@ impl Keystone {
         // An unusable file has already failed the startup: see `Certificates::load`.
         let trust = tls::client(section.cafile.as_deref(), section.insecure)
             .unwrap_or_else(|_| tls::trusting(RootCertStore::empty()));
-        let limits = Limits {
-            timeout: VALIDATION_TIMEOUT,
-            response_bytes: RESPONSE_BYTES_MAX,
-        };
+        let tls = trust.with_no_client_auth();
         Self {
             url: format!("{url}/v3/auth/tokens?nocatalog").into(),
             challenge: format!("Keystone uri=\"{public}\"").into(),
             cache_time: section.token_cache_time,
-            client: Transport::new(trust.with_no_client_auth(), None, limits),
+            client: Transport::new(tls, None, VALIDATION_TIMEOUT, RESPONSE_BYTES_MAX),
             cache: Mutex::default(),
             key,
             checks: Semaphore::new(CHECKS_AT_ONCE),

@@ -1,6 +1,6 @@
 //! Loading a ramdisk: from a virtual CD, or by the scripts of iPXE.
 
-use baton_http::{Limits, NoResponse, Transport};
+use baton_http::{NoResponse, Transport};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::{Method, Request, Uri};
@@ -42,10 +42,7 @@ pub(super) async fn send_request(
     body: Option<&Value>,
     declares: bool,
 ) -> Result<(u16, Bytes), String> {
-    let client = Transport::plain(Limits {
-        timeout: REQUEST_TIMEOUT,
-        response_bytes: FILE_BYTES_MAX,
-    });
+    let client = Transport::plain(REQUEST_TIMEOUT, FILE_BYTES_MAX);
     let text = body.map_or_else(Bytes::new, |body| body.to_string().into());
     let mut request = Request::builder().method(method).uri(url);
     if declares {
