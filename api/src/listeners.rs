@@ -5,7 +5,7 @@
 use crate::admin::compute_metrics::register_notifier_metrics;
 use crate::admin::host_metrics::register_host_metrics;
 use crate::admin::power_metrics::register_power_metrics;
-use crate::admin::{AdminApi, AdminToken, ApiPorts, Forwarder, is_authorized_by_api};
+use crate::admin::{AdminApi, AdminToken, ApiPorts, Forwarder};
 use crate::audit::AuditLog;
 use crate::cluster::Deps;
 use crate::cluster::changes::Changes;
@@ -127,8 +127,7 @@ where
     B::Error: Into<axum::BoxError>,
 {
     let (mut parts, body) = request.into_parts();
-    let needs_login = api.has_projects() || !is_open && is_authorized_by_api(parts.uri.path());
-    if let Some(action) = operators.action(&parts).filter(|_| needs_login) {
+    if let Some(action) = operators.action(&parts, api.has_projects(), is_open) {
         match api.authorize(&parts, action).await {
             Ok(identity) => parts.extensions.insert(identity),
             Err(refused) => return refused.into_response(),
@@ -137,22 +136,22 @@ where
     if let Err(refused) = refuse_foreign_page(&parts, &[name_of(&parts)]) {
         return refused.into_response();
     }
-    let request = Request::from_parts(parts, body);
-    if request.uri().path().starts_with("/admin/v1/bulk/") {
-        let (mut parts, body) = match operators.admit(request, is_open) {
-            Ok(request) => request.into_parts(),
-            Err(refused) => return refused,
-        };
+    let path = parts.uri.path();
+    let (is_bulk, is_api) = (path.starts_with("/admin/v1/bulk/"), path.starts_with("/v1"));
+    if (is_bulk || is_api)
+        && let Err(refused) = operators.admit(&mut parts, is_open)
+    {
+        return refused.into_response();
+    }
+    if is_bulk {
         let forwarder = Forwarder::new(api, &parts);
         parts.extensions.insert(forwarder);
-        return operators.handle(Request::from_parts(parts, body)).await;
     }
-    if !request.uri().path().starts_with("/v1") {
-        return operators.handle(request).await;
-    }
-    match operators.admit(request, is_open) {
-        Ok(request) => api.handle(request).await,
-        Err(refused) => refused,
+    let request = Request::from_parts(parts, body);
+    if is_api {
+        api.handle(request).await
+    } else {
+        operators.handle(request).await
     }
 }
 

@@ -22,6 +22,13 @@ pub enum Auth {
     Keystone(KeystoneSection),
 }
 
+impl Auth {
+    /// Whether callers may be users of projects, who are not trusted with the cluster.
+    pub(crate) const fn has_projects(&self) -> bool {
+        matches!(self, Self::Keystone(_))
+    }
+}
+
 /// The options of the public API. Defaults are Ironic's where Ironic has the option.
 #[derive(Clone, Debug)]
 pub struct ApiOptions {

@@ -4,9 +4,9 @@
 //! Forty machines behind a dead switch are one problem: nodes are reported together if they share a
 //! rack and their errors differ only in names and numbers.
 
-use super::Admin;
 use super::fleet::{each_node, name};
 use super::trouble::NodeProblem;
+use super::{Admin, AdminState};
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::State;
@@ -19,7 +19,6 @@ use baton_model::text::one_line;
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// Maximum number of names listed per problem.
 const NAMES_MAX: usize = 100;
@@ -222,7 +221,9 @@ fn of_conductors(admin: &Admin) -> Vec<Problem> {
 /// Reports nodes whose power state has not been read for too long.
 async fn stale(admin: &Admin) -> Option<Problem> {
     let reports = admin.power.get(admin).await;
-    let pool_reports = reports.iter().filter_map(|(_, told)| told.as_ref().ok());
+    let pool_reports = reports
+        .iter()
+        .filter_map(|(_, result)| result.as_ref().ok());
     let count = pool_reports
         .clone()
         .map(|report| report.freshness.stale)
@@ -266,7 +267,7 @@ async fn silent(admin: &Admin) -> Option<Problem> {
 }
 
 /// Handles `GET /admin/v1/attention`.
-pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn list(State(admin): AdminState) -> Reply {
     let now = admin.ports.env.clock.wall();
     let mut problems = of_conductors(&admin);
     problems.extend(hold(&admin, now));

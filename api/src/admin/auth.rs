@@ -11,8 +11,7 @@ use super::error::AdminError;
 use crate::http::policy::Action;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use axum::http::{HeaderMap, StatusCode, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_model::secret::Secret;
@@ -42,11 +41,7 @@ impl AdminAuth {
     }
 
     /// Admits a request, or returns the error response.
-    #[expect(
-        clippy::result_large_err,
-        reason = "the refusal is the response itself"
-    )]
-    pub(super) fn check(&self, request: &Parts) -> Result<(), Response> {
+    pub(super) fn check(&self, request: &Parts) -> Result<(), AdminError> {
         match &self.0 {
             AdminToken::Configured(_) if self.has_token(&request.headers) => Ok(()),
             AdminToken::Configured(_) => Err(unauthorized(
@@ -57,28 +52,33 @@ impl AdminAuth {
                 StatusCode::FORBIDDEN,
                 "Without `[admin] token`, use an IP address or `localhost` in the URL. Other host names are refused, \
                  because web pages could use them.",
-            )
-            .into_response()),
+            )),
         }
     }
 
-    /// Returns the policy action that the caller must be allowed for all nodes, if the API requires
-    /// a login. `None` if [`AdminAuth::check`] or the API decides, or if the request only reads
-    /// baton's own data.
-    pub(super) fn action(&self, request: &Parts) -> Option<Action> {
+    /// Returns the policy action that the caller must be allowed for all nodes, after a login as at
+    /// the API. `None` if [`AdminAuth::check`] or the API decides, or if the request only reads
+    /// baton's own data. `is_open` means that the API needs no authentication.
+    pub(super) fn action(
+        &self,
+        request: &Parts,
+        has_projects: bool,
+        is_open: bool,
+    ) -> Option<Action> {
         let path = request.uri.path();
-        let is_read = request.method.is_safe();
+        let (is_read, is_bulk) = (request.method.is_safe(), bulk::is_authorized_by_api(path));
+        let needs_login = has_projects || is_bulk && !is_open;
         // Monitoring scripts may read without a login, except for Redfish data, which is not
         // masked.
         let is_public = is_read
             && !request.headers.contains_key("x-auth-token")
             && !path.ends_with("/redfish")
-            && !bulk::is_authorized_by_api(path);
+            && !is_bulk;
         let has_token =
             matches!(self.0, AdminToken::Configured(_)) || self.has_token(&request.headers);
-        if is_public || has_token || !is_local(request) || path.starts_with("/v1") {
+        if !needs_login || is_public || has_token || !is_local(request) || path.starts_with("/v1") {
             None
-        } else if is_read || bulk::is_authorized_by_api(path) {
+        } else if is_read || is_bulk {
             Some("baremetal:node:get:driver_info")
         } else {
             Some("baremetal:node:delete")
@@ -86,11 +86,7 @@ impl AdminAuth {
     }
 
     /// Like [`AdminAuth::check`], for responses that contain secrets: the token is always required.
-    #[expect(
-        clippy::result_large_err,
-        reason = "the refusal is the response itself"
-    )]
-    pub(super) fn check_secret(&self, headers: &HeaderMap) -> Result<(), Response> {
+    pub(super) fn check_secret(&self, headers: &HeaderMap) -> Result<(), AdminError> {
         if self.has_token(headers) {
             return Ok(());
         }
@@ -107,13 +103,8 @@ impl AdminAuth {
     }
 }
 
-fn unauthorized(text: &'static str) -> Response {
-    let mut response = AdminError::new(StatusCode::UNAUTHORIZED, text).into_response();
-    response.headers_mut().insert(
-        header::WWW_AUTHENTICATE,
-        HeaderValue::from_static("Basic realm=\"baton\""),
-    );
-    response
+fn unauthorized(text: &str) -> AdminError {
+    AdminError::new(StatusCode::UNAUTHORIZED, text)
 }
 
 /// Whether the caller named this machine by an IP address or as `localhost`. A web page whose host

@@ -1,8 +1,8 @@
 //! Reports on BMCs from the conductors' sync pools: the slowest, those that refuse the login, and
 //! pool statistics. Also tests the login at BMCs that have no node yet.
 
-use super::Admin;
-use super::error::AdminError;
+use super::AdminState;
+use super::error::{AdminError, AdminResult};
 use crate::http::reply::Reply;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -16,7 +16,6 @@ use baton_model::port::power::{PoolReport, RefusedBmc, SlowNode};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -31,7 +30,7 @@ pub(super) const TRIES_MAX: usize = 16;
 const TRY_LIMIT: Duration = Duration::from_secs(30);
 
 /// `GET /admin/v1/bmcs`.
-pub(super) async fn report(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn report(State(admin): AdminState) -> Reply {
     let reports = admin.power.get(&admin).await;
     let pool_reports: Vec<(ConductorId, &PoolReport)> = reports
         .iter()
@@ -98,14 +97,8 @@ struct LoginTestRequest {
 
 /// `POST /admin/v1/bmcs/try`: logs in to a BMC of which baton has no node, and reads the power
 /// state.
-pub(super) async fn try_login(
-    State(admin): State<Arc<Admin>>,
-    body: Bytes,
-) -> Result<Reply, AdminError> {
-    let wanted: LoginTestRequest = serde_json::from_slice(&body).map_err(|error| {
-        let text = format!("Send \"driver\" and \"driver_info\": {error}");
-        AdminError::new(StatusCode::BAD_REQUEST, text)
-    })?;
+pub(super) async fn try_login(State(admin): AdminState, body: Bytes) -> AdminResult {
+    let wanted: LoginTestRequest = AdminError::parse(&body, r#""driver" and "driver_info""#)?;
     let mut node = NodeRecord::new(NodeId(Uuid::nil()), wanted.driver, WallMs(0));
     let kind = HardwareType::find(&node.driver);
     let power = kind.and_then(|kind| kind.supported(Slot::Power).first());

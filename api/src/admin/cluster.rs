@@ -1,6 +1,6 @@
 //! Admin reports on the cluster, its members and the node counts.
 
-use super::Admin;
+use super::AdminState;
 use super::fleet::each_node;
 use super::trouble::{bad_health, held_for};
 use crate::http::reply::Reply;
@@ -9,10 +9,9 @@ use baton_model::ids::ConductorId;
 use baton_model::state::{ConductorStatus, StateView};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// `GET /admin/v1/cluster`.
-pub(super) async fn report(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn report(State(admin): AdminState) -> Reply {
     Reply::of(&admin.ports.cluster.report())
 }
 
@@ -26,7 +25,7 @@ pub(super) const fn status(status: ConductorStatus) -> &'static str {
 }
 
 /// `GET /admin/v1/members`: Raft members and conductors, joined.
-pub(super) async fn members(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn members(State(admin): AdminState) -> Reply {
     let report = admin.ports.cluster.report();
     let owned = Counts::of(&admin.ports.state).owned;
     let state = admin.ports.state.read();
@@ -129,7 +128,7 @@ impl Counts {
 }
 
 /// `GET /admin/v1/summary`.
-pub(super) async fn summary(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn summary(State(admin): AdminState) -> Reply {
     let counts = Counts::of(&admin.ports.state);
     let now = admin.ports.env.clock.wall();
     let state = admin.ports.state.read();

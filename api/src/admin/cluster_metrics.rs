@@ -3,14 +3,11 @@
 
 use super::ApiPorts;
 use super::cluster::{Counts, status};
-use baton_model::env::Clock;
+use super::scrape::{Scrape, on_scrape};
+use baton_model::ids::WallMs;
 use baton_model::node::held::HoldReason;
 use baton_model::port::cluster::ClusterStatus;
 use baton_model::state::StateView;
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,117 +15,53 @@ use std::sync::Arc;
 
 /// Registers the cluster metrics.
 pub(super) fn register(registry: &mut Registry, ports: &ApiPorts) {
-    registry.register_collector(Box::new(Fleet {
-        cluster: Arc::clone(&ports.cluster),
-        state: ports.state.clone(),
-        clock: Arc::clone(&ports.env.clock),
-    }));
+    let (cluster, state) = (Arc::clone(&ports.cluster), ports.state.clone());
+    let clock = Arc::clone(&ports.env.clock);
+    on_scrape(registry, move |out| {
+        write(out, &*cluster, &state, clock.wall())
+    });
 }
 
-struct Fleet {
-    cluster: Arc<dyn ClusterStatus>,
-    state: StateView,
-    clock: Arc<dyn Clock>,
-}
-
-impl fmt::Debug for Fleet {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Fleet")
+fn write(
+    out: &mut Scrape<'_>,
+    cluster: &dyn ClusterStatus,
+    state: &StateView,
+    now: WallMs,
+) -> fmt::Result {
+    let counts = Counts::of(state);
+    let mut conductors = BTreeMap::from([("up", 0), ("draining", 0), ("down", 0)]);
+    for conductor in state.read().conductors().values() {
+        *conductors.entry(status(conductor.status)).or_default() += 1;
     }
-}
+    let mut unhealthy = BTreeMap::from([("Warning", 0), ("Critical", 0)]);
+    unhealthy.extend(counts.unhealthy);
+    let mut held = BTreeMap::from(HoldReason::ALL.map(|reason| (reason.as_str(), 0)));
+    held.extend(counts.held);
+    let has_hold = state.read().corrections().hold_at(now).is_some();
+    let report = cluster.report();
+    let (has_leader, has_intruder) = (report.leader.is_some(), report.intruder.is_some());
+    let unowned = counts.owned.get(&None).copied().unwrap_or(0);
 
-impl Collector for Fleet {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let counts = Counts::of(&self.state);
-        let mut conductors = BTreeMap::from([("up", 0), ("draining", 0), ("down", 0)]);
-        for conductor in self.state.read().conductors().values() {
-            *conductors.entry(status(conductor.status)).or_default() += 1;
-        }
-        let mut unhealthy = BTreeMap::from([("Warning", 0), ("Critical", 0)]);
-        unhealthy.extend(counts.unhealthy);
-        let mut held = BTreeMap::from(HoldReason::ALL.map(|reason| (reason.as_str(), 0)));
-        held.extend(counts.held);
-        let now = self.clock.wall();
-        let has_hold = self.state.read().corrections().hold_at(now).is_some();
-        let report = self.cluster.report();
-        let unowned = counts.owned.get(&None).copied().unwrap_or(0);
-        for (name, help, number) in [
-            (
-                "baton_cluster_has_leader",
-                "Whether this conductor knows the leader of the cluster",
-                u64::from(report.leader.is_some()),
-            ),
-            (
-                "baton_cluster_has_intruder",
-                "Whether a conductor of another cluster treats this one as a member",
-                u64::from(report.intruder.is_some()),
-            ),
-            (
-                "baton_nodes_in_maintenance",
-                "Nodes in maintenance",
-                counts.maintenance,
-            ),
-            (
-                "baton_nodes_without_conductor",
-                "Nodes that no live conductor manages",
-                unowned,
-            ),
-            (
-                "baton_power_corrections_held",
-                "Whether an operator holds all power corrections of the cluster",
-                u64::from(has_hold),
-            ),
-            (
-                "baton_nodes_queued",
-                "Nodes whose power change waits for its turn",
-                counts.queued,
-            ),
-        ] {
-            let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            gauge(number).encode(metric)?;
-        }
-        for (name, help, label, numbers) in [
-            (
-                "baton_conductors",
-                "Conductors of the cluster by status",
-                "status",
-                &conductors,
-            ),
-            (
-                "baton_nodes",
-                "Nodes by provision state",
-                "provision_state",
-                &counts.provision,
-            ),
-            (
-                "baton_nodes_with_fault",
-                "Nodes with a fault, by kind",
-                "fault",
-                &counts.faults,
-            ),
-            (
-                "baton_nodes_unhealthy",
-                "Nodes outside maintenance whose hardware health is not OK",
-                "health",
-                &unhealthy,
-            ),
-            (
-                "baton_nodes_held",
-                "Nodes whose power state waits for an operator's decision, by reason",
-                "reason",
-                &held,
-            ),
-        ] {
-            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            for (value, number) in numbers {
-                let labels = [(label, *value)];
-                gauge(*number).encode(family.encode_family(&labels)?)?;
-            }
-        }
-        Ok(())
-    }
-}
-
-fn gauge(number: u64) -> ConstGauge<i64> {
-    ConstGauge::new(i64::try_from(number).unwrap_or(i64::MAX))
+    let help = "Whether this conductor knows the leader of the cluster";
+    out.gauge("baton_cluster_has_leader", help, has_leader.into())?;
+    let help = "Whether a conductor of another cluster treats this one as a member";
+    out.gauge("baton_cluster_has_intruder", help, has_intruder.into())?;
+    let help = "Nodes in maintenance";
+    out.gauge("baton_nodes_in_maintenance", help, counts.maintenance)?;
+    let help = "Nodes that no live conductor manages";
+    out.gauge("baton_nodes_without_conductor", help, unowned)?;
+    let help = "Whether an operator holds all power corrections of the cluster";
+    out.gauge("baton_power_corrections_held", help, has_hold.into())?;
+    let help = "Nodes whose power change waits for its turn";
+    out.gauge("baton_nodes_queued", help, counts.queued)?;
+    let help = "Conductors of the cluster by status";
+    out.gauges("baton_conductors", help, "status", conductors)?;
+    let help = "Nodes by provision state";
+    out.gauges("baton_nodes", help, "provision_state", counts.provision)?;
+    let help = "Nodes with a fault, by kind";
+    out.gauges("baton_nodes_with_fault", help, "fault", counts.faults)?;
+    let help = "Nodes outside maintenance whose hardware health is not OK";
+    out.gauges("baton_nodes_unhealthy", help, "health", unhealthy)?;
+    let help = "Nodes whose power state waits for an operator's decision, by reason";
+    out.gauges("baton_nodes_held", help, "reason", held)
 }

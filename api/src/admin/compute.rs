@@ -1,11 +1,10 @@
 //! Admin reports on power events for Nova: delivered, pending and dead letters.
 
-use super::Admin;
-use super::error::AdminError;
+use super::error::{AdminError, AdminResult};
+use super::{Admin, AdminState};
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::State;
-use axum::http::StatusCode;
 use baton_model::command::{Command, DecideDeadLetters, Decision, Refusal, Reply as Applied};
 use baton_model::ids::WallMs;
 use baton_model::outbox::{EventStatus, NAMED_MAX, OutboxEvent};
@@ -13,7 +12,6 @@ use baton_model::state::ClusterState;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::sync::Arc;
 use uuid::Uuid;
 
 /// Maximum number of events in a list, the oldest first.
@@ -48,7 +46,7 @@ pub(super) fn last_event(state: &ClusterState, instance: Uuid) -> Value {
 
 /// `GET /admin/v1/compute`: the outbox of the whole cluster, and the statistics of this conductor's
 /// notifier.
-pub(super) async fn report(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn report(State(admin): AdminState) -> Reply {
     let now = admin.ports.env.clock.wall();
     let here = admin.ports.notifier.stats();
     let state = admin.ports.state.read();
@@ -88,13 +86,13 @@ fn list<'a>(events: impl Iterator<Item = &'a OutboxEvent>, now: WallMs) -> Reply
 }
 
 /// `GET /admin/v1/compute/waiting`, the oldest first.
-pub(super) async fn waiting(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn waiting(State(admin): AdminState) -> Reply {
     let now = admin.ports.env.clock.wall();
     list(admin.ports.state.read().outbox(), now)
 }
 
 /// `GET /admin/v1/compute/dead`, the oldest first.
-pub(super) async fn dead(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn dead(State(admin): AdminState) -> Reply {
     let now = admin.ports.env.clock.wall();
     let state = admin.ports.state.read();
     list(state.events().filter(|event| event.is_dead()), now)
@@ -122,28 +120,18 @@ enum All {
 }
 
 /// `POST /admin/v1/compute/dead/resend`.
-pub(super) async fn resend(
-    State(admin): State<Arc<Admin>>,
-    body: Bytes,
-) -> Result<Reply, AdminError> {
+pub(super) async fn resend(State(admin): AdminState, body: Bytes) -> AdminResult {
     decide(&admin, &body, Decision::Resend).await
 }
 
 /// `POST /admin/v1/compute/dead/drop`.
-pub(super) async fn drop_dead(
-    State(admin): State<Arc<Admin>>,
-    body: Bytes,
-) -> Result<Reply, AdminError> {
+pub(super) async fn drop_dead(State(admin): AdminState, body: Bytes) -> AdminResult {
     decide(&admin, &body, Decision::Drop).await
 }
 
-async fn decide(admin: &Admin, body: &Bytes, decision: Decision) -> Result<Reply, AdminError> {
-    let request: DeadLetterRequest = serde_json::from_slice(body).map_err(|error| {
-        let text = format!(
-            "Send {{\"instances\": [<instance>, …]}} or {{\"instances\": \"all\"}}: {error}"
-        );
-        AdminError::new(StatusCode::BAD_REQUEST, text)
-    })?;
+async fn decide(admin: &Admin, body: &Bytes, decision: Decision) -> AdminResult {
+    let example = r#"{"instances": [<instance>, …]} or {"instances": "all"}"#;
+    let request: DeadLetterRequest = AdminError::parse(body, example)?;
     let dead: Vec<Uuid> = {
         let state = admin.ports.state.read();
         let is_meant = |event: &&OutboxEvent| {
@@ -164,7 +152,7 @@ async fn decide(admin: &Admin, body: &Bytes, decision: Decision) -> Result<Reply
         if let Applied::Refused(refusal) = admin.ports.proposer.propose(command).await? {
             let text = format!("Could not change the failed events: {refusal:?}");
             debug_assert!(matches!(refusal, Refusal::SessionOver), "{text}");
-            return Err(AdminError::new(StatusCode::CONFLICT, text));
+            return Err(AdminError::conflict(text));
         }
     }
     Ok(Reply::of(&json!({"instances": dead})))

@@ -1,8 +1,8 @@
 //! Conductors: their leases, and taking one out of service without stopping it.
 
-use super::Admin;
 use super::cluster::status;
-use super::error::AdminError;
+use super::error::{AdminError, AdminResult};
+use super::{Admin, AdminState};
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::{Path, State};
@@ -12,12 +12,11 @@ use baton_model::ids::ConductorId;
 use baton_model::state::ConductorStatus;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// `GET /admin/v1/leases`: the session of every conductor and the number of its locks. Only its
 /// holder and the leader know how long a lease remains valid, so `remaining_ms` is given only for
 /// the responding conductor.
-pub(super) async fn leases(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn leases(State(admin): AdminState) -> Reply {
     let me = admin.ports.cluster.report().me;
     let remaining = admin.ports.lease.remaining();
     let state = admin.ports.state.read();
@@ -64,7 +63,7 @@ pub(super) fn find(
             "Unknown conductor {host}. Known conductors: {}.",
             known.join(", ")
         );
-        return Err(AdminError::new(StatusCode::NOT_FOUND, text));
+        return Err(AdminError::not_found(text));
     };
     let session = Session {
         conductor: id,
@@ -75,7 +74,7 @@ pub(super) fn find(
 
 /// `GET /admin/v1/drains`: the host names that an operator has drained, also of conductors that are
 /// down or gone.
-pub(super) async fn drains(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn drains(State(admin): AdminState) -> Reply {
     let state = admin.ports.state.read();
     let drains: Vec<Value> = state
         .drained()
@@ -96,19 +95,13 @@ pub(super) async fn drains(State(admin): State<Arc<Admin>>) -> Reply {
 /// `POST /admin/v1/conductors/{host}/drain`: moves all nodes away from the running conductor, and
 /// assigns it none until it is undrained, even after a restart. Running work finishes on that
 /// conductor.
-pub(super) async fn drain(
-    State(admin): State<Arc<Admin>>,
-    Path(host): Path<String>,
-) -> Result<Reply, AdminError> {
+pub(super) async fn drain(State(admin): AdminState, Path(host): Path<String>) -> AdminResult {
     find(&admin, &host)?;
     order(&admin, host, true).await
 }
 
 /// `POST /admin/v1/conductors/{host}/undrain`: the conductor manages its share of the nodes again.
-pub(super) async fn undrain(
-    State(admin): State<Arc<Admin>>,
-    Path(host): Path<String>,
-) -> Result<Reply, AdminError> {
+pub(super) async fn undrain(State(admin): AdminState, Path(host): Path<String>) -> AdminResult {
     // A removed host has no conductor record, only its drain order.
     if !admin.ports.state.read().is_drained(&host) {
         find(&admin, &host)?;
@@ -116,7 +109,7 @@ pub(super) async fn undrain(
     order(&admin, host, false).await
 }
 
-async fn order(admin: &Admin, host: String, drained: bool) -> Result<Reply, AdminError> {
+async fn order(admin: &Admin, host: String, drained: bool) -> AdminResult {
     let command = Command::DrainOrder(DrainOrder {
         host: host.as_str().into(),
         drained,

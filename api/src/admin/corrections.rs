@@ -1,14 +1,13 @@
 //! `/admin/v1/corrections`: the machines that power sync does not switch, and an operator's
 //! decisions about them.
 
-use super::Admin;
-use super::error::AdminError;
+use super::error::{AdminError, AdminResult};
 use super::fleet::{each_node, name, selected};
 use super::trouble::held_for;
+use super::{Admin, AdminState};
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::State;
-use axum::http::StatusCode;
 use baton_model::command::Command;
 use baton_model::corrections::{CorrectionsCommand, NODES_MAX};
 use baton_model::ids::{NodeId, WallMs};
@@ -43,7 +42,7 @@ fn hold_in_force(admin: &Admin) -> Value {
 }
 
 /// `GET /admin/v1/corrections`
-pub(super) async fn report(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn report(State(admin): AdminState) -> Reply {
     let (mut waiting, mut queued, mut unreachable) = (Vec::new(), 0_u64, 0_u64);
     each_node(&admin.ports.state, |_, node| {
         queued += u64::from(node.queued.is_some());
@@ -81,14 +80,11 @@ struct HoldRequest {
 }
 
 /// `POST /admin/v1/corrections/hold`
-pub(super) async fn hold(
-    State(admin): State<Arc<Admin>>,
-    body: Bytes,
-) -> Result<Reply, AdminError> {
+pub(super) async fn hold(State(admin): AdminState, body: Bytes) -> AdminResult {
     let request: HoldRequest = AdminError::parse(&body, r#"{"reason": "<why>"}"#)?;
     if request.reason.trim().is_empty() || request.duration_s == Some(0) {
         let text = "A hold needs a reason, and its duration must not be zero.";
-        return Err(AdminError::new(StatusCode::BAD_REQUEST, text));
+        return Err(AdminError::bad(text));
     }
     admin.needs_level_3("Holding corrections")?;
     let now = admin.ports.env.clock.wall();
@@ -139,7 +135,7 @@ impl Decision {
         })
     }
 
-    async fn run(self, admin: &Admin, body: &[u8]) -> Result<Reply, AdminError> {
+    async fn run(self, admin: &Admin, body: &[u8]) -> AdminResult {
         let request: DecisionRequest =
             AdminError::parse(body, r#"{} or {"select": "<selector>"}"#)?;
         admin.ports.proposer.barrier().await?;
@@ -184,17 +180,11 @@ impl Decision {
 }
 
 /// `POST /admin/v1/corrections/resume`
-pub(super) async fn resume(
-    State(admin): State<Arc<Admin>>,
-    body: Bytes,
-) -> Result<Reply, AdminError> {
+pub(super) async fn resume(State(admin): AdminState, body: Bytes) -> AdminResult {
     Decision::Resume.run(&admin, &body).await
 }
 
 /// `POST /admin/v1/corrections/accept`
-pub(super) async fn accept(
-    State(admin): State<Arc<Admin>>,
-    body: Bytes,
-) -> Result<Reply, AdminError> {
+pub(super) async fn accept(State(admin): AdminState, body: Bytes) -> AdminResult {
     Decision::Accept.run(&admin, &body).await
 }

@@ -1,16 +1,20 @@
 //! Errors of the admin endpoint: a status and `{"error": "<text>"}`.
 
+use crate::http::error::ApiError;
 use crate::http::reply::Reply;
-use axum::http::StatusCode;
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use baton_model::port::cluster::{ChangeError, ProposeError};
 use baton_model::port::node::NodeError;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
+/// The result of a handler.
+pub(super) type AdminResult = Result<Reply, AdminError>;
+
 /// A refused or failed admin request.
 #[derive(Debug)]
-pub(super) struct AdminError {
+pub(crate) struct AdminError {
     status: StatusCode,
     text: String,
 }
@@ -23,15 +27,26 @@ impl AdminError {
         }
     }
 
+    pub(super) fn bad(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, text)
+    }
+
+    pub(super) fn not_found(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, text)
+    }
+
+    pub(super) fn conflict(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::CONFLICT, text)
+    }
+
     /// Parses a JSON body. The error message shows `example` as the expected form.
     pub(super) fn parse<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Self> {
-        serde_json::from_slice(body)
-            .map_err(|error| Self::new(StatusCode::BAD_REQUEST, format!("Send {example}: {error}")))
+        serde_json::from_slice(body).map_err(|error| Self::bad(format!("Send {example}: {error}")))
     }
 
     /// Returns the error for an invalid `select` parameter.
     pub(super) fn of_select(reason: impl std::fmt::Display) -> Self {
-        Self::new(StatusCode::BAD_REQUEST, format!("select: {reason}"))
+        Self::bad(format!("select: {reason}"))
     }
 }
 
@@ -39,7 +54,19 @@ impl IntoResponse for AdminError {
     fn into_response(self) -> Response {
         let mut response = Reply::of(&json!({"error": self.text})).into_response();
         *response.status_mut() = self.status;
+        if self.status == StatusCode::UNAUTHORIZED {
+            let challenge = HeaderValue::from_static("Basic realm=\"baton\"");
+            response
+                .headers_mut()
+                .insert(header::WWW_AUTHENTICATE, challenge);
+        }
         response
+    }
+}
+
+impl From<ApiError> for AdminError {
+    fn from(error: ApiError) -> Self {
+        Self::new(error.status, error.text)
     }
 }
 

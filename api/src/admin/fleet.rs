@@ -1,13 +1,12 @@
 //! `GET /admin/v1/fleet`: all or selected nodes, in a columnar format that is compact enough for
 //! 100,000 nodes.
 
-use super::Admin;
-use super::error::AdminError;
+use super::error::{AdminError, AdminResult};
 use super::select::Selector;
 use super::trouble::NodeProblem;
+use super::{Admin, AdminState};
 use crate::http::reply::Reply;
 use axum::extract::{Query, State};
-use axum::http::StatusCode;
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::{ClusterState, StateView};
@@ -135,7 +134,7 @@ fn each_selected(
     }
     if let Some(text) = expected.missing() {
         let text = format!("select: {text}");
-        return Err(AdminError::new(StatusCode::NOT_FOUND, text));
+        return Err(AdminError::not_found(text));
     }
     Ok((total, selector.warning()))
 }
@@ -158,9 +157,9 @@ pub(super) fn selected(
 
 /// `GET /admin/v1/fleet?select=state=active`.
 pub(super) async fn list(
-    State(admin): State<Arc<Admin>>,
+    State(admin): AdminState,
     Query(query): Query<SelectQuery>,
-) -> Result<Reply, AdminError> {
+) -> AdminResult {
     let mut fleet = Fleet::default();
     let [mut states, mut conductors, mut groups, mut racks] = <[StringTable; 4]>::default();
     let (total, warning) = each_selected(&admin, &query.select, |state, node| {

@@ -1,47 +1,39 @@
 //! Metrics for the conductor's host: certificate expiry and free disk space.
 
+use super::scrape::on_scrape;
 use baton_config::Config;
 use baton_config::tls::certificates;
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use rustls::client::verify_server_cert_signed_by_trust_anchor as verify;
 use rustls::pki_types::UnixTime;
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error, RootCertStore};
-use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 /// Registers the host metrics.
 pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
-    let cluster = config
-        .cluster
-        .cert_file
-        .iter()
-        .chain(&config.cluster.ca_file);
-    registry.register_collector(Box::new(Host {
-        cluster: cluster.filter_map(|file| expiry(file)).min(),
-        listeners: config
-            .api
-            .cert_file
-            .iter()
-            .chain(&config.admin.cert_file)
-            .cloned()
-            .collect(),
-        data: config.cluster.data_dir.clone(),
-    }));
-}
-
-#[derive(Debug)]
-struct Host {
-    /// Earliest expiry of the cluster certificates, which are read only at startup.
-    cluster: Option<u64>,
-    /// Certificate files of the listeners, which are reloaded when renewed.
-    listeners: Vec<PathBuf>,
-    data: PathBuf,
+    let Config {
+        cluster,
+        api,
+        admin,
+        ..
+    } = config;
+    // The cluster reads its certificates only at startup; the listeners reload theirs.
+    let files = cluster.cert_file.iter().chain(&cluster.ca_file);
+    let of_cluster = files.filter_map(|file| expiry(file)).min();
+    let listeners = Vec::from_iter(api.cert_file.iter().chain(&admin.cert_file).cloned());
+    let data = cluster.data_dir.clone();
+    on_scrape(registry, move |out| {
+        let expiries = listeners.iter().filter_map(|file| expiry(file));
+        let first = expiries.chain(of_cluster).min();
+        let disk = rustix::fs::statvfs(&data).ok();
+        let free = disk.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        let help = "Earliest expiry time of this conductor's certificates";
+        out.optional_gauge("baton_certificate_expiry_timestamp_seconds", help, first)?;
+        let help = "Free space on the disk of the data directory";
+        out.optional_gauge("baton_disk_available_bytes", help, free)
+    });
 }
 
 /// Returns the expiry time of the first certificate in a file. rustls exposes it only in the error
@@ -55,31 +47,6 @@ fn expiry(file: &Path) -> Option<u64> {
             Some(not_after.as_secs())
         }
         _ => None,
-    }
-}
-
-impl Collector for Host {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let expiries = self.listeners.iter().filter_map(|file| expiry(file));
-        let disk = rustix::fs::statvfs(&self.data).ok();
-        for (name, help, number) in [
-            (
-                "baton_certificate_expiry_timestamp_seconds",
-                "Earliest expiry time of this conductor's certificates",
-                expiries.chain(self.cluster).min(),
-            ),
-            (
-                "baton_disk_available_bytes",
-                "Free space on the disk of the data directory",
-                disk.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize)),
-            ),
-        ] {
-            let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            if let Some(number) = number {
-                ConstGauge::new(number).encode(metric)?;
-            }
-        }
-        Ok(())
     }
 }
 

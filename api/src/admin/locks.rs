@@ -1,12 +1,11 @@
 //! Lists the locks of nodes, and breaks one.
 
-use super::Admin;
-use super::error::AdminError;
+use super::error::{AdminError, AdminResult};
+use super::{Admin, AdminState};
 use crate::http::error::ApiError;
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::{Path, State};
-use axum::http::StatusCode;
 use baton_model::command::{Command, Refusal, Reply as Applied};
 use baton_model::ids::{Epoch, IntentId, NodeId, WallMs};
 use baton_model::machine::Flow;
@@ -18,7 +17,6 @@ use baton_model::state::ClusterState;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::sync::Arc;
 
 /// Maximum number of locks in a list. A conductor works on a few hundred nodes at once.
 const LOCKS_MAX: usize = 1000;
@@ -107,7 +105,7 @@ pub(super) fn lock(state: &ClusterState, node: &NodeRecord, intent: &Intent, now
 }
 
 /// `GET /admin/v1/locks`, the oldest first.
-pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn list(State(admin): AdminState) -> Reply {
     let now = admin.ports.env.clock.wall();
     let state = admin.ports.state.read();
     let mut held: Vec<_> = state
@@ -145,26 +143,21 @@ struct BreakRequest {
 
 /// `POST /admin/v1/nodes/{node}/lock/break`: removes the lock and fences its holder.
 pub(super) async fn break_lock(
-    State(admin): State<Arc<Admin>>,
+    State(admin): AdminState,
     Path(ident): Path<String>,
     body: Bytes,
-) -> Result<Reply, AdminError> {
-    let bad = |text: String| AdminError::new(StatusCode::BAD_REQUEST, text);
-    let request: BreakRequest = serde_json::from_slice(&body).map_err(|error| {
-        bad(format!(
-            "Send {{\"reason\": \"…\"}}, and \"intent\": <id as shown in /admin/v1/locks> to break that lock only: {error}"
-        ))
-    })?;
+) -> AdminResult {
+    let example = r#"{"reason": "…"}, and "intent": <id as shown in /admin/v1/locks> to break that lock only"#;
+    let request: BreakRequest = AdminError::parse(&body, example)?;
     if request.reason.trim().is_empty() {
-        return Err(bad(
-            "Set \"reason\"; baton writes it to last_error of the node.".to_owned(),
-        ));
+        let text = "Set \"reason\"; baton writes it to last_error of the node.";
+        return Err(AdminError::bad(text));
     }
     let node = admin.node(&ident)?;
     let held = node.intent.as_ref().map(|intent| intent.id);
     let Some(intent) = request.intent.or(held) else {
         let text = format!("Node {} is not locked.", node.id);
-        return Err(AdminError::new(StatusCode::CONFLICT, text));
+        return Err(AdminError::conflict(text));
     };
     let is_meant = |now: &NodeRecord| now.intent.as_ref().is_some_and(|held| held.id == intent);
     let broken = break_current(&admin, node.id, &request.reason, is_meant).await?;
@@ -173,7 +166,7 @@ pub(super) async fn break_lock(
             "Node {} is not locked by intent {intent} any more.",
             node.id
         );
-        AdminError::new(StatusCode::CONFLICT, text)
+        AdminError::conflict(text)
     })?;
     Ok(Reply::of(
         &json!({"node": node.id, "epoch": epoch, "warning": warning}),
@@ -211,12 +204,9 @@ pub(super) async fn break_current(
         {
             Applied::Done { epoch, .. } => return Ok(Some((epoch, warning))),
             Applied::Refused(Refusal::Moved { .. }) => {}
-            Applied::Refused(other) => {
-                let error = ApiError::refused(node, other);
-                return Err(AdminError::new(error.status, error.text));
-            }
+            Applied::Refused(other) => return Err(ApiError::refused(node, other).into()),
         }
     }
     let text = format!("Node {node} was modified concurrently; try again.");
-    Err(AdminError::new(StatusCode::CONFLICT, text))
+    Err(AdminError::conflict(text))
 }

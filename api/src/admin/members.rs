@@ -1,11 +1,11 @@
 //! Admin operations on cluster membership. Any conductor accepts them.
 
-use super::Admin;
-use super::error::AdminError;
+use super::error::{AdminError, AdminResult};
+use super::{Admin, AdminState};
 use crate::http::reply::Reply;
 use axum::body::Body;
 use axum::extract::{Query, State};
-use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use baton_model::ids::ConductorId;
 use baton_model::port::cluster::BackupParts;
@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::json;
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll};
 
 /// A request to remove a member, given by id or host name.
@@ -35,12 +35,8 @@ struct TransferRequest {
 }
 
 fn read<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, AdminError> {
-    serde_json::from_slice(body).map_err(|error| {
-        AdminError::new(
-            StatusCode::BAD_REQUEST,
-            format!("Invalid request body: {error}."),
-        )
-    })
+    serde_json::from_slice(body)
+        .map_err(|error| AdminError::bad(format!("Invalid request body: {error}.")))
 }
 
 /// Finds a member by host name or id. A numeric host name takes precedence over an id.
@@ -52,19 +48,11 @@ fn find(admin: &Admin, named: &str) -> Result<ConductorId, AdminError> {
     by_host
         .or_else(by_id)
         .map(|member| member.id)
-        .ok_or_else(|| {
-            AdminError::new(
-                StatusCode::NOT_FOUND,
-                format!("No member has the host name or id {named}."),
-            )
-        })
+        .ok_or_else(|| AdminError::not_found(format!("No member has the host name or id {named}.")))
 }
 
 /// `POST /admin/v1/cluster/remove`.
-pub(super) async fn remove(
-    State(admin): State<Arc<Admin>>,
-    body: Bytes,
-) -> Result<Reply, AdminError> {
+pub(super) async fn remove(State(admin): AdminState, body: Bytes) -> AdminResult {
     let RemoveRequest { conductor, force } = read(&body)?;
     let id = find(&admin, &conductor)?;
     admin.ports.members.remove(id, force).await?;
@@ -72,10 +60,7 @@ pub(super) async fn remove(
 }
 
 /// `POST /admin/v1/cluster/transfer-leader`.
-pub(super) async fn transfer(
-    State(admin): State<Arc<Admin>>,
-    body: Bytes,
-) -> Result<Reply, AdminError> {
+pub(super) async fn transfer(State(admin): AdminState, body: Bytes) -> AdminResult {
     let TransferRequest { conductor } = if body.is_empty() {
         TransferRequest::default()
     } else {
@@ -88,7 +73,7 @@ pub(super) async fn transfer(
 
 /// `POST /admin/v1/cluster/leave`: this conductor leaves the cluster. The response is sent before
 /// it has left.
-pub(super) async fn leave(State(admin): State<Arc<Admin>>) -> Result<Reply, AdminError> {
+pub(super) async fn leave(State(admin): AdminState) -> AdminResult {
     admin.ports.departure.leave()?;
     Ok(Reply::of(
         &json!({"leaving": admin.ports.cluster.report().me}),
@@ -105,19 +90,14 @@ pub(super) struct BackupQuery {
 
 /// `GET /admin/v1/cluster/backup`: the replicated state as one file, with every secret in it.
 pub(super) async fn backup(
-    State(admin): State<Arc<Admin>>,
+    State(admin): AdminState,
     headers: HeaderMap,
     Query(BackupQuery { stale }): Query<BackupQuery>,
-) -> Result<Response, Response> {
+) -> Result<Response, AdminError> {
     admin.gate.check_secret(&headers)?;
-    let backup = admin.ports.members.backup(stale).await;
-    let parts = backup.map_err(|error| AdminError::from(error).into_response())?;
-    let mut response = Response::new(Body::new(BackupBody(Mutex::new(parts))));
-    response.headers_mut().insert(
-        header::CONTENT_TYPE,
-        HeaderValue::from_static("application/octet-stream"),
-    );
-    Ok(response)
+    let parts = admin.ports.members.backup(stale).await?;
+    let body = Body::new(BackupBody(Mutex::new(parts)));
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response())
 }
 
 /// A response body that produces each part after the client has taken the previous one. The mutex

@@ -28,6 +28,7 @@ pub(crate) mod power_metrics;
 mod racks;
 mod rebalance;
 mod routes;
+mod scrape;
 mod select;
 mod sensor_metrics;
 mod sensors;
@@ -37,7 +38,7 @@ mod trouble;
 mod watch;
 
 pub use auth::AdminToken;
-pub(crate) use bulk::{Forwarder, is_authorized_by_api};
+pub(crate) use bulk::Forwarder;
 
 use self::fleet::each_node;
 use self::select::Selector;
@@ -51,7 +52,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, Request, StatusCode, header};
+use axum::http::{Request, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use baton_model::env::Env;
@@ -62,7 +63,7 @@ use baton_model::port::cluster::{ClusterStatus, Departure, Members, Proposer};
 use baton_model::port::compute::Notifier;
 use baton_model::port::lease::OwnLease;
 use baton_model::port::machine::Machines;
-use baton_model::port::node::NodeGateway;
+use baton_model::port::node::{NodeError, NodeGateway, NodeRequest, NodeResponse};
 use baton_model::port::power::PowerReports;
 use baton_model::port::work::WorkRules;
 use baton_model::state::StateView;
@@ -124,6 +125,9 @@ struct Admin {
     gate: Arc<auth::AdminAuth>,
 }
 
+/// The extractor through which a handler gets [`Admin`].
+type AdminState = State<Arc<Admin>>;
+
 impl Admin {
     /// Finds a node by UUID or name, or else the single node that `ident` matches as a selector.
     fn node(&self, ident: &str) -> Result<Arc<NodeRecord>, AdminError> {
@@ -137,7 +141,7 @@ impl Admin {
         };
         named.or_else(|| self.single_match(ident)).ok_or_else(|| {
             let text = format!("Node {ident} could not be found.");
-            AdminError::new(StatusCode::NOT_FOUND, text)
+            AdminError::not_found(text)
         })
     }
 
@@ -165,12 +169,14 @@ impl Admin {
             return Ok(());
         }
         let text = format!("{what} needs feature level 3: upgrade all conductors first.");
-        Err(AdminError::new(StatusCode::CONFLICT, text))
+        Err(AdminError::conflict(text))
     }
 
-    fn request_id(&self) -> RequestId {
+    /// Sends a request to the conductor of a node, with a new request id.
+    async fn request(&self, node: NodeId, request: NodeRequest) -> Result<NodeResponse, NodeError> {
         let id = request_id::generate(&*self.ports.env.entropy);
-        RequestId(id.to_str().unwrap_or_default().into())
+        let id = RequestId(id.to_str().unwrap_or_default().into());
+        self.ports.nodes.request(node, id, request).await
     }
 }
 
@@ -205,7 +211,7 @@ impl AdminApi {
             .route("/page/{file}", get(page::show))
             .route("/metrics", get(metrics))
             .merge(routes::router())
-            .fallback(async || AdminError::new(StatusCode::NOT_FOUND, "Unknown path."))
+            .fallback(async || AdminError::not_found("Unknown path."))
             .method_not_allowed_fallback(async || {
                 AdminError::new(
                     StatusCode::METHOD_NOT_ALLOWED,
@@ -219,26 +225,22 @@ impl AdminApi {
     /// Admits a request to the Bare Metal API. The caller is an administrator if the request has
     /// the admin token, or if the API is open to everybody. Other callers go through the API's
     /// normal authentication.
-    #[expect(
-        clippy::result_large_err,
-        reason = "the refusal is the response itself"
-    )]
-    pub(crate) fn admit<B>(
-        &self,
-        request: Request<B>,
-        is_open: bool,
-    ) -> Result<Request<B>, Response> {
-        let (mut parts, body) = request.into_parts();
-        self.gate.check(&parts)?;
-        if is_open || self.gate.has_token(&parts.headers) {
-            parts.extensions.insert(Identity::Admin(None));
+    pub(crate) fn admit(&self, request: &mut Parts, is_open: bool) -> Result<(), AdminError> {
+        self.gate.check(request)?;
+        if is_open || self.gate.has_token(&request.headers) {
+            request.extensions.insert(Identity::Admin(None));
         }
-        Ok(Request::from_parts(parts, body))
+        Ok(())
     }
 
     /// Returns the policy action that a caller without the admin token must be allowed.
-    pub(crate) fn action(&self, request: &Parts) -> Option<Action> {
-        self.gate.action(request)
+    pub(crate) fn action(
+        &self,
+        request: &Parts,
+        has_projects: bool,
+        is_open: bool,
+    ) -> Option<Action> {
+        self.gate.action(request, has_projects, is_open)
     }
 
     /// Handles one request. Errors are returned as responses.
@@ -249,18 +251,13 @@ impl AdminApi {
     {
         let (parts, body) = request.into_parts();
         if let Err(refused) = self.gate.check(&parts) {
-            return refused;
+            return refused.into_response();
         }
-        let body = match Box::pin(Limited::new(body, BODY_BYTES_MAX)).collect().await {
-            Ok(body) => body.to_bytes(),
-            Err(_) => {
-                return AdminError::new(
-                    StatusCode::PAYLOAD_TOO_LARGE,
-                    "The request body is too large.",
-                )
-                .into_response();
-            }
+        let Ok(body) = Box::pin(Limited::new(body, BODY_BYTES_MAX)).collect().await else {
+            let text = "The request body is too large.";
+            return AdminError::new(StatusCode::PAYLOAD_TOO_LARGE, text).into_response();
         };
+        let body = body.to_bytes();
         let audited = AuditedCall {
             identity: parts
                 .extensions
@@ -270,18 +267,14 @@ impl AdminApi {
             body: body.clone(),
         };
         let request = Request::from_parts(parts, Body::from(body));
-        match self.router.clone().oneshot(request).await {
-            Ok(mut response) => {
-                response.extensions_mut().insert(audited);
-                response
-            }
-            Err(never) => match never {},
-        }
+        let Ok(mut response) = self.router.clone().oneshot(request).await;
+        response.extensions_mut().insert(audited);
+        response
     }
 }
 
 /// `GET /metrics`, for Prometheus.
-async fn metrics(State(admin): State<Arc<Admin>>) -> Response {
+async fn metrics(State(admin): AdminState) -> Response {
     let mut text = String::new();
     let registry = admin
         .registry
@@ -294,11 +287,6 @@ async fn metrics(State(admin): State<Arc<Admin>>) -> Response {
         )
         .into_response();
     }
-    drop(registry);
-    let mut response = Response::new(Body::from(text));
-    response.headers_mut().insert(
-        header::CONTENT_TYPE,
-        HeaderValue::from_static("application/openmetrics-text; version=1.0.0; charset=utf-8"),
-    );
-    response
+    let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+    ([(header::CONTENT_TYPE, kind)], text).into_response()
 }

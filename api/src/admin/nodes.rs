@@ -1,13 +1,12 @@
 //! Details of one node that Ironic's API does not show: its conductor and the reason for it, epoch,
 //! lock, freshness.
 
-use super::Admin;
-use super::error::AdminError;
+use super::AdminState;
+use super::error::{AdminError, AdminResult};
 use super::locks::lock;
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::{Path, Query, State};
-use axum::http::StatusCode;
 use baton_model::machine::{Call, CallResponse, Health};
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::{OwnedBy, owner_of, without_route};
@@ -15,7 +14,6 @@ use baton_model::port::node::{NodeLive, NodeRequest, NodeResponse};
 use baton_model::state::ClusterState;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::sync::Arc;
 
 /// Renders the in-memory state that the node's conductor reported.
 pub(super) fn live(known: &NodeLive) -> Value {
@@ -48,25 +46,12 @@ pub(super) fn manager(
 }
 
 /// `GET /admin/v1/nodes/{node}`.
-pub(super) async fn show(
-    State(admin): State<Arc<Admin>>,
-    Path(ident): Path<String>,
-) -> Result<Reply, AdminError> {
+pub(super) async fn show(State(admin): AdminState, Path(ident): Path<String>) -> AdminResult {
     let node = admin.node(&ident)?;
-    let response = admin
-        .ports
-        .nodes
-        .request(node.id, admin.request_id(), NodeRequest::Inspect)
-        .await;
+    let response = admin.request(node.id, NodeRequest::Inspect).await;
     let (known, unknown_because) = match response {
         Ok(NodeResponse::Live(known)) => (Some(live(&known)), None),
-        Ok(
-            NodeResponse::Accepted
-            | NodeResponse::Done
-            | NodeResponse::Machine(_)
-            | NodeResponse::Probed(_)
-            | NodeResponse::Console(_),
-        ) => (None, Some("no response".to_owned())),
+        Ok(_) => (None, Some("no response".to_owned())),
         Err(error) => (None, Some(error.to_string())),
     };
     let now = admin.ports.env.clock.wall();
@@ -134,18 +119,17 @@ impl Default for ResourceQuery {
 /// `GET /admin/v1/nodes/{node}/redfish?path=/redfish/v1/Systems`: returns that resource from the
 /// BMC.
 pub(super) async fn resource(
-    State(admin): State<Arc<Admin>>,
+    State(admin): AdminState,
     Path(ident): Path<String>,
     Query(ResourceQuery { path }): Query<ResourceQuery>,
-) -> Result<Reply, AdminError> {
+) -> AdminResult {
     if !path.starts_with("/redfish/") {
         let text = format!("{path} is not below /redfish/.");
-        return Err(AdminError::new(StatusCode::BAD_REQUEST, text));
+        return Err(AdminError::bad(text));
     }
     let node = admin.node(&ident)?;
     let request = NodeRequest::Ask(Call::ReadResource(path.clone()));
-    let nodes = &admin.ports.nodes;
-    let response = nodes.request(node.id, admin.request_id(), request).await?;
+    let response = admin.request(node.id, request).await?;
     if let NodeResponse::Machine(response) = response
         && let CallResponse::Resource(found) = *response
         && !found.is_empty()
@@ -153,19 +137,12 @@ pub(super) async fn resource(
         return Ok(Reply::of(&found.to_map()));
     }
     let text = format!("The BMC has no resource {path}.");
-    Err(AdminError::new(StatusCode::NOT_FOUND, text))
+    Err(AdminError::not_found(text))
 }
 
 /// `POST /admin/v1/nodes/{node}/sync`: read the power state now.
-pub(super) async fn sync(
-    State(admin): State<Arc<Admin>>,
-    Path(ident): Path<String>,
-) -> Result<Reply, AdminError> {
+pub(super) async fn sync(State(admin): AdminState, Path(ident): Path<String>) -> AdminResult {
     let node = admin.node(&ident)?;
-    admin
-        .ports
-        .nodes
-        .request(node.id, admin.request_id(), NodeRequest::SyncNow)
-        .await?;
+    admin.request(node.id, NodeRequest::SyncNow).await?;
     Ok(Reply::accepted(None))
 }

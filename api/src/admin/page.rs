@@ -3,7 +3,7 @@
 
 use super::error::AdminError;
 use axum::extract::Path;
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
 
 /// Builds a table of file name, content type and content.
@@ -43,7 +43,7 @@ pub(super) async fn show(Path(name): Path<String>) -> Response {
 /// Returns the dashboard file with this name.
 pub(super) fn file(name: &str) -> Response {
     let Some((_, kind, text)) = FILES.iter().find(|(known, ..)| *known == name) else {
-        return AdminError::new(StatusCode::NOT_FOUND, "Unknown path.").into_response();
+        return AdminError::not_found("Unknown path.").into_response();
     };
     let headers = [
         (header::CONTENT_TYPE, HeaderValue::from_static(kind)),

@@ -1,21 +1,19 @@
 //! Pins: an operator assigns a node to a conductor, by host name. A pin applies while that
 //! conductor is up and serves the node's group, even if it rejoins with another id.
 
-use super::Admin;
 use super::conductors;
-use super::error::AdminError;
+use super::error::{AdminError, AdminResult};
 use super::nodes::manager;
+use super::{Admin, AdminState};
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use axum::extract::{Path, State};
-use axum::http::StatusCode;
 use baton_model::command::{Command, EditNode, Reply as Applied};
 use baton_model::ids::NodeId;
 use baton_model::node::edit::NodeEdit;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::sync::Arc;
 
 /// Maximum number of pins in a list. Pins are for exceptions; conductor groups suit larger numbers.
 const PINS_MAX: usize = 1000;
@@ -28,7 +26,7 @@ struct PinRequest {
 }
 
 /// `GET /admin/v1/pins`.
-pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn list(State(admin): AdminState) -> Reply {
     let state = admin.ports.state.read();
     let pinned = state
         .nodes()
@@ -56,14 +54,11 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
 
 /// `PUT /admin/v1/nodes/{node}/pin`.
 pub(super) async fn set(
-    State(admin): State<Arc<Admin>>,
+    State(admin): AdminState,
     Path(ident): Path<String>,
     body: Bytes,
-) -> Result<Reply, AdminError> {
-    let request: PinRequest = serde_json::from_slice(&body).map_err(|error| {
-        let text = format!("Send {{\"conductor\": \"<host>\"}}: {error}");
-        AdminError::new(StatusCode::BAD_REQUEST, text)
-    })?;
+) -> AdminResult {
+    let request: PinRequest = AdminError::parse(&body, r#"{"conductor": "<host>"}"#)?;
     let node = admin.node(&ident)?;
     let (conductor, ..) = conductors::find(&admin, &request.conductor)?;
     let group = admin
@@ -78,21 +73,18 @@ pub(super) async fn set(
             "Conductor {} serves the group '{group}' and node {} is in '{}'.",
             request.conductor, node.id, node.conductor_group
         );
-        return Err(AdminError::new(StatusCode::CONFLICT, text));
+        return Err(AdminError::conflict(text));
     }
     edit(&admin, node.id, Some(request.conductor.into())).await
 }
 
 /// `DELETE /admin/v1/nodes/{node}/pin`.
-pub(super) async fn clear(
-    State(admin): State<Arc<Admin>>,
-    Path(ident): Path<String>,
-) -> Result<Reply, AdminError> {
+pub(super) async fn clear(State(admin): AdminState, Path(ident): Path<String>) -> AdminResult {
     let node = admin.node(&ident)?;
     edit(&admin, node.id, None).await
 }
 
-async fn edit(admin: &Admin, node: NodeId, pin: Option<Box<str>>) -> Result<Reply, AdminError> {
+async fn edit(admin: &Admin, node: NodeId, pin: Option<Box<str>>) -> AdminResult {
     let command = Command::NodeEdit(EditNode {
         node,
         expect: None,
@@ -116,9 +108,6 @@ async fn edit(admin: &Admin, node: NodeId, pin: Option<Box<str>>) -> Result<Repl
             drop(state);
             Ok(Reply::of(&document))
         }
-        Applied::Refused(other) => {
-            let error = ApiError::refused(node, other);
-            Err(AdminError::new(error.status, error.text))
-        }
+        Applied::Refused(other) => Err(ApiError::refused(node, other).into()),
     }
 }

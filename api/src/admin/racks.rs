@@ -1,13 +1,12 @@
 //! `/admin/v1/racks`: node counts per rack, and the assignment of nodes to racks.
 
-use super::Admin;
-use super::error::AdminError;
+use super::AdminState;
+use super::error::{AdminError, AdminResult};
 use super::fleet::{each_node, selected};
 use super::trouble::NodeProblem;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use axum::extract::State;
-use axum::http::StatusCode;
 use baton_model::command::{Command, EditNode, Refusal, Reply as Applied};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerState;
@@ -16,7 +15,6 @@ use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// The maximum length of a label in DNS or Kubernetes.
 const NAME_BYTES_MAX: usize = 63;
@@ -35,7 +33,7 @@ struct Rack {
 }
 
 /// `GET /admin/v1/racks`
-pub(super) async fn list(State(admin): State<Arc<Admin>>) -> Reply {
+pub(super) async fn list(State(admin): AdminState) -> Reply {
     let mut racks: BTreeMap<Box<str>, Rack> = BTreeMap::new();
     each_node(&admin.ports.state, |_, node| {
         let rack = racks.entry(node.rack()).or_default();
@@ -65,16 +63,13 @@ fn is_name(name: &str) -> bool {
 }
 
 /// `POST /admin/v1/racks/assign`
-pub(super) async fn assign(
-    State(admin): State<Arc<Admin>>,
-    body: Bytes,
-) -> Result<Reply, AdminError> {
+pub(super) async fn assign(State(admin): AdminState, body: Bytes) -> AdminResult {
     let example = r#"{"select": "<selector>", "rack": "<name>" or null}"#;
     let request: Assignment = AdminError::parse(&body, example)?;
     if request.rack.as_deref().is_some_and(|name| !is_name(name)) {
         let text =
             format!("The name of a rack has 1 to {NAME_BYTES_MAX} letters, digits and `-_.:/`.");
-        return Err(AdminError::new(StatusCode::BAD_REQUEST, text));
+        return Err(AdminError::bad(text));
     }
     admin.needs_level_3("Naming racks")?;
     // Selectors ignore case, so `R1` and `r1` must be one rack.
@@ -95,10 +90,7 @@ pub(super) async fn assign(
         for (node, reply) in part.iter().zip(replies) {
             match reply {
                 Applied::Done { .. } | Applied::Refused(Refusal::NoSuchNode) => {}
-                Applied::Refused(other) => {
-                    let error = ApiError::refused(*node, other);
-                    return Err(AdminError::new(error.status, error.text));
-                }
+                Applied::Refused(other) => return Err(ApiError::refused(*node, other).into()),
             }
         }
     }

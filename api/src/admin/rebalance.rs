@@ -1,20 +1,18 @@
 //! Previews which nodes would move. Ownership is a pure function, so it can be computed for a
 //! hypothetical set of conductors.
 
-use super::Admin;
+use super::AdminState;
 use super::conductors;
-use super::error::AdminError;
+use super::error::{AdminError, AdminResult};
 use super::fleet::each_node;
 use crate::http::reply::Reply;
 use axum::extract::{Query, State};
-use axum::http::StatusCode;
 use baton_model::ids::ConductorId;
 use baton_model::ownership::owner_of;
 use baton_model::state::ConductorStatus;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// Query parameters: comma-separated host names.
 #[derive(Deserialize)]
@@ -28,9 +26,9 @@ pub(super) struct RebalanceQuery {
 
 /// `GET /admin/v1/rebalance?without=host-1,host-2&with=host-3`.
 pub(super) async fn preview(
-    State(admin): State<Arc<Admin>>,
+    State(admin): AdminState,
     Query(query): Query<RebalanceQuery>,
-) -> Result<Reply, AdminError> {
+) -> AdminResult {
     let mut supposed = admin.ports.state.read().conductors().clone();
     let changes = [
         (query.without, ConductorStatus::Down),
@@ -46,7 +44,7 @@ pub(super) async fn preview(
     }
     if supposed.is_empty() {
         let text = "No conductor has joined yet.";
-        return Err(AdminError::new(StatusCode::CONFLICT, text));
+        return Err(AdminError::conflict(text));
     }
     let (mut nodes, mut busy) = (0_u64, 0_u64);
     let mut moves = BTreeMap::<(Option<ConductorId>, Option<ConductorId>), u64>::new();

@@ -1,8 +1,8 @@
 //! `GET /admin/v1/nodes/{node}/sensors`: the readings and events cached by the node's conductor.
 //! The response is immediate; old readings are refreshed in the background.
 
-use super::Admin;
-use super::error::AdminError;
+use super::error::AdminResult;
+use super::{Admin, AdminState};
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::{Path, State};
@@ -11,7 +11,6 @@ use baton_model::machine::{Call, CallResponse, Health, Measure, SensorReport, Se
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeRequest, NodeResponse};
 use serde_json::{Value, json};
-use std::sync::Arc;
 
 /// Fetches the report from the node's conductor, or returns the reason why there is none.
 async fn fetch_report(admin: &Admin, node: &NodeRecord) -> Result<SensorReport, Box<str>> {
@@ -22,10 +21,7 @@ async fn fetch_report(admin: &Admin, node: &NodeRecord) -> Result<SensorReport, 
         return Err("sensors are shown once all conductors are upgraded".into());
     }
     let request = NodeRequest::Ask(Call::ReadSensors(SensorSource::All));
-    let pending = admin
-        .ports
-        .nodes
-        .request(node.id, admin.request_id(), request);
+    let pending = admin.request(node.id, request);
     if let NodeResponse::Machine(response) = pending.await.map_err(|error| error.to_string())?
         && let CallResponse::Sensors(report) = *response
     {
@@ -45,10 +41,7 @@ fn highest(report: &SensorReport, unit: Unit) -> Option<Value> {
 }
 
 /// Handles `GET /admin/v1/nodes/{node}/sensors`.
-pub(super) async fn show(
-    State(admin): State<Arc<Admin>>,
-    Path(ident): Path<String>,
-) -> Result<Reply, AdminError> {
+pub(super) async fn show(State(admin): AdminState, Path(ident): Path<String>) -> AdminResult {
     let node = admin.node(&ident)?;
     let report = fetch_report(&admin, &node)
         .await

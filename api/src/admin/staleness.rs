@@ -5,7 +5,7 @@
 //! fetched only for the listed nodes, so a report costs the same for a hundred nodes and for a
 //! hundred thousand.
 
-use super::Admin;
+use super::{Admin, AdminState};
 use crate::http::reply::Reply;
 use axum::extract::{Query, State};
 use baton_model::freshness::{Ages, FreshnessReport, StaleNode};
@@ -65,10 +65,7 @@ pub(super) struct StalenessQuery {
 }
 
 /// `GET /admin/v1/staleness?worst=20`.
-pub(super) async fn report(
-    State(admin): State<Arc<Admin>>,
-    Query(query): Query<StalenessQuery>,
-) -> Reply {
+pub(super) async fn report(State(admin): AdminState, Query(query): Query<StalenessQuery>) -> Reply {
     let reports = admin.power.get(&admin).await;
     let freshness: Vec<(ConductorId, &FreshnessReport)> = reports
         .iter()
@@ -164,22 +161,9 @@ async fn render_rows(admin: &Admin, rows: Vec<(ConductorId, StaleNode)>) -> Vec<
 }
 
 async fn live(admin: &Admin, row: &StaleNode) -> Option<NodeLive> {
-    let request = admin
-        .ports
-        .nodes
-        .request(row.node, admin.request_id(), NodeRequest::Inspect);
+    let request = admin.request(row.node, NodeRequest::Inspect);
     match timeout(DETAILS_TIMEOUT, request).await {
         Ok(Ok(NodeResponse::Live(live))) => Some(live),
-        Ok(
-            Ok(
-                NodeResponse::Accepted
-                | NodeResponse::Done
-                | NodeResponse::Machine(_)
-                | NodeResponse::Probed(_)
-                | NodeResponse::Console(_),
-            )
-            | Err(_),
-        )
-        | Err(_) => None,
+        _ => None,
     }
 }

@@ -4,7 +4,7 @@
 //! consecutive changes of one node may be merged. A client that falls behind gets `reset` and must
 //! read everything again.
 
-use super::Admin;
+use super::AdminState;
 use super::error::AdminError;
 use super::fleet::attention_level;
 use crate::cluster::changes::WatchUpdate;
@@ -31,7 +31,7 @@ pub(super) const WATCHERS_MAX: usize = 64;
 const ALIVE_EVERY: Duration = Duration::from_secs(15);
 
 /// Responds with the event stream.
-pub(super) async fn watch(State(admin): State<Arc<Admin>>) -> Response {
+pub(super) async fn watch(State(admin): AdminState) -> Response {
     let Ok(permit) = Arc::clone(&admin.watchers).try_acquire_owned() else {
         let text = "Too many clients are watching this conductor; use another one.";
         return AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text).into_response();

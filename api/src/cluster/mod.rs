@@ -125,8 +125,7 @@ impl Cluster {
         self.options.get()
     }
 
-    // ---
-    // Reading ----------------------------------------------------------------------------------
+    // --- Reading ---------------------------------------------------------------------------------
 
     /// Waits until the local state has everything that was acknowledged before the call, by any
     /// conductor.
@@ -146,8 +145,7 @@ impl Cluster {
         find_node(&self.state(), call, call.segment(0)).cloned()
     }
 
-    // ---
-    // Changing ---------------------------------------------------------------------------------
+    // --- Changing --------------------------------------------------------------------------------
 
     /// Proposes the change that `decide` computes from the newest state; `None` means that there is
     /// nothing to do. `decide` runs again after a conflicting change, and after waiting for a
@@ -228,8 +226,7 @@ impl Cluster {
         self.locks.until_moved(node, deadline).await
     }
 
-    // ---
-    // Work -------------------------------------------------------------------------------------
+    // --- Work ------------------------------------------------------------------------------------
 
     /// Sends work to the node's conductor. Returns when the work is accepted or done, depending on
     /// the kind of request.
@@ -241,10 +238,7 @@ impl Cluster {
     ) -> Result<(), ApiError> {
         match self.request(call, node, work).await? {
             NodeResponse::Accepted | NodeResponse::Done => Ok(()),
-            NodeResponse::Live(_)
-            | NodeResponse::Machine(_)
-            | NodeResponse::Probed(_)
-            | NodeResponse::Console(_) => Err(ApiError::unexpected_reply()),
+            _ => Err(ApiError::unexpected_reply()),
         }
     }
 
@@ -279,11 +273,7 @@ impl Cluster {
         });
         match response? {
             NodeResponse::Machine(response) => Ok(*response),
-            NodeResponse::Accepted
-            | NodeResponse::Done
-            | NodeResponse::Live(_)
-            | NodeResponse::Probed(_)
-            | NodeResponse::Console(_) => Err(ApiError::unexpected_reply()),
+            _ => Err(ApiError::unexpected_reply()),
         }
     }
 

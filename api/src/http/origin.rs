@@ -5,7 +5,6 @@
 
 use super::identity::Peer;
 use crate::cluster::Cluster;
-use crate::options::Auth;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use baton_model::inspection::subnet::is_in;
@@ -29,8 +28,7 @@ impl Origin {
     /// version would still accept agents there.
     pub(crate) fn may_be_agent(self, cluster: &Cluster) -> bool {
         let options = cluster.options();
-        let has_projects = matches!(options.auth, Auth::Keystone(_));
-        let is_api_closed = has_projects && cluster.state().level() >= 3;
+        let is_api_closed = options.auth.has_projects() && cluster.state().level() >= 3;
         self.is_accepted(&options.agent_networks, is_api_closed)
     }
 

@@ -75,7 +75,8 @@ impl PublicApi {
     /// Applies reloaded options. The authentication method and the `https` scheme of links are
     /// fixed when the API is built.
     pub fn set_options(&self, options: ApiOptions) {
-        self.0.options.set(options);
+        let auth = self.0.options.get().auth.clone();
+        self.0.options.set(ApiOptions { auth, ..options });
     }
 
     /// Registers the API's metrics.
@@ -85,7 +86,7 @@ impl PublicApi {
 
     /// Whether callers may be users of projects, who are not trusted with the cluster.
     pub(crate) fn has_projects(&self) -> bool {
-        matches!(self.0.auth, AuthStrategy::Keystone(_))
+        self.0.options.get().auth.has_projects()
     }
 
     /// The caller of a request, if the policy allows them `action` for all nodes.

@@ -317,8 +317,7 @@ impl Editable for ObjectItem {
     }
 }
 
-// ---
-// Rows -----------------------------------------------------------------------------------------
+// --- Rows ----------------------------------------------------------------------------------------
 
 /// A field of an object.
 pub(crate) type Row = Field<ObjectItem>;
@@ -409,8 +408,7 @@ pub(crate) const NODE: Row = Row::own("node_uuid", 1, |o, thing, _| {
 .unsortable()
 .required();
 
-// ---
-// Filters --------------------------------------------------------------------------------------
+// --- Filters -------------------------------------------------------------------------------------
 
 /// Filters by node, given by UUID or name.
 pub(crate) const fn by_node(key: &'static str) -> Filter<ObjectItem> {

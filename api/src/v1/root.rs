@@ -4,7 +4,7 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use crate::http::version::{MAX, MIN};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 /// Collections linked from `/v1`, with the version each came with.
 const COLLECTIONS: [(&str, u16); 16] = [
@@ -50,35 +50,19 @@ pub(crate) async fn versions(call: Call) -> Result<Reply, ApiError> {
 /// `GET /v1`.
 pub(crate) async fn v1(call: Call) -> Result<Reply, ApiError> {
     let base = &call.base;
-    let mut document = Map::new();
-    document.insert("id".to_owned(), json!("v1"));
-    document.insert(
-        "links".to_owned(),
-        json!([
+    let mut document = json!({
+        "id": "v1",
+        "links": [
             {"href": format!("{base}/v1/"), "rel": "self"},
-            {
-                "href": "https://docs.openstack.org/api-ref/baremetal/",
-                "rel": "describedby",
-                "type": "text/html",
-            },
-        ]),
-    );
-    document.insert(
-        "media_types".to_owned(),
-        json!({"base": "application/json", "type": "application/vnd.openstack.ironic.v1+json"}),
-    );
-    document.insert("version".to_owned(), version_object(base));
-    for (name, _) in COLLECTIONS
-        .iter()
-        .filter(|(_, since)| call.version.has(*since))
-    {
-        document.insert(
-            (*name).to_owned(),
-            json!([
-                {"href": format!("{base}/v1/{name}/"), "rel": "self"},
-                {"href": format!("{base}/{name}/"), "rel": "bookmark"},
-            ]),
-        );
+            {"href": "https://docs.openstack.org/api-ref/baremetal/", "rel": "describedby", "type": "text/html"},
+        ],
+        "media_types": {"base": "application/json", "type": "application/vnd.openstack.ironic.v1+json"},
+        "version": version_object(base),
+    });
+    for (name, since) in COLLECTIONS {
+        if call.version.has(since) {
+            document[name] = call.links(&format!("{name}/"));
+        }
     }
     Ok(Reply::of(&document))
 }

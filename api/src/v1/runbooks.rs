@@ -84,8 +84,7 @@ fn steps(_: &Call, name: &str, value: &Value) -> Result<Value, String> {
     }
 }
 
-// ---
-// Traits ---------------------------------------------------------------------------------------
+// --- Traits --------------------------------------------------------------------------------------
 
 fn traits_of(body: &Map<String, Value>) -> Vec<String> {
     let list = body.get("traits").and_then(Value::as_array);

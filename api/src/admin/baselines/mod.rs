@@ -5,13 +5,12 @@ pub(super) mod read;
 mod wanted;
 
 use self::wanted::BaselineValue;
-use super::Admin;
-use super::error::AdminError;
+use super::AdminState;
+use super::error::{AdminError, AdminResult};
 use super::fleet::{each_node, name};
 use super::select::Selector;
 use crate::http::reply::Reply;
 use axum::extract::{Query, State};
-use axum::http::StatusCode;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object, runbook};
 use serde::{Deserialize, Serialize};
@@ -134,9 +133,9 @@ async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max
 
 /// Handles `GET /admin/v1/baselines`.
 pub(super) async fn list(
-    State(admin): State<Arc<Admin>>,
+    State(admin): AdminState,
     Query(query): Query<BaselineQuery>,
-) -> Result<Reply, AdminError> {
+) -> AdminResult {
     let selector = Selector::parse(&query.select).map_err(AdminError::of_select)?;
     let state = &admin.ports.state;
     let runbooks: Vec<_> = state
@@ -164,7 +163,7 @@ pub(super) async fn list(
             "There is no baseline {}. A baseline is a runbook with extra.baseline and without an owner.",
             short(name)
         );
-        return Err(AdminError::new(StatusCode::NOT_FOUND, text));
+        return Err(AdminError::not_found(text));
     }
     let now = admin.ports.env.clock.wall();
     let mut machines: Vec<Machine> = Vec::new();

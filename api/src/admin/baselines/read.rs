@@ -1,8 +1,8 @@
 //! `POST /admin/v1/nodes/{node}/firmware/read`: rereads BIOS settings and firmware versions, to
 //! detect changes made directly on the machine.
 
-use crate::admin::Admin;
-use crate::admin::error::AdminError;
+use crate::admin::error::{AdminError, AdminResult};
+use crate::admin::{Admin, AdminState};
 use crate::http::reply::Reply;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
@@ -10,7 +10,6 @@ use baton_model::machine::{Call, CallResponse, Findings};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::port::node::{NodeRequest, NodeResponse};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// 10 s in total: a write takes milliseconds, but may wait for a power state read or an election.
@@ -48,20 +47,17 @@ fn is_recorded(admin: &Admin, node: &NodeRecord, found: &Findings) -> bool {
 
 /// Responds once the values are in this conductor's records, so that the next comparison sees them.
 pub(in crate::admin) async fn now(
-    State(admin): State<Arc<Admin>>,
+    State(admin): AdminState,
     Path(ident): Path<String>,
-) -> Result<Reply, AdminError> {
+) -> AdminResult {
     let node = admin.node(&ident)?;
     // The values would be recorded after the work, which may have changed them.
     if node.is_locked() {
         let text = format!("Node {ident} is locked; try again when its operation has finished.");
-        return Err(AdminError::new(StatusCode::CONFLICT, text));
+        return Err(AdminError::conflict(text));
     }
     let request = NodeRequest::Ask(Call::ReadFirmware);
-    let pending = admin
-        .ports
-        .nodes
-        .request(node.id, admin.request_id(), request);
+    let pending = admin.request(node.id, request);
     if let NodeResponse::Machine(response) = pending.await?
         && let CallResponse::Firmware(found) = *response
     {

@@ -11,9 +11,9 @@ mod power;
 
 pub(crate) use forward::Forwarder;
 
-use super::Admin;
-use super::error::AdminError;
+use super::error::{AdminError, AdminResult};
 use super::fleet::{SelectQuery, name, selected};
+use super::{Admin, AdminState};
 use crate::http::reply::Reply;
 use axum::Extension;
 use axum::body::Body;
@@ -75,13 +75,13 @@ impl Action {
         found.map(|(_, action)| *action).ok_or_else(|| {
             let names = ACTIONS.map(|(name, _)| name).join(", ");
             let text = format!("There is no action '{word}'; use one of {names}.");
-            AdminError::new(StatusCode::NOT_FOUND, text)
+            AdminError::not_found(text)
         })
     }
 }
 
 /// Whether the path is that of an action which the Bare Metal API authorizes for each node.
-pub(crate) fn is_authorized_by_api(path: &str) -> bool {
+pub(super) fn is_authorized_by_api(path: &str) -> bool {
     let action = path.strip_prefix("/admin/v1/bulk/").map(Action::parse);
     matches!(action, Some(Ok(action)) if !matches!(action, Action::Sync))
 }
@@ -123,10 +123,10 @@ impl Plan {
 
 /// `GET /admin/v1/bulk/{action}?select=...`
 pub(super) async fn preview(
-    State(admin): State<Arc<Admin>>,
+    State(admin): AdminState,
     Path(action): Path<String>,
     Query(query): Query<SelectQuery>,
-) -> Result<Reply, AdminError> {
+) -> AdminResult {
     let plan = Plan::new(&admin, Action::parse(&action)?, &query.select)?;
     let count = |is: fn(&NodeRecord) -> bool| plan.nodes.iter().filter(|node| is(node)).count();
     Ok(Reply::of(&json!({
@@ -189,8 +189,7 @@ impl Run {
             }
             Action::EndMaintenance => self.maintenance(Method::DELETE, node.id, Value::Null).await,
             Action::Sync => {
-                let (nodes, id) = (&self.admin.ports.nodes, self.admin.request_id());
-                let sent = nodes.request(node.id, id, NodeRequest::SyncNow).await;
+                let sent = self.admin.request(node.id, NodeRequest::SyncNow).await;
                 sent.map(drop).map_err(|error| error.to_string())
             }
         }
@@ -239,7 +238,7 @@ impl Run {
 
 /// `POST /admin/v1/bulk/{action}`
 pub(super) async fn run(
-    State(admin): State<Arc<Admin>>,
+    State(admin): AdminState,
     Path(action): Path<String>,
     api: Option<Extension<Forwarder>>,
     body: Bytes,
@@ -255,7 +254,7 @@ pub(super) async fn run(
         .is_some_and(|digest| *digest != plan.digest())
     {
         let text = "The selector matches other nodes than in the preview; nothing was changed.";
-        return Err(AdminError::new(StatusCode::CONFLICT, text));
+        return Err(AdminError::conflict(text));
     }
     let permit = Arc::clone(&admin.bulk_actions).try_acquire_owned();
     if permit.is_err() && action != Action::EmergencyOff {

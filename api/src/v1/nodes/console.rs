@@ -176,10 +176,8 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
                 _ => return Err(unsupported(node, "console").into()),
             }
             let changes = node.console_enabled != enabled;
-            Ok(changes
-                .then_some(NodeEdit::ConsoleEnabled(enabled))
-                .into_iter()
-                .collect())
+            let edit = changes.then_some(NodeEdit::ConsoleEnabled(enabled));
+            Ok(Vec::from_iter(edit))
         })
         .await?;
     Ok(Reply::accepted(Some(&location(&call))))

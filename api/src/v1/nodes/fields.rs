@@ -193,8 +193,7 @@ fn json_of(value: &Value) -> Json {
     value.as_object().map_or(Json::EMPTY, Json::from_map)
 }
 
-// ---
-// Forms ----------------------------------------------------------------------------------------
+// --- Forms ---------------------------------------------------------------------------------------
 
 /// Validates that a driver or interface name is a string. Whether it exists is checked with the
 /// whole node.
@@ -236,8 +235,7 @@ fn network_data(call: &Call, name: &str, value: &Value) -> Result<Value, String>
     Ok(data)
 }
 
-// ---
-// Rules ----------------------------------------------------------------------------------------
+// --- Rules ---------------------------------------------------------------------------------------
 
 /// Names that are paths of the collection.
 const RESERVED_NAMES: [&str; 6] = [

@@ -46,14 +46,9 @@ fn described(cluster: &Cluster, node: &NodeRecord) -> (Map<String, Value>, Optio
 }
 
 fn times(object: Option<&Arc<Object>>) -> (Value, Value) {
-    let shown = |at| time(at).map_or(Value::Null, Value::String);
-    let Some(object) = object else {
-        return (Value::Null, Value::Null);
-    };
-    (
-        shown(object.created_at),
-        object.updated_at.map_or(Value::Null, shown),
-    )
+    let created = object.and_then(|object| time(object.created_at));
+    let updated = object.and_then(|object| time(object.updated_at?));
+    (created.into(), updated.into())
 }
 
 /// One setting with these fields.
@@ -140,17 +135,9 @@ pub(crate) async fn bios_setting(cluster: Handle, call: Call) -> Result<Reply, A
             node.id
         ))
     })?;
-    let shown = setting(
-        &call,
-        &node,
-        name,
-        found,
-        object.as_ref(),
-        &all_fields(&call),
-    );
-    let mut document = Map::new();
-    document.insert(name.to_owned(), shown);
-    Ok(Reply::of(&document))
+    let fields = all_fields(&call);
+    let shown = setting(&call, &node, name, found, object.as_ref(), &fields);
+    Ok(Reply::of(&json!({name: shown})))
 }
 
 /// `GET …/firmware`.

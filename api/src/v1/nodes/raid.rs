@@ -27,10 +27,8 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
                 return Err(ApiError::new(StatusCode::NOT_FOUND, text));
             }
             let changes = node.target_raid_config != config;
-            Ok(changes
-                .then(|| NodeEdit::TargetRaidConfig(config.clone()))
-                .into_iter()
-                .collect())
+            let edit = changes.then(|| NodeEdit::TargetRaidConfig(config.clone()));
+            Ok(Vec::from_iter(edit))
         })
         .await?;
     Ok(Reply::done(None))

@@ -60,10 +60,7 @@ where
                 )));
             }
             let changes = traits != node.traits;
-            Ok(changes
-                .then_some(NodeEdit::Traits(traits))
-                .into_iter()
-                .collect())
+            Ok(Vec::from_iter(changes.then_some(NodeEdit::Traits(traits))))
         })
         .await
 }
