@@ -22,24 +22,9 @@ const LEAVE_LIMIT: Duration = Duration::from_secs(10);
 
 impl From<ClusterError> for ChangeError {
     fn from(error: ClusterError) -> Self {
-        let text = error.to_string().into();
         match error {
             ClusterError::Refused { detail } => Self::Refused(detail.into()),
-            ClusterError::DataDir(_)
-            | ClusterError::Store { .. }
-            | ClusterError::Unusable { .. }
-            | ClusterError::Overruled { .. }
-            | ClusterError::NotAMember
-            | ClusterError::Lost { .. }
-            | ClusterError::OtherHost { .. }
-            | ClusterError::Twice { .. }
-            | ClusterError::NotEmpty { .. }
-            | ClusterError::OtherCluster { .. }
-            | ClusterError::Options { .. }
-            | ClusterError::Listen { .. }
-            | ClusterError::Core { .. }
-            | ClusterError::Backup(_)
-            | ClusterError::Unconfirmed { .. } => Self::Unavailable(text),
+            other => Self::Unavailable(other.to_string().into()),
         }
     }
 }

@@ -243,11 +243,7 @@ impl PeerService {
             },
             Request::HandOver(to) => changed(transfer_leadership(raft, to).await),
             Request::Renew(session) => self.sessions.renew(raft, session).await,
-            Request::Join { id, member } => {
-                let request = Request::Join { id, member };
-                self.admit(raft, caller, request).await
-            }
-            Request::Reserve(member) => self.admit(raft, caller, Request::Reserve(member)).await,
+            Request::Join { .. } | Request::Reserve(_) => self.admit(raft, caller, request).await,
             Request::Look(_) => Response::Standing(self.cluster_info(raft)),
         }
     }

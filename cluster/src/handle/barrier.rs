@@ -1,6 +1,7 @@
 //! Batches read barriers: all readers that arrive during one `ReadIndex` round trip share the next
 //! round trip.
 
+use super::unavailable;
 use super::{Cluster, Inner};
 use baton_model::port::cluster::ProposeError;
 use std::sync::Weak;
@@ -39,9 +40,7 @@ pub(crate) async fn serve(
         }
         let outcome = tokio::select! {
             biased;
-            () = stop.cancelled() => Err(ProposeError::Unavailable {
-                reason: "this conductor is stopping".into(),
-            }),
+            () = stop.cancelled() => Err(unavailable("this conductor is stopping")),
             outcome = cluster.read_round() => outcome,
         };
         for reader in waiting {

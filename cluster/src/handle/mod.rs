@@ -357,12 +357,6 @@ impl Cluster {
     pub async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {
         let inner = &*self.0;
         let deadline = Instant::now() + inner.request_timeout;
-        let unavailable = |reason: &str| ProposeError::Unavailable {
-            reason: reason.into(),
-        };
-        let unknown = |reason: String| ProposeError::Unknown {
-            reason: reason.into(),
-        };
         let slot = timeout_at(deadline, inner.window.enter())
             .await
             .map_err(|_| unavailable("too many changes in progress"))?;
@@ -375,15 +369,15 @@ impl Cluster {
             at: inner.env.clock.wall(),
             command,
         };
-        let frame = encode_proposal(&proposal).map_err(|error| unavailable(&error.to_string()))?;
+        let frame = encode_proposal(&proposal).map_err(|error| unavailable(error.to_string()))?;
         let (needed, level) = (level_of(&frame), inner.view.read().level());
         if needed > level {
-            return Err(unavailable(&format!(
+            return Err(unavailable(format!(
                 "this change needs feature level {needed}, and a conductor runs a version of level {level}; upgrade it first"
             )));
         }
         if frame.len() > PROPOSAL_BYTES_MAX {
-            return Err(unavailable(&format!(
+            return Err(unavailable(format!(
                 "the change takes {} bytes, at most {PROPOSAL_BYTES_MAX} are allowed",
                 frame.len()
             )));
@@ -400,7 +394,7 @@ impl Cluster {
             .send(waiting)
             .await
             .map_err(|_| unavailable(stopping))?;
-        let (index, reply) = receiver.await.map_err(|_| unknown(stopping.to_owned()))??;
+        let (index, reply) = receiver.await.map_err(|_| unknown(stopping))??;
         let mut applied = inner.applied.clone();
         // The leader has applied the entry; wait until this member has applied it too.
         timeout_at(
@@ -408,10 +402,8 @@ impl Cluster {
             applied.wait_for(|applied| *applied >= index),
         )
         .await
-        .map_err(|_| {
-            unknown("the change was made, but this conductor has not received it yet".to_owned())
-        })?
-        .map_err(|_| unknown("it was made, but this conductor is stopping".to_owned()))?;
+        .map_err(|_| unknown("the change was made, but this conductor has not received it yet"))?
+        .map_err(|_| unknown("it was made, but this conductor is stopping"))?;
         Ok(reply)
     }
 
@@ -426,14 +418,10 @@ impl Cluster {
         self.0
             .readers
             .try_send(reader)
-            .map_err(|_| ProposeError::Unavailable {
-                reason: "too many reads are waiting".into(),
-            })?;
-        outcome.await.unwrap_or_else(|_| {
-            Err(ProposeError::Unavailable {
-                reason: "this conductor is stopping".into(),
-            })
-        })
+            .map_err(|_| unavailable("too many reads are waiting"))?;
+        outcome
+            .await
+            .unwrap_or_else(|_| Err(unavailable("this conductor is stopping")))
     }
 
     /// Gets a read index from the leader, which confirms it with a quorum, and waits until that
@@ -441,9 +429,6 @@ impl Cluster {
     pub(crate) async fn read_round(&self) -> Result<(), ProposeError> {
         let inner = &*self.0;
         let deadline = Instant::now() + inner.request_timeout;
-        let unavailable = |reason: String| ProposeError::Unavailable {
-            reason: reason.into(),
-        };
         let response = self
             .call_leader(inner.request_timeout, &Request::ReadIndex)
             .await
@@ -457,10 +442,8 @@ impl Cluster {
         let mut applied = inner.applied.clone();
         match timeout_at(deadline, applied.wait_for(|applied| *applied >= index)).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) => Err(unavailable("this conductor is stopping".to_owned())),
-            Err(_) => Err(unavailable(
-                "this conductor lags behind the leader".to_owned(),
-            )),
+            Ok(Err(_)) => Err(unavailable("this conductor is stopping")),
+            Err(_) => Err(unavailable("this conductor lags behind the leader")),
         }
     }
 
@@ -573,13 +556,24 @@ pub(crate) struct Failure {
     pub(crate) reason: String,
 }
 
+/// The error for a proposal or read that had no effect.
+fn unavailable(reason: impl Into<Box<str>>) -> ProposeError {
+    let reason = reason.into();
+    ProposeError::Unavailable { reason }
+}
+
+/// The error for a proposal that may have been applied.
+fn unknown(reason: impl Into<Box<str>>) -> ProposeError {
+    let reason = reason.into();
+    ProposeError::Unknown { reason }
+}
+
 impl From<Failure> for ProposeError {
     fn from(failure: Failure) -> Self {
-        let reason = failure.reason.into();
         if failure.maybe_applied {
-            Self::Unknown { reason }
+            unknown(failure.reason)
         } else {
-            Self::Unavailable { reason }
+            unavailable(failure.reason)
         }
     }
 }

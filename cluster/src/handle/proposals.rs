@@ -7,6 +7,7 @@
 
 use super::window::WindowSlot;
 use super::{Cluster, Failure, Inner};
+use super::{unavailable, unknown};
 use crate::codec::blob::Blob;
 use crate::codec::peer::{Request, Response};
 use crate::codec::state::decode_replies_of;
@@ -110,9 +111,6 @@ fn replies(
     response: Result<Response, Failure>,
     expected: usize,
 ) -> Result<(u64, Vec<Reply>), ProposeError> {
-    let unknown = |reason: String| ProposeError::Unknown {
-        reason: reason.into(),
-    };
     let response = response?;
     let Response::Proposed { index, replies } = response else {
         return Err(unknown(format!(
@@ -179,9 +177,9 @@ fn in_time(waiting: QueuedProposal) -> Option<QueuedProposal> {
     if Instant::now() < waiting.deadline {
         return Some(waiting);
     }
-    waiting.caller.complete(Err(ProposeError::Unavailable {
-        reason: "no leader took the proposals before it in time".into(),
-    }));
+    waiting.caller.complete(Err(unavailable(
+        "no leader took the proposals before it in time",
+    )));
     None
 }
 

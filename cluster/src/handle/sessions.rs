@@ -1,6 +1,7 @@
 //! Conductor sessions: a member renews its own session, and the leader marks conductors as down
 //! whose sessions have expired.
 
+use super::unavailable;
 use super::{Cluster, Inner};
 use crate::codec::blob::Blob;
 use crate::codec::peer::{Request, Response};
@@ -119,8 +120,8 @@ impl Sessions for Cluster {
     fn next_incarnation(&self) -> BoxFuture<'_, Result<Incarnation, ProposeError>> {
         Box::pin(async move {
             let next = self.session_book().next_incarnation(self.starts());
-            next.ok_or_else(|| ProposeError::Unavailable {
-                reason: "this process has used too many session numbers; restart it".into(),
+            next.ok_or_else(|| {
+                unavailable("this process has used too many session numbers; restart it")
             })
         })
     }

@@ -4,6 +4,7 @@
 use crate::codec::{HEADER_LEN, PAYLOAD_MAX};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::mpsc;
 
 /// Largest body: the largest frame of the codec.
 pub const BODY_MAX: usize = PAYLOAD_MAX + HEADER_LEN;
@@ -51,6 +52,21 @@ pub async fn write(stream: &mut (impl AsyncWrite + Unpin), message: &Message) ->
     stream.write_u32(length).await?;
     stream.write_u64(message.number).await?;
     stream.write_all(&message.body).await
+}
+
+/// Writes the messages of `queue` until it is closed, and flushes whenever it is empty.
+pub(super) async fn write_queue(
+    stream: &mut (impl AsyncWrite + Unpin),
+    queue: &mut mpsc::Receiver<Message>,
+) -> io::Result<()> {
+    while let Some(message) = queue.recv().await {
+        write(stream, &message).await?;
+        while let Ok(message) = queue.try_recv() {
+            write(stream, &message).await?;
+        }
+        stream.flush().await?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

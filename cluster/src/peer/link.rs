@@ -359,16 +359,7 @@ async fn run_connection(
             }
         }
     };
-    let outgoing = async {
-        while let Some(message) = queue.recv().await {
-            frame::write(&mut writer, &message).await?;
-            while let Ok(message) = queue.try_recv() {
-                frame::write(&mut writer, &message).await?;
-            }
-            writer.flush().await?;
-        }
-        Ok(())
-    };
+    let outgoing = frame::write_queue(&mut writer, &mut queue);
     let ended: io::Result<()> = tokio::select! {
         biased;
         () = connection.closed.cancelled() => Ok(()),

@@ -142,16 +142,7 @@ impl Server {
                 });
             }
         };
-        let outgoing = async {
-            while let Some(message) = queue.recv().await {
-                frame::write(&mut writer, &message).await?;
-                while let Ok(message) = queue.try_recv() {
-                    frame::write(&mut writer, &message).await?;
-                }
-                writer.flush().await?;
-            }
-            Ok(())
-        };
+        let outgoing = frame::write_queue(&mut writer, &mut queue);
         tokio::select! {
             biased;
             ended = outgoing => ended,

@@ -6,16 +6,13 @@
 //! certificate ([`Proof::check`]).
 
 use super::transport::{BoxStream, Proof};
-use baton_config::tls::{CertificateError, authorities, certificates, private_key};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use baton_config::tls::{
+    CertificateError, CheckedBy, algorithms, authorities, certificates, private_key,
+};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{
-    ClientConfig, DigitallySignedStruct, Error as RustlsError, RootCertStore, ServerConfig,
-    SignatureScheme,
-};
+use rustls::{ClientConfig, ServerConfig};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -33,59 +30,6 @@ pub struct TlsFiles {
     pub authority: PathBuf,
 }
 
-/// Checks who signed a certificate and leaves the name to [`Proof::check`].
-#[derive(Debug)]
-struct SignedByAuthority {
-    roots: Arc<RootCertStore>,
-    provider: CryptoProvider,
-}
-
-impl ServerCertVerifier for SignedByAuthority {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, RustlsError> {
-        verify_server_cert_signed_by_trust_anchor(
-            &ParsedCertificate::try_from(end_entity)?,
-            &self.roots,
-            intermediates,
-            now,
-            self.provider.signature_verification_algorithms.all,
-        )?;
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, RustlsError> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls12_signature(message, certificate, signature, algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, RustlsError> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls13_signature(message, certificate, signature, algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider
-            .signature_verification_algorithms
-            .supported_schemes()
-    }
-}
-
 /// The TLS configuration of this conductor, as a client and as a server.
 pub struct Tls {
     connector: TlsConnector,
@@ -101,12 +45,16 @@ impl Tls {
         let chain = certificates(&files.certificate)?;
         let key = private_key(&files.key)?;
         let roots = Arc::new(authorities(&files.authority)?);
+        // Checks who signed a certificate, and leaves the name to `Proof::check`.
+        let (signers, algorithms) = (Arc::clone(&roots), algorithms().all);
+        let is_signed =
+            move |own: &CertificateDer<'_>, chain: &[CertificateDer<'_>], now: UnixTime| {
+                let own = ParsedCertificate::try_from(own)?;
+                verify_server_cert_signed_by_trust_anchor(&own, &signers, chain, now, algorithms)
+            };
         let client = ClientConfig::builder()
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(SignedByAuthority {
-                roots: roots.clone(),
-                provider: ring::default_provider(),
-            }))
+            .with_custom_certificate_verifier(Arc::new(CheckedBy(is_signed)))
             .with_client_auth_cert(chain.clone(), key.clone_key())
             .map_err(|error| CertificateError::unusable(&files.certificate, error))?;
         let verifier = WebPkiClientVerifier::builder(roots)

@@ -23,7 +23,6 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::{self, HeaderValue};
 use hyper::{Method, Request, StatusCode, Uri};
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::ServerName;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -80,7 +79,6 @@ pub struct Agent {
 #[derive(Clone, Debug)]
 pub struct AgentClient {
     options: AgentOptions,
-    provider: Arc<CryptoProvider>,
 }
 
 /// Why one attempt failed.
@@ -109,10 +107,7 @@ impl AgentClient {
     /// Creates a client.
     #[must_use]
     pub fn new(options: AgentOptions) -> Self {
-        Self {
-            options,
-            provider: Arc::new(rustls::crypto::ring::default_provider()),
-        }
+        Self { options }
     }
 
     /// Sends a command to the agent. A command that fails in the agent still returns `Ok`: see
@@ -242,8 +237,8 @@ impl AgentClient {
                 return Ok(Box::new(tcp) as Box<dyn Duplex>);
             }
             let pem = agent.certificate.as_deref().unwrap_or_default();
-            let config = tls::config(&self.provider, pem)
-                .ok_or(AttemptError::Final(AgentErrorKind::NoCertificate))?;
+            let config =
+                tls::config(pem).ok_or(AttemptError::Final(AgentErrorKind::NoCertificate))?;
             let name = ServerName::try_from(&*endpoint.host)
                 .map_err(|_| AttemptError::Final(AgentErrorKind::Address))?;
             let connector = TlsConnector::from(Arc::new(config));
