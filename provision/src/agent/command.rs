@@ -59,10 +59,6 @@ pub enum Command {
     GetPartitionUuids,
     /// Flushes the disks.
     Sync,
-    /// Shuts the machine down.
-    PowerOff,
-    /// Reboots the machine.
-    Reboot,
     /// Stops the agent's API and takes its network down, for machines whose power must stay on.
     Lockdown,
     /// Sets the password of the user `rescue` and ends the agent's API.
@@ -108,9 +104,7 @@ impl Command {
             Self::InstallBootloader { .. } => "image.install_bootloader".into(),
             Self::GetPartitionUuids => "standby.get_partition_uuids".into(),
             Self::Sync => "standby.sync".into(),
-            Self::PowerOff => "standby.power_off".into(),
             // Despite its name, this command only reboots.
-            Self::Reboot => "standby.run_image".into(),
             Self::Lockdown => "system.lockdown".into(),
             Self::FinalizeRescue { .. } => "rescue.finalize_rescue".into(),
             Self::GetHardwareInfo => "poll.get_hardware_info".into(),
@@ -129,12 +123,8 @@ impl Command {
                 version,
                 document,
             } => {
-                let mut params = Map::new();
-                params.insert("step".to_owned(), json!(step));
-                params.insert("node".to_owned(), json!(document.node));
-                params.insert("ports".to_owned(), json!(document.ports));
-                params.insert(format!("{}_version", kind.as_str()), json!(version));
-                Value::Object(params)
+                let key = format!("{}_version", kind.as_str());
+                json!({"step": step, "node": document.node, "ports": document.ports, key: version})
             }
             Self::InstallBootloader {
                 root_uuid,
@@ -152,8 +142,6 @@ impl Command {
             }
             Self::GetPartitionUuids
             | Self::Sync
-            | Self::PowerOff
-            | Self::Reboot
             | Self::Lockdown
             | Self::GetHardwareInfo
             | Self::CollectSystemLogs => json!({}),
@@ -170,8 +158,6 @@ impl Command {
             | Self::CollectSystemLogs => true,
             Self::ExecuteStep { .. }
             | Self::InstallBootloader { .. }
-            | Self::PowerOff
-            | Self::Reboot
             | Self::Lockdown
             | Self::FinalizeRescue { .. } => false,
         }
@@ -180,11 +166,10 @@ impl Command {
     /// Whether the command is idempotent, so that it may be retried when the response was lost.
     pub(super) const fn is_repeatable(&self) -> bool {
         match self {
-            Self::ExecuteStep { .. } | Self::InstallBootloader { .. } | Self::Reboot => false,
+            Self::ExecuteStep { .. } | Self::InstallBootloader { .. } => false,
             Self::GetSteps { .. }
             | Self::GetPartitionUuids
             | Self::Sync
-            | Self::PowerOff
             | Self::Lockdown
             | Self::FinalizeRescue { .. }
             | Self::GetHardwareInfo

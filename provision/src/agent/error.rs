@@ -23,12 +23,6 @@ impl AgentError {
         matches!(self.trouble, AgentErrorKind::Busy(_))
     }
 
-    /// Whether the agent accepts no connections, as after a shutdown or a lockdown.
-    #[must_use]
-    pub const fn is_gone(&self) -> bool {
-        matches!(self.trouble, AgentErrorKind::Unreachable { .. })
-    }
-
     /// Whether the command may have been started. The agent's list of commands shows whether it
     /// was.
     #[must_use]

@@ -106,18 +106,6 @@ impl Loaders {
         };
         Ok(Self { isolinux, esp })
     }
-
-    /// Whether machines in BIOS mode can boot a medium.
-    #[must_use]
-    pub const fn boots_bios(&self) -> bool {
-        self.isolinux.is_some()
-    }
-
-    /// Whether machines in UEFI mode can boot a medium.
-    #[must_use]
-    pub const fn boots_uefi(&self) -> bool {
-        self.esp.is_some()
-    }
 }
 
 fn isolinux(loader: &Path, module: &Path) -> Result<Isolinux, String> {

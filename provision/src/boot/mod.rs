@@ -128,12 +128,6 @@ impl BootPreparer {
         }
     }
 
-    /// Returns the boot loaders, which determine the supported boot modes.
-    #[must_use]
-    pub const fn loaders(&self) -> &Loaders {
-        &self.loaders
-    }
-
     /// Returns a kernel or ramdisk from the store, downloading it if necessary. Each call checks a
     /// web server for a newer version.
     pub(crate) async fn file(&self, file: &BootFile) -> Result<Arc<Stored>, BootError> {

@@ -18,10 +18,6 @@ pub struct Parameters {
     /// The agent token. Set only for ISO images, whose URL only the BMC gets; otherwise the agent
     /// receives it with its first lookup.
     pub token: Option<Secret<Box<str>>>,
-    /// The MAC address of the boot interface, as `aa:bb:cc:dd:ee:ff`, if known.
-    pub boot_mac: Option<Box<str>>,
-    /// Whether the agent logs at debug level.
-    pub debug: bool,
     /// `network_data` of the node, for networks without DHCP. Only a virtual medium can carry it.
     pub network_data: Json,
 }
@@ -42,19 +38,10 @@ impl Parameters {
         if let Some(url) = &self.inspection_url {
             add("ipa-inspection-callback-url", url);
         }
-        if self.debug {
-            add("ipa-debug", "1");
-        }
-        match (method, &self.boot_mac) {
+        if method == BootMethod::Network {
             // iPXE substitutes the MAC address of the card that it booted from.
-            (BootMethod::Network, _) => add("BOOTIF", "${mac}"),
-            // As PXELINUX writes it: 01 is Ethernet.
-            (BootMethod::Media, Some(mac)) => {
-                add("BOOTIF", &format!("01-{}", mac.replace(':', "-")))
-            }
-            (BootMethod::Media, None) => {}
-        }
-        if method == BootMethod::Media {
+            add("BOOTIF", "${mac}");
+        } else {
             add("boot_method", "vmedia");
             if let Some(token) = &self.token {
                 add("ipa-agent-token", token.expose());

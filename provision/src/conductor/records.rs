@@ -126,8 +126,6 @@ impl Records {
                     format!("{url}/v1/continue_inspection?node_uuid={}", node.id).into()
                 }),
                 token: token.map(|token| Secret::new(token.into())),
-                boot_mac: None,
-                debug: false,
                 network_data: network_data(node),
             },
             config_drive: drive
@@ -156,8 +154,6 @@ impl Records {
                 api_url: url.clone(),
                 inspection_url: Some(format!("{url}/v1/continue_inspection").into()),
                 token: None,
-                boot_mac: None,
-                debug: false,
                 network_data: Json::EMPTY,
             },
             config_drive: None,

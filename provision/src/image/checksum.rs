@@ -96,17 +96,12 @@ impl Digester {
     }
 
     pub(super) fn finish(self) -> Checksum {
-        let (algorithm, digits) = match self {
-            Self::Md5(digester) => (Algorithm::Md5, HEXLOWER.encode(&digester.finalize()).into()),
-            Self::Sha256(digester) => (
-                Algorithm::Sha256,
-                HEXLOWER.encode(&digester.finalize()).into(),
-            ),
-            Self::Sha512(digester) => (
-                Algorithm::Sha512,
-                HEXLOWER.encode(&digester.finalize()).into(),
-            ),
+        let (algorithm, bytes) = match self {
+            Self::Md5(digester) => (Algorithm::Md5, digester.finalize().to_vec()),
+            Self::Sha256(digester) => (Algorithm::Sha256, digester.finalize().to_vec()),
+            Self::Sha512(digester) => (Algorithm::Sha512, digester.finalize().to_vec()),
         };
+        let digits = HEXLOWER.encode(&bytes).into();
         Checksum { algorithm, digits }
     }
 }

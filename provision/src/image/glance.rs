@@ -39,17 +39,11 @@ struct Record {
     id: Uuid,
     status: Box<str>,
     visibility: Box<str>,
-    #[serde(default)]
     owner: Option<Box<str>>,
-    #[serde(default)]
     disk_format: Option<Box<str>>,
-    #[serde(default)]
     checksum: Option<Box<str>>,
-    #[serde(default)]
     os_hash_algo: Option<Box<str>>,
-    #[serde(default)]
     os_hash_value: Option<Box<str>>,
-    #[serde(default)]
     rootfs_uuid: Option<Box<str>>,
     img_type: Option<Box<str>>,
     kernel_id: Option<Box<str>>,

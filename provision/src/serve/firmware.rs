@@ -45,10 +45,7 @@ impl Checksums {
 }
 
 fn digest<D: Digest>(stored: Arc<Stored>) -> io::Result<String> {
-    let mut file = StoredReader {
-        stored,
-        position: 0,
-    };
+    let mut file = StoredReader::at(stored, 0);
     let (mut digest, mut piece) = (D::new(), vec![0; 256 << 10]);
     loop {
         match file.read(&mut piece)? {
@@ -121,13 +118,7 @@ impl Files {
             .await
             .map_err(|refusal| refusal.1)?;
         let bytes = stored.label().bytes;
-        Ok(Served::new(
-            Box::new(StoredReader {
-                stored,
-                position: 0,
-            }),
-            bytes,
-        ))
+        Ok(Served::new(Box::new(StoredReader::at(stored, 0)), bytes))
     }
 
     /// Returns the firmware that this or another conductor has verified, downloading it again if

@@ -532,10 +532,7 @@ fn stored(item: Item, stored: Arc<Stored>, accepts_gzip: bool) -> Sendable {
         encoding: (is_packed && !unpack).then_some("gzip"),
         supports_ranges: !is_packed,
         open: Box::new(move |start| {
-            let file = StoredReader {
-                stored,
-                position: start,
-            };
+            let file = StoredReader::at(stored, start);
             if unpack {
                 Box::new(GzDecoder::new(file))
             } else {
@@ -548,6 +545,12 @@ fn stored(item: Item, stored: Arc<Stored>, accepts_gzip: bool) -> Sendable {
 struct StoredReader {
     stored: Arc<Stored>,
     position: u64,
+}
+
+impl StoredReader {
+    const fn at(stored: Arc<Stored>, position: u64) -> Self {
+        Self { stored, position }
+    }
 }
 
 impl Read for StoredReader {

@@ -23,7 +23,6 @@ use base64::engine::general_purpose::STANDARD;
 use baton_config::tls;
 use baton_model::causes::with_causes;
 use baton_model::port::service::Access;
-use baton_model::secret::Secret;
 use bytes::{Bytes, BytesMut};
 use http_body_util::Full;
 use hyper::header::{self, HeaderMap, HeaderValue};
@@ -71,8 +70,6 @@ pub struct WebOptions {
     pub reach: HostPolicy,
     /// A TLS configuration to use instead of the system's trust store.
     pub tls: Option<Arc<ClientConfig>>,
-    /// `[deploy]image_server_user` and `image_server_password`.
-    pub credentials: Option<Credentials>,
 }
 
 impl Default for WebOptions {
@@ -85,23 +82,8 @@ impl Default for WebOptions {
             redirects_max: 5,
             reach: HostPolicy::default(),
             tls: None,
-            credentials: None,
         }
     }
-}
-
-/// The conductor's credentials for image servers
-/// (`[deploy]image_server_auth_strategy = http_basic`).
-#[derive(Clone, Debug)]
-pub struct Credentials {
-    /// The user.
-    pub user: Box<str>,
-    /// The password.
-    pub password: Secret<Box<str>>,
-    /// `[deploy]image_server_auth_hosts`: the hosts that get the credentials. If empty, every host
-    /// that a user names directly gets them. The target of a redirect gets them only if it is
-    /// listed.
-    pub hosts: Vec<Box<str>>,
 }
 
 /// An HTTP client for untrusted servers.
@@ -369,7 +351,7 @@ impl Web {
         request
             .headers_mut()
             .insert(header::ACCEPT_ENCODING, identity);
-        if let Some(value) = self.authorization(at, &endpoint, is_origin) {
+        if let Some(value) = authorization(at) {
             request.headers_mut().insert(header::AUTHORIZATION, value);
         }
         if endpoint == origin {
@@ -455,30 +437,14 @@ impl Web {
         }
         Err(last)
     }
+}
 
-    /// The user's own credentials from the address, else the operator's for that host.
-    fn authorization(
-        &self,
-        at: &WebAddress,
-        endpoint: &Endpoint,
-        is_origin: bool,
-    ) -> Option<HeaderValue> {
-        let pair = if let Some(pair) = at.credentials() {
-            pair.to_owned()
-        } else {
-            let ours = self.options.credentials.as_ref()?;
-            let mut hosts = ours.hosts.iter();
-            let is_listed = hosts.any(|host| host.eq_ignore_ascii_case(&endpoint.host));
-            let is_anybody = ours.hosts.is_empty() && is_origin;
-            if !is_listed && !is_anybody {
-                return None;
-            }
-            format!("{}:{}", ours.user, ours.password.expose())
-        };
-        let mut value = HeaderValue::try_from(format!("Basic {}", STANDARD.encode(pair))).ok()?;
-        value.set_sensitive(true);
-        Some(value)
-    }
+/// The `Authorization` header for the credentials in an address.
+fn authorization(address: &WebAddress) -> Option<HeaderValue> {
+    let pair = STANDARD.encode(address.credentials()?);
+    let mut value = HeaderValue::try_from(format!("Basic {pair}")).ok()?;
+    value.set_sensitive(true);
+    Some(value)
 }
 
 /// Why one attempt got no response.

@@ -361,8 +361,6 @@ async fn deploy(rig: Fixture, device: String) {
             api_url: "".into(),
             inspection_url: None,
             token: None,
-            boot_mac: None,
-            debug: false,
             network_data: Json::EMPTY,
         },
         config_drive: Some(ConfigDrive::read(&json!({ "user_data": "hello" })).unwrap()),
@@ -526,7 +524,7 @@ async fn deploy(rig: Fixture, device: String) {
         if impatient
             .commands(&agent)
             .await
-            .is_err_and(|error| error.is_gone())
+            .is_err_and(|error| matches!(error.trouble, AgentErrorKind::Unreachable { .. }))
         {
             return;
         }

@@ -34,8 +34,6 @@ pub(super) fn attempt(server: &FileServer) -> Attempt {
             api_url: "http://192.0.2.1:6385".into(),
             inspection_url: None,
             token: Some(Secret::new(TOKEN.into())),
-            boot_mac: Some("52:54:00:00:00:01".into()),
-            debug: false,
             network_data: Json::EMPTY,
         },
         config_drive: Some(ConfigDrive::read(&json!({ "user_data": "hello" })).unwrap()),
@@ -135,7 +133,7 @@ async fn a_boot_medium_is_read_in_parts_and_boots_both_kinds_of_firmware() {
     ] {
         let config = std::fs::read_to_string(out.join(config)).unwrap();
         let line = format!(
-            "nofb console=ttyS0 ipa-api-url=http://192.0.2.1:6385 BOOTIF=01-52-54-00-00-00-01 boot_method=vmedia \
+            "nofb console=ttyS0 ipa-api-url=http://192.0.2.1:6385 boot_method=vmedia \
              ipa-agent-token={TOKEN} --"
         );
         assert!(config.contains(&line), "{config}");
