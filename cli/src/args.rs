@@ -42,6 +42,15 @@ impl FormatArgs {
     }
 }
 
+/// Arguments of a command that prints a report of a conductor.
+#[derive(Clone, Debug, Args)]
+pub struct ReportArgs {
+    #[command(flatten)]
+    pub(super) admin: AdminArgs,
+    #[command(flatten)]
+    pub(super) form: FormatArgs,
+}
+
 /// Returns the node names that start with `current`, for shell completion.
 pub(super) fn names(current: &OsStr) -> Vec<CompletionCandidate> {
     /// The longest acceptable delay after the Tab key.

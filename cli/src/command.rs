@@ -1,12 +1,11 @@
 //! The commands that send requests to a running conductor.
 
-use super::args::{AdminArgs, FormatArgs, load, names};
+use super::args::{AdminArgs, FormatArgs, ReportArgs, load, names};
 use super::baseline::BaselineArgs;
-use super::batch::BatchLimits;
 use super::console::ConsoleArgs;
 use super::corrections::CorrectionsCommand;
 use super::import::{IronicArgs, Move, secrets};
-use super::power::{Plan, PowerAction};
+use super::power::PowerArgs;
 use super::racks::RackCommand;
 use super::screen::repeat;
 use super::{AdminClient, ClientError, doctor, support};
@@ -20,14 +19,7 @@ use std::path::PathBuf;
 #[derive(Debug, Subcommand)]
 pub enum FleetCommand {
     /// Show the status of the fleet and what needs attention.
-    Status {
-        /// The conductor.
-        #[command(flatten)]
-        admin: AdminArgs,
-        /// As text or JSON.
-        #[command(flatten)]
-        form: FormatArgs,
-    },
+    Status(ReportArgs),
     /// List nodes with their states.
     Nodes {
         /// The conductor.
@@ -101,39 +93,16 @@ pub enum FleetCommand {
         /// The conductor.
         #[command(flatten)]
         admin: AdminArgs,
-        /// The power action.
-        action: PowerAction,
-        /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as
-        /// `rack=r12` or `power=off`. Nodes in maintenance are skipped unless they are named.
-        #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
-        select: Vec<String>,
-        /// List the selected machines and change nothing.
-        #[arg(long)]
-        dry_run: bool,
-        /// With `off`: include machines in maintenance, end running operations, and do not stop
-        /// after failures.
-        #[arg(long, conflicts_with_all = ["at_once", "failures"])]
-        emergency: bool,
-        /// Skip the confirmation prompt, which appears for more than one machine. There is none if
-        /// standard input is not a terminal, as in a pipe or with `ssh HOST baton power`.
-        #[arg(long, short)]
-        yes: bool,
-        /// Maximum number of concurrent power actions.
-        #[arg(long, value_name = "N", default_value_t = 50)]
-        at_once: usize,
-        /// Number of failures to tolerate. After one more, no further action is started.
-        #[arg(long, value_name = "N", default_value_t = 5)]
-        failures: usize,
+        /// The action and the machines.
+        #[command(flatten)]
+        args: PowerArgs,
     },
     /// Show, hold, resume or accept the corrections of power sync.
     #[command(args_conflicts_with_subcommands = true)]
     Corrections {
-        /// The conductor.
+        /// The conductor and the output format.
         #[command(flatten)]
-        admin: AdminArgs,
-        /// As text or JSON.
-        #[command(flatten)]
-        form: FormatArgs,
+        report: ReportArgs,
         /// What to do.
         #[command(subcommand)]
         command: Option<CorrectionsCommand>,
@@ -141,12 +110,9 @@ pub enum FleetCommand {
     /// List the racks, or assign nodes to one.
     #[command(args_conflicts_with_subcommands = true)]
     Rack {
-        /// The conductor.
+        /// The conductor and the output format.
         #[command(flatten)]
-        admin: AdminArgs,
-        /// As text or JSON.
-        #[command(flatten)]
-        form: FormatArgs,
+        report: ReportArgs,
         /// What to do.
         #[command(subcommand)]
         command: Option<RackCommand>,
@@ -196,14 +162,7 @@ pub enum FleetCommand {
 #[derive(Debug, Subcommand)]
 pub enum LockCommand {
     /// List locked nodes with the running operation and step, the oldest lock first.
-    List {
-        /// The conductor.
-        #[command(flatten)]
-        admin: AdminArgs,
-        /// As text or JSON.
-        #[command(flatten)]
-        form: FormatArgs,
-    },
+    List(ReportArgs),
     /// Break the lock of a node, which fails its running operation. A firmware or RAID job
     /// continues in the BMC: the node then goes to maintenance, and baton does not change the power
     /// state until you end the maintenance.
@@ -233,10 +192,10 @@ impl FleetCommand {
     ) -> LocalBoxFuture<'a, Result<(), ClientError>> {
         Box::pin(async move {
             let text = match self {
-                Self::Status { admin, form } if form.is_json() => {
+                Self::Status(ReportArgs { admin, form }) if form.is_json() => {
                     admin.operator()?.fleet_json().await?
                 }
-                Self::Status { admin, .. } => admin.operator()?.fleet().await?,
+                Self::Status(ReportArgs { admin, .. }) => admin.operator()?.fleet().await?,
                 Self::Node {
                     admin,
                     node,
@@ -292,7 +251,7 @@ impl FleetCommand {
                     let operator = AdminClient::new(&config, admin.admin.as_deref())?;
                     support::write(&operator, &config, check_policy, &file).await?
                 }
-                Self::Lock(LockCommand::List { admin, form }) => {
+                Self::Lock(LockCommand::List(ReportArgs { admin, form })) => {
                     admin.operator()?.locks(form.is_json()).await?
                 }
                 Self::Lock(LockCommand::Break {
@@ -300,43 +259,15 @@ impl FleetCommand {
                     node,
                     reason,
                 }) => admin.operator()?.break_lock(&node, &reason, warn).await?,
-                Self::Power {
-                    admin,
-                    action,
-                    select,
-                    dry_run,
-                    emergency,
-                    yes,
-                    at_once,
-                    failures,
-                } => {
-                    let plan = Plan {
-                        action,
-                        select: select.join(" "),
-                        is_emergency: emergency,
-                        is_dry_run: dry_run,
-                        skips_confirmation: yes,
-                        limits: BatchLimits {
-                            at_once,
-                            failures_max: failures,
-                        },
-                    };
-                    return admin.operator()?.power(plan, print, warn).await;
+                Self::Power { admin, args } => {
+                    return admin.operator()?.power(args, print, warn).await;
                 }
-                Self::Corrections {
-                    admin,
-                    form,
-                    command,
-                } => {
-                    let command = command.unwrap_or(CorrectionsCommand::List { admin, form });
+                Self::Corrections { report, command } => {
+                    let command = command.unwrap_or(CorrectionsCommand::List(report));
                     command.run(warn).await?
                 }
-                Self::Rack {
-                    admin,
-                    form,
-                    command,
-                } => {
-                    let command = command.unwrap_or(RackCommand::List { admin, form });
+                Self::Rack { report, command } => {
+                    let command = command.unwrap_or(RackCommand::List(report));
                     command.run().await?
                 }
                 Self::Baseline { admin, args, form } => {
@@ -392,14 +323,7 @@ impl FleetCommand {
 pub enum MembersCommand {
     /// Show the members with their versions, the leader, the feature level, the log positions and
     /// the disk usage.
-    Status {
-        /// The conductor.
-        #[command(flatten)]
-        admin: AdminArgs,
-        /// As text or JSON.
-        #[command(flatten)]
-        form: FormatArgs,
-    },
+    Status(ReportArgs),
     /// Remove this conductor from the cluster. It hands over its nodes and exits.
     Leave(AdminArgs),
     /// Remove a failed conductor from the cluster.
@@ -460,7 +384,9 @@ impl MembersCommand {
     pub fn run(self) -> BoxFuture<'static, Result<String, ClientError>> {
         Box::pin(async move {
             match self {
-                Self::Status { admin, form } => admin.operator()?.status(form.is_json()).await,
+                Self::Status(ReportArgs { admin, form }) => {
+                    admin.operator()?.status(form.is_json()).await
+                }
                 Self::Leave(admin) => admin.operator()?.leave().await,
                 Self::Remove {
                     admin,

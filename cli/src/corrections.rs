@@ -1,7 +1,7 @@
 //! `baton corrections`: lists the machines that power sync does not correct, and resumes or accepts
 //! them.
 
-use super::args::{AdminArgs, FormatArgs};
+use super::args::{AdminArgs, ReportArgs};
 use super::screen::confirm;
 use super::status::{columns, display_text};
 use super::{AdminClient, ClientError, list};
@@ -13,14 +13,7 @@ use serde_json::{Value, json};
 pub enum CorrectionsCommand {
     /// Show whether power sync corrects machines, and which ones wait for a decision. This is the
     /// default.
-    List {
-        /// The conductor.
-        #[command(flatten)]
-        admin: AdminArgs,
-        /// As text or JSON.
-        #[command(flatten)]
-        form: FormatArgs,
-    },
+    List(ReportArgs),
     /// Stop all power corrections in the cluster, ahead of planned work. Power states are still
     /// read and recorded.
     Hold {
@@ -82,7 +75,7 @@ const ACCEPT: Decision = Decision {
 impl CorrectionsCommand {
     pub(super) async fn run(self, warn: &dyn Fn(&str)) -> Result<String, ClientError> {
         match self {
-            Self::List { admin, form } => {
+            Self::List(ReportArgs { admin, form }) => {
                 let report = admin.operator()?.get("/admin/v1/corrections").await?;
                 Ok(if form.is_json() {
                     format!("{report:#}")

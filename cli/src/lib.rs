@@ -25,7 +25,7 @@ pub use command::{FleetCommand, MembersCommand};
 pub use console::ConsoleArgs;
 pub use doctor::CheckPolicy;
 pub use import::IronicArgs;
-pub use power::PowerAction;
+pub use power::{PowerAction, PowerArgs};
 
 use baton_config::Config;
 use baton_config::tls::authorities;

@@ -3,13 +3,15 @@
 
 mod legacy;
 
-use super::batch::{BatchLimits, Outcome};
+use super::args::names;
+use super::batch::Outcome;
 use super::nodes::{Node, select_query};
 use super::screen::confirm;
 use super::status::display_text;
 use super::{AdminClient, ClientError, is_unknown_path, list};
 use baton_model::node::power::PowerRequest;
 use clap::ValueEnum as _;
+use clap_complete::engine::ArgValueCompleter;
 use hyper::Method;
 use serde_json::{Value, json};
 use std::io::IsTerminal as _;
@@ -41,23 +43,43 @@ impl PowerAction {
     }
 }
 
-/// The action, selector and options of one `baton power` command.
-pub(super) struct Plan {
-    pub(super) action: PowerAction,
-    /// The node selector.
-    pub(super) select: String,
-    pub(super) is_emergency: bool,
-    pub(super) is_dry_run: bool,
-    /// Skip the confirmation prompt.
-    pub(super) skips_confirmation: bool,
-    pub(super) limits: BatchLimits,
+/// The arguments of `baton power`.
+#[derive(Debug, clap::Args)]
+pub struct PowerArgs {
+    /// The power action.
+    action: PowerAction,
+    /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as
+    /// `rack=r12` or `power=off`. Nodes in maintenance are skipped unless they are named.
+    #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
+    select: Vec<String>,
+    /// List the selected machines and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// With `off`: include machines in maintenance, end running operations, and do not stop
+    /// after failures.
+    #[arg(long, conflicts_with_all = ["at_once", "failures"])]
+    emergency: bool,
+    /// Skip the confirmation prompt, which appears for more than one machine. There is none if
+    /// standard input is not a terminal, as in a pipe or with `ssh HOST baton power`.
+    #[arg(long, short)]
+    yes: bool,
+    /// Maximum number of concurrent power actions.
+    #[arg(long, value_name = "N", default_value_t = 50)]
+    at_once: usize,
+    /// Number of failures to tolerate. After one more, no further action is started.
+    #[arg(long, value_name = "N", default_value_t = 5)]
+    failures: usize,
 }
 
-impl Plan {
+impl PowerArgs {
+    fn selector(&self) -> String {
+        self.select.join(" ")
+    }
+
     fn path(&self) -> String {
         let action = self.action.to_possible_value();
         let action = action.as_ref().map_or("", |value| value.get_name());
-        let emergency = if self.is_emergency { "emergency-" } else { "" };
+        let emergency = if self.emergency { "emergency-" } else { "" };
         format!("/admin/v1/bulk/{emergency}{action}")
     }
 
@@ -82,17 +104,17 @@ impl Plan {
         if names.is_empty() {
             return Err(ClientError::new(format!(
                 "no node matches `{}`",
-                self.select
+                self.selector()
             )));
         }
-        if self.is_dry_run {
+        if self.dry_run {
             print(&names.join("\n"));
             print(&format!("{} machines; nothing was changed", names.len()));
             return Ok(false);
         }
-        let emergency = if self.is_emergency { "emergency " } else { "" };
+        let emergency = if self.emergency { "emergency " } else { "" };
         let what = format!("{emergency}{}", self.action.request());
-        if names.len() > 1 && !self.skips_confirmation && !confirm(&question_of(&what, preview)) {
+        if names.len() > 1 && !self.yes && !confirm(&question_of(&what, preview)) {
             return Err(ClientError::new("nothing was changed"));
         }
         Ok(true)
@@ -131,40 +153,39 @@ fn question_of(what: &str, preview: &Value) -> String {
 }
 
 impl AdminClient {
-    /// Carries out a plan, and prints each failure and the result.
+    /// Carries out a args, and prints each failure and the result.
     pub(super) async fn power(
         &self,
-        plan: Plan,
+        args: PowerArgs,
         print: &dyn Fn(&str),
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
-        if plan.is_emergency && plan.action != PowerAction::Off {
+        if args.emergency && args.action != PowerAction::Off {
             return Err(ClientError::new("--emergency works only with `off`"));
         }
-        if plan.select.trim().is_empty() {
+        if args.selector().trim().is_empty() {
             // This typically comes from an empty variable in a script.
             let text = "the selector is empty; `*` selects all nodes";
             return Err(ClientError::new(text));
         }
-        let path = plan.path();
-        let query = format!("{path}?{}", select_query(&plan.select));
+        let path = args.path();
+        let query = format!("{path}?{}", select_query(&args.selector()));
         let (status, preview) = self.send(Method::GET, &query, None).await?;
         if is_unknown_path(status, &preview) {
-            return self.power_by_node(&plan, print, warn).await;
+            return self.power_by_node(&args, print, warn).await;
         }
         let preview = self.checked(status, preview)?;
-        if !plan.review(&preview, print, warn)? {
+        if !args.review(&preview, print, warn)? {
             return Ok(());
         }
         // Send the digest only if a person confirmed the list, so that exactly those machines are
         // switched. An emergency must not fail because the list changed.
-        let is_confirmed =
-            !plan.skips_confirmation && !plan.is_emergency && std::io::stdin().is_terminal();
+        let is_confirmed = !args.yes && !args.emergency && std::io::stdin().is_terminal();
         let body = json!({
-            "select": plan.select,
+            "select": args.selector(),
             "digest": is_confirmed.then_some(&preview["digest"]),
-            "at_once": plan.limits.at_once,
-            "failures": plan.limits.failures_max,
+            "at_once": args.at_once,
+            "failures": args.failures,
         });
         let (mut reported, mut outcome) = (0, None);
         let on_line = |line: Value| {

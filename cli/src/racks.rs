@@ -1,6 +1,6 @@
 //! `baton rack`: lists the racks, and assigns nodes to them.
 
-use super::args::{AdminArgs, FormatArgs};
+use super::args::{AdminArgs, ReportArgs};
 use super::status::{columns, display_text};
 use super::{ClientError, list};
 use clap::Subcommand;
@@ -12,14 +12,7 @@ const COLUMNS: [&str; 6] = ["name", "nodes", "on", "off", "queued", "attention"]
 #[derive(Debug, Subcommand)]
 pub enum RackCommand {
     /// List the racks with the number of their machines. This is the default.
-    List {
-        /// The conductor.
-        #[command(flatten)]
-        admin: AdminArgs,
-        /// As text or JSON.
-        #[command(flatten)]
-        form: FormatArgs,
-    },
+    List(ReportArgs),
     /// Assign the selected nodes to a rack.
     Set {
         /// The conductor.
@@ -46,7 +39,7 @@ pub enum RackCommand {
 impl RackCommand {
     pub(super) async fn run(self) -> Result<String, ClientError> {
         let (admin, rack, select) = match self {
-            Self::List { admin, form } => {
+            Self::List(ReportArgs { admin, form }) => {
                 let racks = admin.operator()?.get("/admin/v1/racks").await?;
                 if form.is_json() {
                     return Ok(format!("{racks:#}"));

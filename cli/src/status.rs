@@ -1,5 +1,6 @@
 //! The status of a cluster as a table.
 
+use super::list;
 use serde_json::Value;
 
 const HEADERS: [&str; 10] = [
@@ -8,8 +9,7 @@ const HEADERS: [&str; 10] = [
 
 /// The cluster and its members as a table.
 pub(super) fn table(status: &Value) -> String {
-    let empty = Vec::new();
-    let members = status["members"].as_array().unwrap_or(&empty);
+    let members = list(&status["members"]);
     let mut rows = vec![HEADERS.map(str::to_owned)];
     rows.extend(members.iter().map(|member| {
         [

@@ -140,8 +140,7 @@ async fn examine(config: &Config, check_policy: CheckPolicy) -> Vec<CheckResult>
     found
 }
 
-// ---
-// Certificates ---------------------------------------------------------------------------------
+// --- Certificates --------------------------------------------------------------------------------
 
 fn certificates_of(config: &Config) -> Vec<CheckResult> {
     let (cluster, api, admin) = (&config.cluster, &config.api, &config.admin);
@@ -363,8 +362,7 @@ fn write_time(directory: &Path) -> io::Result<Duration> {
     Ok(times[WRITES / 2])
 }
 
-// ---
-// Network --------------------------------------------------------------------------------------
+// --- Network -------------------------------------------------------------------------------------
 
 /// Checks that each configured listen address is free, or is used by the running conductor.
 fn listeners(config: &Config, is_running: bool) -> Vec<CheckResult> {

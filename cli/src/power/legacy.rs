@@ -3,7 +3,7 @@
 
 use super::super::batch::BatchLimits;
 use super::super::nodes::Node;
-use super::{AdminClient, ClientError, Plan, PowerAction, preview_of};
+use super::{AdminClient, ClientError, PowerAction, PowerArgs, preview_of};
 use hyper::Method;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -31,28 +31,30 @@ impl AdminClient {
 
     pub(super) async fn power_by_node(
         &self,
-        plan: &Plan,
+        args: &PowerArgs,
         print: &dyn Fn(&str),
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
-        let mut nodes = self.selected(&plan.select, warn).await?;
-        let (all, mut pace) = (nodes.len(), plan.limits);
-        if plan.is_emergency {
+        let select = args.selector();
+        let mut nodes = self.selected(&select, warn).await?;
+        let all = nodes.len();
+        let mut pace = BatchLimits {
+            at_once: args.at_once,
+            failures_max: args.failures,
+        };
+        if args.emergency {
             warn("this conductor runs an older version: locked machines will not be switched");
-            pace = BatchLimits {
-                failures_max: usize::MAX,
-                ..pace
-            };
+            pace.failures_max = usize::MAX;
         } else {
-            let is_named = |node: &Node| plan.select.split_whitespace().any(|w| w == node.name);
+            let is_named = |node: &Node| select.split_whitespace().any(|w| w == node.name);
             nodes.retain(|node| !node.is_in_maintenance || is_named(node));
         }
         let mut preview = preview_of(&nodes);
         preview["skipped"] = (all - nodes.len()).into();
-        if !plan.review(&preview, print, warn)? {
+        if !args.review(&preview, print, warn)? {
             return Ok(());
         }
-        let switch = async |node: &Node| self.switch(&node.name, plan.action).await;
+        let switch = async |node: &Node| self.switch(&node.name, args.action).await;
         pace.run(&nodes, switch, print).await
     }
 }
