@@ -4,9 +4,9 @@
 //! Tests use it to prove that a disk was erased or that a job was sent once, independently of the
 //! conductor's records. Power has its own [`Journal`](crate::journal::Journal) on the same clock.
 
+use crate::ring::Ring;
 use baton_model::env::Mono;
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
 
 /// The device that a machine booted from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,46 +85,12 @@ pub struct Entry {
     pub event: Event,
 }
 
-/// The newest events of one machine. Allocates nothing until there is one.
-#[derive(Clone, Debug)]
-pub struct Activity {
-    ring: VecDeque<Entry>,
-    capacity: u16,
-    written: u64,
-}
+/// The newest events of one machine.
+pub type Activity = Ring<Entry>;
 
 impl Activity {
-    /// Creates a log that keeps the last `capacity` entries.
-    #[must_use]
-    pub const fn new(capacity: u16) -> Self {
-        Self {
-            ring: VecDeque::new(),
-            capacity,
-            written: 0,
-        }
-    }
-
     /// Appends an event, and drops the oldest one if the log is full.
-    pub fn write(&mut self, at: Mono, event: Event) {
-        self.written += 1;
-        self.ring.push_back(Entry {
-            seq: self.written,
-            at_ms: at.0,
-            event,
-        });
-        if self.ring.len() > usize::from(self.capacity) {
-            self.ring.pop_front();
-        }
-    }
-
-    /// The kept entries after sequence number `after`, oldest first.
-    pub fn after(&self, after: u64) -> impl Iterator<Item = &Entry> {
-        self.ring.iter().filter(move |entry| entry.seq > after)
-    }
-
-    /// How many entries were ever written.
-    #[must_use]
-    pub const fn written(&self) -> u64 {
-        self.written
+    pub fn write(&mut self, Mono(at_ms): Mono, event: Event) {
+        self.push(|seq| Entry { seq, at_ms, event });
     }
 }

@@ -249,8 +249,7 @@ impl Bmc {
     /// Injects a fault. A reboot ends all sessions at once.
     pub fn inject(&mut self, now: Mono, fault: Fault) {
         if fault.kind() == FaultKind::Reboot {
-            self.ipmi.clear_sessions();
-            self.redfish.sessions.clear();
+            self.end_sessions();
         }
         if let Fault::Broken { part } = fault {
             self.core.log.add(now, part);

@@ -5,10 +5,10 @@
 //! after their entries have left the ring buffer: a reader that compares [`Journal::edges`] with
 //! the entries it saw can detect a missed edge.
 
+use crate::ring::Ring;
 use baton_model::env::Mono;
 use baton_model::machine::PowerAction;
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -109,11 +109,8 @@ pub struct Entry {
 /// A bounded ring of entries with totals that are not bounded.
 #[derive(Clone, Debug)]
 pub struct Journal {
-    ring: VecDeque<Entry>,
-    capacity: u16,
-    written: u64,
+    ring: Ring<Entry>,
     edges: u64,
-    commands: u64,
 }
 
 impl Journal {
@@ -121,29 +118,16 @@ impl Journal {
     #[must_use]
     pub const fn new(capacity: u16) -> Self {
         Self {
-            ring: VecDeque::new(),
-            capacity,
-            written: 0,
+            ring: Ring::new(capacity),
             edges: 0,
-            commands: 0,
         }
     }
 
     /// Appends an entry, and drops the oldest one if the journal is full.
     pub fn write(&mut self, at: Mono, event: JournalEvent, origin: Origin) {
-        self.written += 1;
-        match event {
-            JournalEvent::Edge(_) => self.edges += 1,
-            JournalEvent::Command(..) => self.commands += 1,
-        }
-        if self.capacity == 0 {
-            return;
-        }
-        if self.ring.len() >= usize::from(self.capacity) {
-            self.ring.pop_front();
-        }
-        self.ring.push_back(Entry {
-            seq: self.written,
+        self.edges += u64::from(matches!(event, JournalEvent::Edge(_)));
+        self.ring.push(|seq| Entry {
+            seq,
             at,
             event,
             origin,
@@ -152,12 +136,12 @@ impl Journal {
 
     /// The kept entries after sequence number `after`, oldest first.
     pub fn after(&self, after: u64) -> impl Iterator<Item = &Entry> {
-        self.ring.iter().filter(move |entry| entry.seq > after)
+        self.ring.after(after)
     }
 
     /// The kept edges, oldest first.
     pub fn kept_edges(&self) -> impl Iterator<Item = (&Entry, Edge)> {
-        self.ring.iter().filter_map(|entry| match entry.event {
+        self.after(0).filter_map(|entry| match entry.event {
             JournalEvent::Edge(edge) => Some((entry, edge)),
             JournalEvent::Command(..) => None,
         })
@@ -166,7 +150,7 @@ impl Journal {
     /// How many entries were ever written.
     #[must_use]
     pub const fn written(&self) -> u64 {
-        self.written
+        self.ring.written()
     }
 
     /// How many edges there ever were.
@@ -178,7 +162,7 @@ impl Journal {
     /// How many commands ever arrived.
     #[must_use]
     pub const fn commands(&self) -> u64 {
-        self.commands
+        self.written() - self.edges
     }
 }
 

@@ -32,6 +32,7 @@ pub mod journal;
 pub mod machine;
 pub mod random;
 pub mod redfish;
+pub mod ring;
 mod sensors;
 mod serial;
 pub mod switch;

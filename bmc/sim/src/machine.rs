@@ -182,12 +182,6 @@ impl Machine {
         self.starts
     }
 
-    /// The delays.
-    #[must_use]
-    pub const fn timing(&self) -> Timing {
-        self.timing
-    }
-
     /// Changes the delays of later commands.
     pub const fn set_timing(&mut self, timing: Timing) {
         self.timing = timing;

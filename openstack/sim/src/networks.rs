@@ -27,6 +27,11 @@ fn refused(status: u16, kind: &str, message: &str) -> NeutronResponse {
     (status, json!({"NeutronError": error}))
 }
 
+fn no_port(id: Uuid) -> NeutronResponse {
+    let message = format!("Port {id} could not be found.");
+    refused(404, "PortNotFound", &message)
+}
+
 impl Networks {
     fn next_id(&mut self) -> Uuid {
         self.made += 1;
@@ -91,20 +96,12 @@ impl Networks {
             ("POST", "ports", None) => self.create(&body["port"]),
             ("GET", "ports", Some(id)) => match self.ports.get(&id) {
                 Some(port) => (200, json!({"port": port})),
-                None => refused(
-                    404,
-                    "PortNotFound",
-                    &format!("Port {id} could not be found."),
-                ),
+                None => no_port(id),
             },
             ("PUT", "ports", Some(id)) => self.change(id, &body["port"]),
             ("DELETE", "ports", Some(id)) => match self.ports.remove(&id) {
                 Some(_) => (204, Value::Null),
-                None => refused(
-                    404,
-                    "PortNotFound",
-                    &format!("Port {id} could not be found."),
-                ),
+                None => no_port(id),
             },
             _ => refused(404, "HTTPNotFound", "The resource could not be found."),
         }
@@ -185,25 +182,15 @@ impl Networks {
         for (key, value) in attributes.as_object().into_iter().flatten() {
             port[key] = value.clone();
         }
-        let Value::Object(mut port) = port else {
+        let Value::Object(port) = port else {
             return refused(400, "HTTPBadRequest", "no port");
         };
-        if let Some(refusal) = self.conflict(id, &port) {
-            return refusal;
-        }
-        self.allocate(&mut port);
-        bind(&mut port, self.switches_wait);
-        self.ports.insert(id, port.clone());
-        (201, json!({"port": port}))
+        self.store(201, id, port)
     }
 
     fn change(&mut self, id: Uuid, attributes: &Value) -> NeutronResponse {
         let Some(known) = self.ports.get(&id) else {
-            return refused(
-                404,
-                "PortNotFound",
-                &format!("Port {id} could not be found."),
-            );
+            return no_port(id);
         };
         let mut port = known.clone();
         for (key, value) in attributes.as_object().into_iter().flatten() {
@@ -224,26 +211,24 @@ impl Networks {
                 "Unable to complete operation on port, port is already bound",
             );
         }
-        if let Some(refusal) = self.conflict(id, &port) {
-            return refusal;
-        }
-        self.allocate(&mut port);
-        bind(&mut port, self.switches_wait);
-        self.ports.insert(id, port.clone());
-        (200, json!({"port": port}))
+        self.store(200, id, port)
     }
 
-    fn conflict(&self, id: Uuid, port: &Map<String, Value>) -> Option<NeutronResponse> {
+    /// Stores a port and responds with `status`, unless its network has its MAC address already.
+    fn store(&mut self, status: u16, id: Uuid, mut port: Map<String, Value>) -> NeutronResponse {
         let is_same = |(other, known): (&Uuid, &Map<String, Value>)| {
             *other != id
                 && known["network_id"] == port["network_id"]
                 && known["mac_address"] == port["mac_address"]
         };
-        let text = "Unable to complete operation for network. The mac address is in use.";
-        self.ports
-            .iter()
-            .any(is_same)
-            .then(|| refused(409, "MacAddressInUse", text))
+        if self.ports.iter().any(is_same) {
+            let text = "Unable to complete operation for network. The mac address is in use.";
+            return refused(409, "MacAddressInUse", text);
+        }
+        self.allocate(&mut port);
+        bind(&mut port, self.switches_wait);
+        self.ports.insert(id, port.clone());
+        (status, json!({"port": port}))
     }
 }
 

@@ -218,6 +218,10 @@ fn reply(status: u16, body: &Value) -> Reply {
     reply
 }
 
+fn unauthorized() -> Reply {
+    fault(401, "The request you have made requires authentication.")
+}
+
 fn fault(status: u16, message: &str) -> Reply {
     reply(
         status,
@@ -251,10 +255,7 @@ async fn handle(shared: &Shared, sender: IpAddr, request: Request<Incoming>) -> 
     {
         let mut state = shared.state();
         if !state.accepts(&request) {
-            return Ok(fault(
-                401,
-                "The request you have made requires authentication.",
-            ));
+            return Ok(unauthorized());
         }
         let percent = state.faults.fail_percent;
         if state.hit(percent) {
@@ -314,7 +315,7 @@ async fn identity(shared: &Shared, path: &str, request: Request<Incoming>) -> Re
         || (credential["id"] == USER && credential["secret"] == PASSWORD)
         || by_token.is_some_and(|token| token.starts_with("token-"));
     if !known {
-        return fault(401, "The request you have made requires authentication.");
+        return unauthorized();
     }
     let (token, lifetime) = state.issue();
     let endpoints = |path: &str| {
@@ -349,10 +350,7 @@ async fn networks(
     request: Request<Incoming>,
 ) -> Option<Reply> {
     if !shared.state().accepts(&request) {
-        return Some(fault(
-            401,
-            "The request you have made requires authentication.",
-        ));
+        return Some(unauthorized());
     }
     let method = request.method().to_string();
     let query = request.uri().query().unwrap_or_default().to_owned();
@@ -391,7 +389,6 @@ struct Events {
 struct Event {
     name: Box<str>,
     server_uuid: Uuid,
-    #[serde(default)]
     tag: Option<Box<str>>,
 }
 
@@ -476,9 +473,7 @@ fn apply_event(state: &mut State, request: u64, event: &Event) -> u16 {
 #[serde(deny_unknown_fields)]
 struct Announced {
     id: Uuid,
-    #[serde(default)]
     on: Option<bool>,
-    #[serde(default)]
     task: Option<Box<str>>,
 }
 

@@ -1,12 +1,12 @@
 //! Routes that change machines: power, sessions, credentials, and the switch in front of them all.
 
-use super::{Farm, Outcome, Problem, each, number, ok, parse, view, with};
+use super::{Farm, Machine, Outcome, Problem, each, ok, parse, view, with};
 use crate::account::Account;
 use crate::farm::Shared;
 use crate::journal::{Origin, Via};
 use crate::switch::SwitchLimits;
 use axum::body::Bytes;
-use axum::extract::{Path, State};
+use axum::extract::State;
 use baton_model::machine::PowerAction;
 use serde::Deserialize;
 use serde_json::json;
@@ -44,7 +44,6 @@ struct PowerBody {
 #[serde(deny_unknown_fields)]
 struct PowerOfBody {
     machines: String,
-    #[serde(default)]
     fraction: Option<f64>,
     state: PowerTarget,
     #[serde(default)]
@@ -75,18 +74,10 @@ fn change_power(
     })
 }
 
-pub(super) async fn set_power(
-    State(farm): Farm,
-    Path(machine): Path<String>,
-    body: Bytes,
-) -> Outcome {
-    let machine = number(&farm, &machine)?;
+pub(super) async fn set_power(machine: Machine, body: Bytes) -> Outcome {
     let PowerBody { state, how } = parse(&body)?;
-    change_power(&farm, machine, state, how)?;
-    match view::summary(&farm, machine) {
-        Some(body) => ok(&body),
-        None => Err(Problem::no_machine(&machine.to_string(), farm.total())),
-    }
+    change_power(&machine.farm, machine.number, state, how)?;
+    machine.show(view::summary)
 }
 
 pub(super) async fn set_power_of(State(farm): Farm, body: Bytes) -> Outcome {
@@ -109,28 +100,24 @@ struct CredentialsBody {
 #[serde(deny_unknown_fields)]
 struct CredentialsOfBody {
     machines: String,
-    #[serde(default)]
     fraction: Option<f64>,
     username: String,
     password: String,
 }
 
-pub(super) async fn end_sessions(State(farm): Farm, Path(machine): Path<String>) -> Outcome {
-    let machine = number(&farm, &machine)?;
-    with(&farm, machine, |bmc, _| bmc.end_sessions())?;
-    ok(&json!({"machine": machine, "sessions": []}))
+pub(super) async fn end_sessions(machine: Machine) -> Outcome {
+    machine.respond(|bmc, _| {
+        bmc.end_sessions();
+        json!({"sessions": []})
+    })
 }
 
-pub(super) async fn set_credentials(
-    State(farm): Farm,
-    Path(machine): Path<String>,
-    body: Bytes,
-) -> Outcome {
-    let machine = number(&farm, &machine)?;
+pub(super) async fn set_credentials(machine: Machine, body: Bytes) -> Outcome {
     let CredentialsBody { username, password } = parse(&body)?;
-    let accounts: Arc<[Account]> = [Account::administrator(&username, &password)].into();
-    with(&farm, machine, |bmc, _| bmc.set_accounts(accounts))?;
-    ok(&json!({"machine": machine, "username": username}))
+    machine.respond(|bmc, _| {
+        bmc.set_accounts([Account::administrator(&username, &password)].into());
+        json!({"username": username})
+    })
 }
 
 pub(super) async fn set_credentials_of(State(farm): Farm, body: Bytes) -> Outcome {

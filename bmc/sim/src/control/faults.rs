@@ -1,9 +1,9 @@
 //! Routes that set and clear faults, for one machine and for many.
 
-use super::{Farm, Outcome, Problem, Query, each, number, ok, parse, view, with};
+use super::{Farm, Machine, Outcome, Problem, Query, each, parse, view, with};
 use crate::fault::{Fault, FaultKind};
 use axum::body::Bytes;
-use axum::extract::{Path, RawQuery, State};
+use axum::extract::{RawQuery, State};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -19,7 +19,6 @@ enum OneOrMany {
 #[serde(deny_unknown_fields)]
 struct SetFaultsBody {
     machines: String,
-    #[serde(default)]
     fraction: Option<f64>,
     faults: OneOrMany,
 }
@@ -28,9 +27,7 @@ struct SetFaultsBody {
 #[serde(deny_unknown_fields)]
 struct ClearFaultsBody {
     machines: String,
-    #[serde(default)]
     fraction: Option<f64>,
-    #[serde(default)]
     kinds: Option<Vec<FaultKind>>,
 }
 
@@ -54,20 +51,14 @@ fn read_faults(faults: OneOrMany) -> Result<Vec<Fault>, Problem> {
         .collect()
 }
 
-pub(super) async fn set_faults(
-    State(farm): Farm,
-    Path(machine): Path<String>,
-    body: Bytes,
-) -> Outcome {
-    let machine = number(&farm, &machine)?;
+pub(super) async fn set_faults(machine: Machine, body: Bytes) -> Outcome {
     let faults = read_faults(parse(&body)?)?;
-    let shown = with(&farm, machine, |bmc, now| {
+    machine.respond(|bmc, now| {
         for fault in faults {
             bmc.inject(now, fault);
         }
-        view::faults(bmc)
-    })?;
-    ok(&json!({"machine": machine, "faults": shown}))
+        json!({"faults": view::faults(bmc)})
+    })
 }
 
 pub(super) async fn set_faults_of(State(farm): Farm, body: Bytes) -> Outcome {
@@ -82,30 +73,20 @@ pub(super) async fn set_faults_of(State(farm): Farm, body: Bytes) -> Outcome {
     })
 }
 
-pub(super) async fn clear_faults(
-    State(farm): Farm,
-    Path(machine): Path<String>,
-    RawQuery(query): RawQuery,
-) -> Outcome {
-    let machine = number(&farm, &machine)?;
+pub(super) async fn clear_faults(machine: Machine, RawQuery(query): RawQuery) -> Outcome {
     let query = Query::parse(query.as_deref(), &["kind"])?;
-    let kind = match query.get("kind") {
-        Some(kind) => Some(
-            serde_json::from_value::<FaultKind>(json!(kind))
-                .map_err(|error| Problem::bad(format!("`kind`: {error}")))?,
-        ),
-        None => None,
-    };
-    let shown = with(&farm, machine, |bmc, _| {
+    let kind = query
+        .get("kind")
+        .map(|kind| serde_json::from_value(json!(kind)))
+        .transpose();
+    let kind = kind.map_err(|error| Problem::bad(format!("`kind`: {error}")))?;
+    machine.respond(|bmc, _| {
         match kind {
-            Some(kind) => {
-                bmc.core.faults.clear(kind);
-            }
+            Some(kind) => bmc.core.faults.clear(kind),
             None => bmc.core.faults.clear_all(),
         }
-        view::faults(bmc)
-    })?;
-    ok(&json!({"machine": machine, "faults": shown}))
+        json!({"faults": view::faults(bmc)})
+    })
 }
 
 pub(super) async fn clear_faults_of(State(farm): Farm, body: Bytes) -> Outcome {

@@ -12,13 +12,15 @@ mod read;
 mod select;
 mod view;
 
+use super::bmc::Bmc;
 use super::farm::Shared;
 use axum::Router;
-use axum::body::Body;
-use axum::extract::State;
+use axum::extract::{FromRequestParts, Path, State};
+use axum::http::request::Parts;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, put};
+use baton_model::env::Mono;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use query::Query;
@@ -44,12 +46,16 @@ struct Problem {
 }
 
 impl Problem {
-    fn bad(message: impl Into<String>) -> Self {
+    fn new(status: StatusCode, code: &'static str, message: impl Into<String>) -> Self {
         Self {
-            status: StatusCode::BAD_REQUEST,
-            code: "bad-request",
+            status,
+            code,
             message: message.into(),
         }
+    }
+
+    fn bad(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "bad-request", message)
     }
 
     fn no_machine(machine: &str, total: u32) -> Self {
@@ -59,11 +65,7 @@ impl Problem {
             }
             None => format!("there is no machine `{machine}`; this farm has none"),
         };
-        Self {
-            status: StatusCode::NOT_FOUND,
-            code: "no-such-machine",
-            message,
-        }
+        Self::new(StatusCode::NOT_FOUND, "no-such-machine", message)
     }
 }
 
@@ -75,13 +77,8 @@ impl IntoResponse for Problem {
 }
 
 fn reply(status: StatusCode, body: &Value) -> Response {
-    let mut response = Response::new(Body::from(format!("{body:#}\n")));
-    *response.status_mut() = status;
-    response.headers_mut().insert(
-        header::CONTENT_TYPE,
-        header::HeaderValue::from_static("application/json"),
-    );
-    response
+    let headers = [(header::CONTENT_TYPE, "application/json")];
+    (status, headers, format!("{body:#}\n")).into_response()
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "every handler ends in an Outcome")]
@@ -163,19 +160,13 @@ fn router(shared: Arc<Shared>) -> Router {
 }
 
 async fn unknown_route() -> Problem {
-    Problem {
-        status: StatusCode::NOT_FOUND,
-        code: "no-such-route",
-        message: "there is no such route; GET /v1 lists them".into(),
-    }
+    let text = "there is no such route; GET /v1 lists them";
+    Problem::new(StatusCode::NOT_FOUND, "no-such-route", text)
 }
 
 async fn wrong_method() -> Problem {
-    Problem {
-        status: StatusCode::METHOD_NOT_ALLOWED,
-        code: "wrong-method",
-        message: "this route has no such method; GET /v1 lists routes with their methods".into(),
-    }
+    let text = "this route has no such method; GET /v1 lists routes with their methods";
+    Problem::new(StatusCode::METHOD_NOT_ALLOWED, "wrong-method", text)
 }
 
 async fn index(State(farm): Farm) -> Outcome {
@@ -202,11 +193,7 @@ fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
     serde_json::from_slice(body).map_err(|error| Problem::bad(format!("the body: {error}")))
 }
 
-fn with<R>(
-    farm: &Shared,
-    machine: u32,
-    f: impl FnOnce(&mut super::bmc::Bmc, baton_model::env::Mono) -> R,
-) -> Result<R, Problem> {
+fn with<R>(farm: &Shared, machine: u32, f: impl FnOnce(&mut Bmc, Mono) -> R) -> Result<R, Problem> {
     let now = farm.now();
     match farm.bmc(machine) {
         Some(mut bmc) => Ok(f(&mut bmc, now)),
@@ -214,21 +201,39 @@ fn with<R>(
     }
 }
 
-/// Parses a machine in a URL path: its number, or its name such as `sim-00007`.
-fn number(farm: &Shared, machine: &str) -> Result<u32, Problem> {
-    machine
-        .strip_prefix("sim-")
-        .unwrap_or(machine)
-        .parse()
-        .ok()
-        .filter(|number| *number < farm.total())
-        .ok_or_else(|| Problem::no_machine(machine, farm.total()))
+/// The machine that the path names, as `7` or `sim-00007`.
+struct Machine {
+    farm: Arc<Shared>,
+    number: u32,
 }
 
-fn page(farm: &Shared, offset: u64, limit: u64) -> std::ops::Range<u32> {
-    let total = farm.total();
-    let clip = |n: u64| u32::try_from(n).unwrap_or(u32::MAX).min(total);
-    clip(offset)..clip(offset.saturating_add(limit))
+impl FromRequestParts<Arc<Shared>> for Machine {
+    type Rejection = Response;
+
+    async fn from_request_parts(parts: &mut Parts, farm: &Arc<Shared>) -> Result<Self, Response> {
+        let path = Path::<String>::from_request_parts(parts, farm).await;
+        let Path(name) = path.map_err(IntoResponse::into_response)?;
+        let farm = Arc::clone(farm);
+        match name.strip_prefix("sim-").unwrap_or(&name).parse() {
+            Ok(number) if number < farm.total() => Ok(Self { farm, number }),
+            _ => Err(Problem::no_machine(&name, farm.total()).into_response()),
+        }
+    }
+}
+
+impl Machine {
+    /// Responds with the object that `f` returns for the machine's BMC, and the machine's number.
+    fn respond(&self, f: impl FnOnce(&mut Bmc, Mono) -> Value) -> Outcome {
+        let mut body = with(&self.farm, self.number, f)?;
+        body["machine"] = self.number.into();
+        ok(&body)
+    }
+
+    /// Responds with a view of the machine.
+    fn show(&self, view: fn(&Shared, u32) -> Option<Value>) -> Outcome {
+        let missing = || Problem::no_machine(&self.number.to_string(), self.farm.total());
+        ok(&view(&self.farm, self.number).ok_or_else(missing)?)
+    }
 }
 
 fn each(

@@ -2,6 +2,7 @@
 
 use super::Problem;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// Default and largest page of lists. 1000 machines are about 600 KiB of JSON.
 const PAGE: u64 = 100;
@@ -43,13 +44,17 @@ impl Query {
         }
     }
 
-    pub(super) fn page(&self) -> Result<(u64, u64), Problem> {
-        let limit = self.number("limit", PAGE)?;
+    /// Parses the query of a list, and returns its offset and the machines on the page.
+    pub(super) fn page(query: Option<&str>, total: u32) -> Result<(u64, Range<u32>), Problem> {
+        let query = Self::parse(query, &["offset", "limit"])?;
+        let limit = query.number("limit", PAGE)?;
         if !(1..=PAGE_MAX).contains(&limit) {
             return Err(Problem::bad(format!(
                 "`limit` must be between 1 and {PAGE_MAX}"
             )));
         }
-        Ok((self.number("offset", 0)?, limit))
+        let offset = query.number("offset", 0)?;
+        let clip = |n: u64| u32::try_from(n).unwrap_or(u32::MAX).min(total);
+        Ok((offset, clip(offset)..clip(offset.saturating_add(limit))))
     }
 }

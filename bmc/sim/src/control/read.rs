@@ -1,70 +1,52 @@
 //! Read-only routes: machines, journals, power edges, counters and the CA certificate.
 
-use super::{Farm, Outcome, Problem, Query, number, ok, page, view, with};
+use super::{Farm, Machine, Outcome, Problem, Query, ok, view, with};
 use crate::core::Contacts;
-use axum::extract::{Path, RawQuery, State};
+use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use serde_json::json;
 
 pub(super) async fn list(State(farm): Farm, RawQuery(query): RawQuery) -> Outcome {
-    let query = Query::parse(query.as_deref(), &["offset", "limit"])?;
-    let (offset, limit) = query.page()?;
-    let machines: Vec<_> = page(&farm, offset, limit)
+    let (offset, page) = Query::page(query.as_deref(), farm.total())?;
+    let machines: Vec<_> = page
         .filter_map(|machine| view::summary(&farm, machine))
         .collect();
     ok(&json!({"total": farm.total(), "offset": offset, "machines": machines}))
 }
 
-pub(super) async fn show(State(farm): Farm, Path(machine): Path<String>) -> Outcome {
-    let machine = number(&farm, &machine)?;
-    match view::details(&farm, machine) {
-        Some(body) => ok(&body),
-        None => Err(Problem::no_machine(&machine.to_string(), farm.total())),
-    }
+pub(super) async fn show(machine: Machine) -> Outcome {
+    machine.show(view::details)
 }
 
-pub(super) async fn journal(
-    State(farm): Farm,
-    Path(machine): Path<String>,
-    RawQuery(query): RawQuery,
-) -> Outcome {
-    let machine = number(&farm, &machine)?;
+pub(super) async fn journal(machine: Machine, RawQuery(query): RawQuery) -> Outcome {
     let after = Query::parse(query.as_deref(), &["after"])?.number("after", 0)?;
-    let body = with(&farm, machine, |bmc, now| {
+    machine.respond(|bmc, now| {
         let journal = bmc.core.machine.journal(now);
         json!({
-            "machine": machine, "now_ms": now.0, "written": journal.written(),
+            "now_ms": now.0, "written": journal.written(),
             "edges": journal.edges(), "commands": journal.commands(),
             "entries": journal.after(after).map(view::entry).collect::<Vec<_>>(),
         })
-    })?;
-    ok(&body)
+    })
 }
 
-pub(super) async fn activity(
-    State(farm): Farm,
-    Path(machine): Path<String>,
-    RawQuery(query): RawQuery,
-) -> Outcome {
-    let machine = number(&farm, &machine)?;
+pub(super) async fn activity(machine: Machine, RawQuery(query): RawQuery) -> Outcome {
     let after = Query::parse(query.as_deref(), &["after"])?.number("after", 0)?;
-    let body = with(&farm, machine, |bmc, now| {
+    machine.respond(|bmc, now| {
         let activity = &bmc.core.activity;
         json!({
-            "machine": machine, "now_ms": now.0, "written": activity.written(),
+            "now_ms": now.0, "written": activity.written(),
             "entries": activity.after(after).collect::<Vec<_>>(),
         })
-    })?;
-    ok(&body)
+    })
 }
 
 pub(super) async fn edges(State(farm): Farm, RawQuery(query): RawQuery) -> Outcome {
-    let query = Query::parse(query.as_deref(), &["offset", "limit"])?;
-    let (offset, limit) = query.page()?;
+    let (offset, page) = Query::page(query.as_deref(), farm.total())?;
     let mut all = Vec::new();
     let mut ever = 0;
-    for machine in page(&farm, offset, limit) {
+    for machine in page {
         with(&farm, machine, |bmc, now| {
             let journal = bmc.core.machine.journal(now);
             ever += journal.edges();
@@ -100,10 +82,9 @@ pub(super) async fn reset_counters(State(farm): Farm) -> Outcome {
 
 /// Returns one short row for each machine, because a benchmark requests all machines at once.
 pub(super) async fn contacts(State(farm): Farm, RawQuery(query): RawQuery) -> Outcome {
-    let query = Query::parse(query.as_deref(), &["offset", "limit"])?;
-    let (offset, limit) = query.page()?;
+    let (offset, page) = Query::page(query.as_deref(), farm.total())?;
     let mut rows = Vec::new();
-    for machine in page(&farm, offset, limit) {
+    for machine in page {
         let Contacts { first, last } = with(&farm, machine, |bmc, _| bmc.core.contacts)?;
         rows.push(json!([machine, first.map(|at| at.0), last.map(|at| at.0)]));
     }
@@ -116,10 +97,9 @@ pub(super) async fn contacts(State(farm): Farm, RawQuery(query): RawQuery) -> Ou
 pub(super) async fn ca(State(farm): Farm) -> Outcome {
     match farm.ca_pem() {
         Some(pem) => Ok(pem.to_owned().into_response()),
-        None => Err(Problem {
-            status: StatusCode::NOT_FOUND,
-            code: "no-tls",
-            message: "this farm has no Redfish BMC that speaks TLS".into(),
-        }),
+        None => {
+            let text = "this farm has no Redfish BMC that speaks TLS";
+            Err(Problem::new(StatusCode::NOT_FOUND, "no-tls", text))
+        }
     }
 }

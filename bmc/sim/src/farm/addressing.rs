@@ -117,6 +117,12 @@ pub(super) const fn ordinal_of(first: Ipv4Addr, address: Ipv4Addr) -> Option<u32
     address.to_bits().checked_sub(first.to_bits())
 }
 
+/// The port of BMC number `ordinal`, if the ports start at `first`. 0 lets the system choose.
+pub(super) fn port_of(first: u16, ordinal: u32) -> u16 {
+    let port = u16::try_from(u32::from(first) + ordinal).ok();
+    port.filter(|_| first != 0).unwrap_or(0)
+}
+
 /// Rejects a layout that is not on loopback, or that cannot hold `count` BMCs.
 pub(super) fn check(layout: Layout, count: u32, protocol: &'static str) -> Result<(), FarmError> {
     if count == 0 {

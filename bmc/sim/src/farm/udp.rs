@@ -2,7 +2,7 @@
 //! kernel reports the destination address of each datagram (`IP_PKTINFO`), and the response is sent
 //! from that address. With one port per BMC, each BMC has a small socket and a task.
 
-use super::addressing::{BoundEndpoints, ordinal_of};
+use super::addressing::{BoundEndpoints, ordinal_of, port_of};
 use super::config::Layout;
 use super::{FarmError, Shared};
 use crate::bmc::Reaction;
@@ -74,12 +74,7 @@ pub(super) fn bind(layout: Layout, count: u32) -> Result<Udp, FarmError> {
         Layout::Ports { address, first } => {
             let sockets = (0..count)
                 .map(|ordinal| {
-                    let port = if first == 0 {
-                        0
-                    } else {
-                        u16::try_from(u32::from(first) + ordinal).unwrap_or(0)
-                    };
-                    let at = SocketAddr::new(address, port);
+                    let at = SocketAddr::new(address, port_of(first, ordinal));
                     let failed = |source| FarmError::bind(WHAT, at, ordinal, count, source);
                     let socket = std::net::UdpSocket::bind(at).map_err(failed)?;
                     socket.set_nonblocking(true).map_err(failed)?;
@@ -159,10 +154,7 @@ impl Udp {
                         state,
                         delayed: Arc::clone(&delayed),
                     };
-                    let stop = stop.clone();
-                    tasks.spawn(async move {
-                        stop.run_until_cancelled(Arc::new(lane).run()).await;
-                    });
+                    tasks.spawn(stop.clone().run_until_cancelled_owned(Arc::new(lane).run()));
                 }
             }
             Self::Ports { sockets, .. } => {
@@ -176,10 +168,7 @@ impl Udp {
                         socket: UdpSocket::from_std(socket).map_err(failed)?,
                         delayed: Arc::clone(&delayed),
                     });
-                    let stop = stop.clone();
-                    tasks.spawn(async move {
-                        stop.run_until_cancelled(port.run()).await;
-                    });
+                    tasks.spawn(stop.clone().run_until_cancelled_owned(port.run()));
                 }
             }
         }

@@ -20,11 +20,9 @@ impl Faults {
         self.set.push((fault, now));
     }
 
-    /// Clears one kind; true if it was set.
-    pub fn clear(&mut self, kind: FaultKind) -> bool {
-        let before = self.set.len();
+    /// Clears one kind.
+    pub fn clear(&mut self, kind: FaultKind) {
         self.set.retain(|(fault, _)| fault.kind() != kind);
-        self.set.len() != before
     }
 
     /// Clears all.
@@ -104,32 +102,26 @@ impl Faults {
     /// Returns the probability of the fault of this kind, or 0 if it is not set.
     #[must_use]
     pub fn fraction(&self, kind: FaultKind) -> f64 {
-        self.set
-            .iter()
-            .filter(|(fault, _)| fault.kind() == kind)
-            .find_map(|(fault, _)| {
-                if let Fault::Loss { fraction }
-                | Fault::Garbage { fraction }
-                | Fault::ResetMidBody { fraction }
-                | Fault::InternalError { fraction } = *fault
-                {
-                    Some(fraction)
-                } else {
-                    None
-                }
-            })
-            .unwrap_or(0.0)
+        self.find(|fault| match fault {
+            Fault::Loss { fraction }
+            | Fault::Garbage { fraction }
+            | Fault::ResetMidBody { fraction }
+            | Fault::InternalError { fraction }
+                if fault.kind() == kind =>
+            {
+                Some(fraction)
+            }
+            _ => None,
+        })
+        .unwrap_or(0.0)
     }
 
     /// Whether the BMC is busy, and the seconds of its `Retry-After`.
     #[must_use]
     pub fn busy(&self) -> Option<Option<u32>> {
-        self.set.iter().find_map(|(fault, _)| {
-            if let Fault::Busy { retry_after_s } = *fault {
-                Some(retry_after_s)
-            } else {
-                None
-            }
+        self.find(|fault| match fault {
+            Fault::Busy { retry_after_s } => Some(retry_after_s),
+            _ => None,
         })
     }
 
@@ -191,13 +183,12 @@ impl Faults {
     /// The lockout rule, if one is set.
     #[must_use]
     pub fn lockout(&self) -> Option<Lockout> {
-        self.set.iter().find_map(|(fault, _)| {
-            if let Fault::Lockout { after, for_ms } = *fault {
+        self.find(|fault| match fault {
+            Fault::Lockout { after, for_ms } => {
                 let length = Duration::from_millis(for_ms);
                 Some(Lockout { after, length })
-            } else {
-                None
             }
+            _ => None,
         })
     }
 }

@@ -10,7 +10,6 @@ use super::session::{Active, Phase, Proof, Session};
 use super::{Exchange, IpmiService};
 use crate::core::Core;
 use crate::fault::FaultKind;
-use baton_bmc::ipmi::wire::Encode;
 use baton_bmc::ipmi::wire::code::RmcpStatus;
 use baton_bmc::ipmi::wire::command::PrivilegeNumber;
 use baton_bmc::ipmi::wire::crypto::{self, SuiteParameters};
@@ -20,6 +19,7 @@ use baton_bmc::ipmi::wire::rakp::{
 };
 use baton_bmc::ipmi::wire::window::SequenceWindow;
 use baton_model::driver::ipmi::{CipherSuite, Privilege};
+use baton_model::env::Mono;
 use std::sync::Arc;
 
 impl IpmiService {
@@ -101,16 +101,17 @@ impl IpmiService {
         let Ok(message) = Rakp1::decode(payload) else {
             return;
         };
+        let mut respond = |console_id, result: Result<Rakp2Granted<'_>, RmcpStatus>| {
+            let response = Rakp2 {
+                tag: message.tag,
+                console_id,
+                result,
+            };
+            encode_setup(exchange.out, PayloadType::Rakp2, &response);
+        };
         let Some(session) = self.sessions.find_mut(message.bmc_id) else {
             // The console's session id is unknown, so the error response has id 0 (§13.24).
-            refuse(
-                exchange.out,
-                PayloadType::Rakp2,
-                message.tag,
-                0,
-                RmcpStatus::INVALID_SESSION_ID,
-            );
-            return;
+            return respond(0, Err(RmcpStatus::INVALID_SESSION_ID));
         };
         let console_id = session.console_id;
         let suite = match &session.phase {
@@ -120,29 +121,19 @@ impl IpmiService {
         };
         let bmc_random = core.rng.bytes16();
         session.last_seen = exchange.now;
-        match prove(core, exchange, &message, console_id, suite, bmc_random) {
+        match prove(core, exchange.now, &message, console_id, suite, bmc_random) {
             Ok((code, proof)) => {
                 session.phase = Phase::Proving(Box::new(proof));
-                let response = Rakp2 {
-                    tag: message.tag,
-                    console_id,
-                    result: Ok(Rakp2Granted {
-                        bmc_random,
-                        guid: core.guid(),
-                        code: code.as_bytes(),
-                    }),
+                let granted = Rakp2Granted {
+                    bmc_random,
+                    guid: core.guid(),
+                    code: code.as_bytes(),
                 };
-                encode_setup(exchange.out, PayloadType::Rakp2, &response);
+                respond(console_id, Ok(granted));
             }
             Err(status) => {
                 self.sessions.remove(message.bmc_id);
-                refuse(
-                    exchange.out,
-                    PayloadType::Rakp2,
-                    message.tag,
-                    console_id,
-                    status,
-                );
+                respond(console_id, Err(status));
             }
         }
     }
@@ -153,15 +144,16 @@ impl IpmiService {
         let Ok(message) = Rakp3::decode(payload) else {
             return;
         };
+        let mut respond = |console_id, result: Result<&[u8], RmcpStatus>| {
+            let response = Rakp4 {
+                tag: message.tag,
+                console_id,
+                result,
+            };
+            encode_setup(exchange.out, PayloadType::Rakp4, &response);
+        };
         let Some(session) = self.sessions.find_mut(message.bmc_id) else {
-            refuse(
-                exchange.out,
-                PayloadType::Rakp4,
-                message.tag,
-                0,
-                RmcpStatus::INVALID_SESSION_ID,
-            );
-            return;
+            return respond(0, Err(RmcpStatus::INVALID_SESSION_ID));
         };
         let console_id = session.console_id;
         let proof = match &session.phase {
@@ -172,35 +164,20 @@ impl IpmiService {
             },
             Phase::Opened { .. } => return,
         };
-        let status = match message.result {
-            Ok(code) if proof.expected.matches(code) => RmcpStatus::OK,
-            Ok(_) => RmcpStatus::INVALID_CHECK_VALUE,
-            Err(_gave_up) => {
-                // The console rejected RAKP 2, which happens with a wrong password. No response is
-                // sent (§13.22).
-                self.sessions.remove(message.bmc_id);
-                core.bad_login(exchange.now);
-                return;
-            }
-        };
-        if status != RmcpStatus::OK {
+        if !message
+            .result
+            .is_ok_and(|code| proof.expected.matches(code))
+        {
             self.sessions.remove(message.bmc_id);
             core.bad_login(exchange.now);
-            refuse(
-                exchange.out,
-                PayloadType::Rakp4,
-                message.tag,
-                console_id,
-                status,
-            );
+            // An error means that the console rejected RAKP 2, which happens with a wrong password.
+            // No response is sent then (§13.22).
+            if message.result.is_ok() {
+                respond(console_id, Err(RmcpStatus::INVALID_CHECK_VALUE));
+            }
             return;
         }
-        let response = Rakp4 {
-            tag: message.tag,
-            console_id,
-            result: Ok(proof.keys.check.as_bytes()),
-        };
-        encode_setup(exchange.out, PayloadType::Rakp4, &response);
+        respond(console_id, Ok(proof.keys.check.as_bytes()));
         if matches!(session.phase, Phase::Proving(_)) {
             core.good_login();
             session.last_seen = exchange.now;
@@ -222,13 +199,13 @@ impl IpmiService {
 /// the password.
 fn prove(
     core: &mut Core,
-    exchange: &Exchange<'_>,
+    now: Mono,
     message: &Rakp1<'_>,
     console_id: u32,
     suite: CipherSuite,
     bmc_random: [u8; 16],
 ) -> Result<(crypto::Code, Proof), RmcpStatus> {
-    if !core.admits(exchange.now) {
+    if !core.admits(now) {
         return Err(RmcpStatus::UNAUTHORIZED_NAME);
     }
     let guid = core.guid();
@@ -236,7 +213,7 @@ fn prove(
         .ok()
         .and_then(|name| core.account(name));
     let Some(account) = account else {
-        core.bad_login(exchange.now);
+        core.bad_login(now);
         return Err(RmcpStatus::UNAUTHORIZED_NAME);
     };
     let requested = match message.role & 0x0F {
@@ -269,25 +246,4 @@ fn prove(
 
 fn lower(a: Privilege, b: Privilege) -> Privilege {
     if a.number() < b.number() { a } else { b }
-}
-
-fn refuse(out: &mut Vec<u8>, kind: PayloadType, tag: u8, console_id: u32, status: RmcpStatus) {
-    let rakp2;
-    let rakp4;
-    let body: &dyn Encode = if kind == PayloadType::Rakp2 {
-        rakp2 = Rakp2 {
-            tag,
-            console_id,
-            result: Err(status),
-        };
-        &rakp2
-    } else {
-        rakp4 = Rakp4 {
-            tag,
-            console_id,
-            result: Err(status),
-        };
-        &rakp4
-    };
-    encode_setup(out, kind, body);
 }

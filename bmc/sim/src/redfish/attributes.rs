@@ -40,7 +40,7 @@ impl FirstDevice {
                         ONCE: if self.is_persistent { "Disabled" } else { "Enabled" },
                     },
                 });
-                RedfishResponse::ok(body.to_string().into_bytes())
+                RedfishResponse::json(&body)
             }
             Method::PATCH => {
                 let body: Value = serde_json::from_slice(request.body).unwrap_or(Value::Null);

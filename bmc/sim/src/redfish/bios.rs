@@ -128,10 +128,7 @@ impl Bios {
                     "@odata.type": "#Bios.v1_2_0.Bios",
                     "Id": "Settings", "Name": "Pending BIOS Settings", "Attributes": settings,
                 });
-                RedfishResponse {
-                    etag: Some(etag),
-                    ..RedfishResponse::ok(body.to_string().into_bytes())
-                }
+                RedfishResponse::json(&body).with_etag(etag)
             }
             Method::PATCH if request.if_match.is_some_and(|wanted| wanted != etag) => {
                 RedfishResponse::outdated()
@@ -145,11 +142,7 @@ impl Bios {
     fn change(&mut self, core: &Core, body: &[u8], mode: &str) -> RedfishResponse {
         let body: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
         let Some(new) = body.get("Attributes").and_then(Value::as_object) else {
-            return RedfishResponse::error(
-                400,
-                "Base.1.8.PropertyMissing",
-                "The property Attributes is a required property.",
-            );
+            return RedfishResponse::missing_property("Attributes");
         };
         let present = self.settings(core, mode);
         for (name, value) in new {

@@ -136,11 +136,7 @@ impl Media {
         let last = self.last.as_ref();
         if last.is_some_and(|change| change.image.is_none() && change.done > now) {
             // Dell's BMC returns this error while it ejects (Ironic, story 2008504).
-            return RedfishResponse::error(
-                500,
-                "Base.1.8.InternalError",
-                "The request failed due to an internal service error. The service is still operational.",
-            );
+            return RedfishResponse::internal_error();
         }
         let is_late = core.faults.media_delay().is_some();
         self.change(core, now, drive, Some(image));

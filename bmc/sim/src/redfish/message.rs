@@ -59,6 +59,15 @@ impl RedfishResponse {
         }
     }
 
+    pub(super) fn json(body: &Value) -> Self {
+        Self::ok(body.to_string().into_bytes())
+    }
+
+    pub(super) fn with_etag(mut self, etag: String) -> Self {
+        self.etag = Some(etag);
+        self
+    }
+
     /// A status without a body.
     pub(super) fn empty(status: u16) -> Self {
         Self {
@@ -112,6 +121,16 @@ impl RedfishResponse {
         Self::error(400, "Base.1.8.MalformedJSON", text)
     }
 
+    pub(super) fn missing_property(name: &str) -> Self {
+        let text = format!("The property {name} is a required property.");
+        Self::error(400, "Base.1.8.PropertyMissing", &text)
+    }
+
+    pub(super) fn internal_error() -> Self {
+        let text = "The request failed due to an internal service error. The service is still operational.";
+        Self::error(500, "Base.1.8.InternalError", text)
+    }
+
     /// 400: the resource has no such property.
     pub(super) fn unknown_property(name: &str) -> Self {
         let text =
@@ -136,11 +155,5 @@ impl RedfishResponse {
     /// A vendor's error.
     pub(super) fn vendor(error: VendorErrorResponse) -> Self {
         Self::error(error.status, error.id, error.text)
-    }
-}
-
-impl From<VendorErrorResponse> for RedfishResponse {
-    fn from(error: VendorErrorResponse) -> Self {
-        Self::vendor(error)
     }
 }

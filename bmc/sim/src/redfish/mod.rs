@@ -152,11 +152,7 @@ impl RedfishService {
             Err(response) => return *response,
         };
         if request.method == Method::GET && core.fails_request() {
-            return RedfishResponse::error(
-                500,
-                "Base.1.8.InternalError",
-                "The request failed due to an internal service error. The service is still operational.",
-            );
+            return RedfishResponse::internal_error();
         }
         match (&mut self.recorded, rest.strip_prefix(SESSIONS)) {
             (Some(_), Some(id)) if id.len() > 1 => self.session(core, request, &id[1..]),
@@ -184,6 +180,7 @@ impl RedfishService {
         let action = (parts.next(), parts.next());
         let last = parts.next();
         let settings = personality.quirks.boot_settings.map(|settings| settings.id);
+        let unlicensed = personality.quirks.unlicensed;
         match (segments, action) {
             (("Systems", Some(id), None), (None, None)) if id == personality.system => {
                 self.system(core, now, request, false)
@@ -194,12 +191,9 @@ impl RedfishService {
                 self.system(core, now, request, true)
             }
             (("Systems", Some(id), Some("Bios" | "SecureBoot")), _)
-                if id == personality.system && personality.quirks.unlicensed.is_some() =>
+                if id == personality.system && unlicensed.is_some() =>
             {
-                personality
-                    .quirks
-                    .unlicensed
-                    .map_or_else(RedfishResponse::default, RedfishResponse::from)
+                unlicensed.map(RedfishResponse::vendor).unwrap_or_default()
             }
             (("Systems", Some(id), Some("Bios")), below) if id == personality.system => {
                 core.machine.settle(now);
@@ -318,11 +312,9 @@ impl RedfishService {
             return RedfishResponse::not_found(request.path);
         };
         match *request.method {
-            Method::GET | Method::HEAD => RedfishResponse::ok(
-                session_body(request.prefix, session.id, &session.user)
-                    .to_string()
-                    .into_bytes(),
-            ),
+            Method::GET | Method::HEAD => {
+                RedfishResponse::json(&session_body(request.prefix, session.id, &session.user))
+            }
             Method::DELETE => {
                 self.sessions.close(id);
                 core.counters.sessions_closed += 1;
@@ -345,11 +337,11 @@ impl RedfishService {
             );
         };
         if !core.admits(now) {
-            return locked();
+            return unauthorized(LOCKED);
         }
         let Some(user) = check(core, name, password) else {
             core.bad_login(now);
-            return unauthorized();
+            return unauthorized(WRONG_LOGIN);
         };
         let full = core.faults.has(FaultKind::SessionFull)
             || self.sessions.len() >= usize::from(core.limits.redfish_sessions_max);
@@ -393,10 +385,10 @@ impl RedfishService {
             };
         }
         let Some(authorization) = request.authorization else {
-            return Err(unauthorized().into());
+            return Err(unauthorized(WRONG_LOGIN).into());
         };
         if !core.admits(now) {
-            return Err(locked().into());
+            return Err(unauthorized(LOCKED).into());
         }
         match basic(core, authorization) {
             Some(user) => {
@@ -409,7 +401,7 @@ impl RedfishService {
             }
             None => {
                 core.bad_login(now);
-                Err(unauthorized().into())
+                Err(unauthorized(WRONG_LOGIN).into())
             }
         }
     }
@@ -429,18 +421,12 @@ fn basic(core: &Core, authorization: &str) -> Option<Arc<str>> {
     check(core, name, password)
 }
 
-fn unauthorized() -> RedfishResponse {
-    RedfishResponse::error(
-        401,
-        "Base.1.8.ResourceAtUriUnauthorized",
-        "While accessing the resource, the service received an authorization error: invalid username or password.",
-    )
-}
+const WRONG_LOGIN: &str = "invalid username or password";
+const LOCKED: &str = "the account is locked after too many failed logins";
 
-fn locked() -> RedfishResponse {
-    RedfishResponse::error(
-        401,
-        "Base.1.8.ResourceAtUriUnauthorized",
-        "While accessing the resource, the service received an authorization error: the account is locked after too many failed logins.",
-    )
+fn unauthorized(reason: &str) -> RedfishResponse {
+    let text = format!(
+        "While accessing the resource, the service received an authorization error: {reason}."
+    );
+    RedfishResponse::error(401, "Base.1.8.ResourceAtUriUnauthorized", &text)
 }

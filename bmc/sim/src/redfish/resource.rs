@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 pub(super) fn only_get(request: &Request<'_>, body: impl FnOnce() -> Value) -> RedfishResponse {
     if request.method == Method::GET || request.method == Method::HEAD {
-        RedfishResponse::ok(body().to_string().into_bytes())
+        RedfishResponse::json(&body())
     } else {
         RedfishResponse::method_not_allowed("GET, HEAD")
     }

@@ -63,8 +63,7 @@ impl EventSubscriptions {
             );
         };
         if !body.get("Destination").is_some_and(Value::is_string) {
-            let text = "The property Destination is a required property.";
-            return RedfishResponse::error(400, "Base.1.8.PropertyMissing", text);
+            return RedfishResponse::missing_property("Destination");
         }
         if self.subscriptions.len() >= SUBSCRIPTIONS_MAX {
             let text = "The resource cannot be created: the limit is reached.";

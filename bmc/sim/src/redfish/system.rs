@@ -52,10 +52,7 @@ impl RedfishService {
                         self.boot = boot;
                         self.first_device.is_virtual &= self.boot.target == "None";
                         self.boot_version = self.boot_version.wrapping_add(1);
-                        RedfishResponse {
-                            etag: Some(self.etag(core, now)),
-                            ..RedfishResponse::empty(204)
-                        }
+                        RedfishResponse::empty(204).with_etag(self.etag(core, now))
                     }
                     Err(response) => *response,
                 }
@@ -78,11 +75,7 @@ impl RedfishService {
                     self.chassis_lit = lit;
                     RedfishResponse::empty(204)
                 }
-                None => RedfishResponse::error(
-                    400,
-                    "Base.1.8.PropertyMissing",
-                    "The property LocationIndicatorActive is a required property.",
-                ),
+                None => RedfishResponse::missing_property("LocationIndicatorActive"),
             };
         }
         let power = core.reported(now);
@@ -108,10 +101,7 @@ impl RedfishService {
                         "target": format!("{}{ROOT}/Systems/{}/SecureBoot/Actions/SecureBoot.ResetKeys", request.prefix, p.system),
                     }},
                 });
-                RedfishResponse {
-                    etag: Some(etag),
-                    ..RedfishResponse::ok(body.to_string().into_bytes())
-                }
+                RedfishResponse::json(&body).with_etag(etag)
             }
             Method::PATCH
                 if request
@@ -127,11 +117,7 @@ impl RedfishService {
                         self.secure_boot = on;
                         RedfishResponse::empty(204)
                     }
-                    None => RedfishResponse::error(
-                        400,
-                        "Base.1.8.PropertyMissing",
-                        "The property SecureBootEnable is a required property.",
-                    ),
+                    None => RedfishResponse::missing_property("SecureBootEnable"),
                 }
             }
             _ => RedfishResponse::method_not_allowed("GET, HEAD, PATCH"),
@@ -173,20 +159,14 @@ impl RedfishService {
                 "BootSourceOverrideTarget@Redfish.AllowableValues": personality.quirks.boot_targets,
             },
         });
-        RedfishResponse {
-            etag: Some(self.etag(core, now)),
-            ..RedfishResponse::ok(body.to_string().into_bytes())
-        }
+        RedfishResponse::json(&body).with_etag(self.etag(core, now))
     }
 
     fn show_system(&self, core: &mut Core, now: Mono, request: &Request<'_>) -> RedfishResponse {
         let etag = self.etag(core, now);
         let power = core.reported(now);
         if request.if_none_match == Some(etag.as_str()) {
-            return RedfishResponse {
-                etag: Some(etag),
-                ..RedfishResponse::empty(304)
-            };
+            return RedfishResponse::empty(304).with_etag(etag);
         }
         let mut out = String::with_capacity(SYSTEM_BYTES);
         let written = write_system(
@@ -207,10 +187,7 @@ impl RedfishService {
                 bytes.fill(0xff);
             }
         }
-        RedfishResponse {
-            etag: Some(etag),
-            ..RedfishResponse::ok(body)
-        }
+        RedfishResponse::ok(body).with_etag(etag)
     }
 }
 
@@ -395,7 +372,7 @@ pub(super) fn reset(
         Outcome::AlreadyThere => core
             .personality
             .already
-            .map_or_else(|| RedfishResponse::empty(204), RedfishResponse::from),
+            .map_or_else(|| RedfishResponse::empty(204), RedfishResponse::vendor),
         Outcome::NeedsPower => RedfishResponse::vendor(core.personality.needs_power),
         Outcome::Busy => RedfishResponse::vendor(core.personality.busy),
         Outcome::Refused => RedfishResponse::error(

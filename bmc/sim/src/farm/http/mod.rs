@@ -5,7 +5,7 @@ mod connection;
 mod response;
 mod transfer;
 
-use super::addressing::{BoundEndpoints, ordinal_of};
+use super::addressing::{BoundEndpoints, ordinal_of, port_of};
 use super::config::Layout;
 use super::tls::Tls;
 use super::udp::only_loopback;
@@ -75,12 +75,7 @@ pub(super) fn bind(layout: Layout, count: u32) -> Result<Tcp, FarmError> {
             let mut ports = Vec::new();
             let mut listeners = Vec::new();
             for ordinal in 0..count {
-                let port = if first == 0 {
-                    0
-                } else {
-                    u16::try_from(u32::from(first) + ordinal).unwrap_or(0)
-                };
-                let at = SocketAddr::new(address, port);
+                let at = SocketAddr::new(address, port_of(first, ordinal));
                 let failed = |source| FarmError::bind(WHAT, at, ordinal, count, source);
                 let listener = listen(at, false).map_err(failed)?;
                 ports.push(listener.local_addr().map_err(failed)?.port());
@@ -207,14 +202,12 @@ impl ConnectionAcceptor {
         match handling {
             ConnectionHandling::Refuse => {}
             ConnectionHandling::Silent => {
-                self.tasks.spawn(async move {
-                    stop.run_until_cancelled(stay_silent(stream)).await;
-                });
+                let task = stop.run_until_cancelled_owned(stay_silent(stream));
+                self.tasks.spawn(task);
             }
             ConnectionHandling::OldTls => {
-                self.tasks.spawn(async move {
-                    stop.run_until_cancelled(refuse_handshake(stream)).await;
-                });
+                let task = stop.run_until_cancelled_owned(refuse_handshake(stream));
+                self.tasks.spawn(task);
             }
             ConnectionHandling::Plain | ConnectionHandling::Tls(_) => {
                 self.tasks.spawn(stop.run_until_cancelled_owned(async move {

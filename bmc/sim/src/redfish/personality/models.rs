@@ -1,7 +1,7 @@
 //! Personalities of specific models with their own quirks. Each quirk cites a public source.
 
 use super::{GENERIC, IDRAC, ILO, Personality, SUPERMICRO, VendorErrorResponse};
-use crate::redfish::quirks::{BootSettings, Drive, MediaBoot, RedfishQuirks, STANDARD};
+use crate::redfish::quirks::{BootSettings, CD, Drive, MediaBoot, RedfishQuirks, STANDARD};
 
 /// Dell iDRAC 9 with firmware before 6.00: `Cd` means the physical drive (Ironic `redfish/boot.py`,
 /// `_validate_vendor`; dell/iDRAC-Redfish-Scripting issue 90).
@@ -88,8 +88,7 @@ pub const AMI: Personality = Personality {
         drives: &[Drive {
             id: "CD1",
             types: &[],
-            has_actions: true,
-            refusal: None,
+            ..CD
         }],
         image_needs: &["TransferProtocolType", "TransferMethod", "UserName"],
         ..STANDARD
@@ -110,25 +109,21 @@ pub const CISCO: Personality = Personality {
         drives: &[
             Drive {
                 id: "0",
-                types: &["CD", "DVD"],
                 has_actions: false,
-                refusal: None,
+                ..CD
             },
             Drive {
-                id: "1",
-                types: &["CD", "DVD"],
-                has_actions: true,
                 refusal: Some(VendorErrorResponse {
                     status: 400,
                     id: "Base.1.4.GeneralError",
                     text: "This drive is used by the virtual console only.",
                 }),
+                ..CD
             },
             Drive {
                 id: "2",
                 types: &["DVD"],
-                has_actions: true,
-                refusal: None,
+                ..CD
             },
         ],
         ..STANDARD
