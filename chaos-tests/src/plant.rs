@@ -38,20 +38,12 @@ pub enum Plant {
 
 impl fmt::Display for Plant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::None => "none",
-            Self::SkipLeaseCheck => "skip-lease-check",
-            Self::AckBeforeSync => "ack-before-sync",
-            Self::StrayCommand => "stray-command",
-            Self::StaleReads => "stale-reads",
-            Self::Diverge => "diverge",
-            Self::DeafFeed => "deaf-feed",
-            Self::NoSync => "no-sync",
-            Self::LoseEvents => "lose-events",
-            Self::TwoNotifiers => "two-notifiers",
-            Self::SkipErase => "skip-erase",
-            Self::SkipCleanUp => "skip-clean-up",
-            Self::NoBrake => "no-brake",
-        })
+        write_name(self, f)
     }
+}
+
+/// Writes the name that a value has on the command line.
+pub(crate) fn write_name(value: &impl clap::ValueEnum, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    let value = value.to_possible_value().ok_or(fmt::Error)?;
+    f.write_str(value.get_name())
 }

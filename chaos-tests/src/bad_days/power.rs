@@ -60,9 +60,9 @@ pub(super) fn short_outage(script: &mut Script<'_>) -> Result<(), String> {
     let since = script.world.now();
     script.kills = true;
     script.press(&running);
-    set_silent(script, true);
+    script.set_silent(true);
     script.pass(SHORT_OUTAGE_MS);
-    set_silent(script, false);
+    script.set_silent(false);
     unattended(script, &running, since)?;
     resume(script, &running)
 }
@@ -73,7 +73,7 @@ pub(super) fn long_outage(script: &mut Script<'_>) -> Result<(), String> {
     let since = script.world.now();
     script.kills = true;
     script.press(&running);
-    set_silent(script, true);
+    script.set_silent(true);
     script.pass(SHORT_OUTAGE_MS);
     // Each takeover resets the count of failed reads.
     script.stop_kills();
@@ -82,7 +82,7 @@ pub(super) fn long_outage(script: &mut Script<'_>) -> Result<(), String> {
     })?;
     script.kills = true;
     script.pass(SHORT_OUTAGE_MS);
-    set_silent(script, false);
+    script.set_silent(false);
     let corrected = unattended(script, &running, since)?;
     expect("started without an operator", &corrected, &Nodes::new())?;
     resume(script, &running)
@@ -106,12 +106,6 @@ fn start_most(script: &mut Script<'_>) -> Result<Nodes, String> {
 
 const fn is_switching(node: &NodeRecord) -> bool {
     node.target_power_state.is_some()
-}
-
-fn set_silent(script: &Script<'_>, silent: bool) {
-    for address in script.world.farm().addresses() {
-        script.world.farm().set_silent(&address, silent);
-    }
 }
 
 /// Lets time pass without an operator. Each machine in `ran` must be corrected or await a decision.

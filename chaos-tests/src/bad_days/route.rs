@@ -73,13 +73,8 @@ pub(super) fn broken_route(script: &mut Script<'_>) -> Result<(), String> {
 /// No conductor reaches the BMCs, so no node moves, and the conductors that do not own a node add
 /// few calls.
 pub(super) fn dead_rack(script: &mut Script<'_>) -> Result<(), String> {
-    let (all, none) = (script.every(1, 0), Nodes::new());
-    let set_silent = |script: &Script<'_>, silent| {
-        for address in script.addresses(&all) {
-            script.world.farm().set_silent(&address, silent);
-        }
-    };
-    set_silent(script, true);
+    let none = Nodes::new();
+    script.set_silent(true);
     script.kills = true;
     script.pass(10_000);
     script.stop_kills();
@@ -106,7 +101,7 @@ pub(super) fn dead_rack(script: &mut Script<'_>) -> Result<(), String> {
     // The rack comes back, but not for one conductor.
     let cut = first_owner(script)?;
     script.world.farm().set_cut(cut, true);
-    set_silent(script, false);
+    script.set_silent(false);
     script.wait_until("no node has a fault", |script| {
         script.recorded(|node| node.fault.is_some()).is_empty()
     })?;

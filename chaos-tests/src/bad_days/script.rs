@@ -196,6 +196,13 @@ impl<'a> Script<'a> {
             self.world.farm().press(&address);
         }
     }
+
+    /// Silences all BMCs, or lets them respond again.
+    pub(super) fn set_silent(&self, silent: bool) {
+        for address in self.world.farm().addresses() {
+            self.world.farm().set_silent(&address, silent);
+        }
+    }
 }
 
 /// Compares two sets of nodes.

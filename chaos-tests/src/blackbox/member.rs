@@ -302,11 +302,7 @@ impl Member {
 
     /// Reads from the API, for the harness itself.
     pub(super) async fn get_json(&self, path: &str) -> Option<Value> {
-        let response = self.api("GET", path, &Value::Null, REQUEST_TIMEOUT).await;
-        response
-            .ok()
-            .filter(|(status, _)| *status == 200)
-            .map(|it| it.1)
+        get(self.at(0), path).await
     }
 
     /// Sends a heartbeat to the endpoint for deploy agents.
@@ -324,15 +320,18 @@ impl Member {
 
     /// Reads from the admin endpoint.
     pub(super) async fn admin(&self, path: &str) -> Option<Value> {
-        let response = http::request(self.at(1), "GET", path, &Value::Null, REQUEST_TIMEOUT).await;
-        response
-            .ok()
-            .filter(|(status, _)| *status == 200)
-            .map(|it| it.1)
+        get(self.at(1), path).await
     }
 
     /// Sends a POST request to the admin endpoint.
     pub(super) async fn admin_post(&self, path: &str, body: &Value) -> HttpResult {
         http::request(self.at(1), "POST", path, body, Duration::from_secs(15)).await
     }
+}
+
+/// The body of a response with status 200.
+async fn get(at: SocketAddr, path: &str) -> Option<Value> {
+    let response = http::request(at, "GET", path, &Value::Null, REQUEST_TIMEOUT).await;
+    let (status, body) = response.ok()?;
+    (status == 200).then_some(body)
 }

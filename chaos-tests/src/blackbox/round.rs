@@ -241,8 +241,7 @@ async fn set(member: &Member, path: &str, attribute: &str, value: &str) -> anyho
     }
 }
 
-// ---
-// Peace ------------------------------------------------------------------------------------------
+// --- Peace ---------------------------------------------------------------------------------------
 
 /// Waits until the cluster has healed, or the timeout has passed. No client has sent a request
 /// since `quiet_ms`.

@@ -28,7 +28,7 @@ pub(super) struct View {
     pub(super) is_busy: bool,
 }
 
-fn member(host: &Value) -> Option<usize> {
+pub(super) fn member(host: &Value) -> Option<usize> {
     host.as_str()?.strip_prefix('c')?.parse().ok()
 }
 

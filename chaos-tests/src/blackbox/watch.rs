@@ -63,8 +63,7 @@ async fn sample(world: &World, number: usize) -> Option<Sample> {
     let at = world.now();
     let view = member.admin("/admin/v1/members").await?;
     let stale = member.admin("/admin/v1/staleness?worst=1").await;
-    let host =
-        |one: &Value| -> Option<usize> { one["host"].as_str()?.strip_prefix('c')?.parse().ok() };
+    let host = |one: &Value| views::member(&one["host"]);
     let members = view["members"].as_array()?;
     let mut owned = BTreeMap::new();
     for one in members {

@@ -56,7 +56,8 @@ pub struct Machine {
     reading: PowerReading,
     /// The last line of its journal that is in the trace.
     traced: u64,
-    silent: bool,
+    /// Whether the BMC ignores all requests.
+    pub(super) silent: bool,
     sessions: BTreeSet<u32>,
     next_session: u32,
     /// When each conductor read it last.
@@ -91,16 +92,6 @@ impl Machine {
     #[must_use]
     pub const fn reading(&self) -> PowerReading {
         self.reading
-    }
-
-    /// Whether the BMC ignores all requests.
-    #[must_use]
-    pub const fn is_silent(&self) -> bool {
-        self.silent
-    }
-
-    pub(super) const fn set_silent(&mut self, silent: bool) {
-        self.silent = silent;
     }
 
     /// When this conductor read it last.

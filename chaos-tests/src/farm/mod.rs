@@ -165,8 +165,7 @@ impl Farm {
         self.inner().machines.values().cloned().collect()
     }
 
-    // ---
-    // Faults -------------------------------------------------------------------------------------
+    // --- Faults ----------------------------------------------------------------------------------
 
     /// Presses the power button of a machine.
     pub fn press(&self, address: &str) {
@@ -187,7 +186,7 @@ impl Farm {
     /// Makes a BMC stop responding, or respond again.
     pub fn set_silent(&self, address: &str, silent: bool) {
         if let Some(machine) = self.inner().machines.get_mut(address) {
-            machine.set_silent(silent);
+            machine.silent = silent;
         }
     }
 
@@ -214,8 +213,7 @@ impl Farm {
         self.inner().cut.contains(&host)
     }
 
-    // ---
-    // Conversations ------------------------------------------------------------------------------
+    // --- Conversations ---------------------------------------------------------------------------
 
     pub(crate) fn request(
         &self,
@@ -268,7 +266,7 @@ impl Inner {
                 if matches!(question, BmcRequest::Read { .. }) {
                     known.calls.push((now, from.host));
                 }
-                if known.is_silent() {
+                if known.silent {
                     return;
                 }
                 let response = match question {

@@ -12,9 +12,9 @@ mod drained;
 mod flows;
 mod fresh;
 mod healed;
+mod notified;
 mod one_commander;
 mod one_lease;
-mod told;
 
 pub use flows::unsettled;
 pub use healed::unhealed;
@@ -49,7 +49,7 @@ const ALL: &[(&str, Check)] = &[
     ("braked", corrections::braked),
     ("paced", corrections::paced),
     ("acknowledged", acknowledged::check),
-    ("told", told::check),
+    ("notified", notified::check),
     ("drained", drained::check),
     ("fresh", fresh::check),
     ("healed", healed::check),

@@ -5,16 +5,13 @@ use super::net::Host;
 use super::process::{Conductor, Process};
 use baton_cluster::Cluster;
 use baton_model::command::{Command, DrainOrder};
+use baton_model::ids::ConductorId;
 use baton_model::port::cluster::Members;
 
 impl World {
     /// Proposes a drain or an undrain for each host whose state differs from `to_be_drained`.
     pub(super) fn operate(&mut self) {
-        let processes: Vec<(&Process, Conductor)> = self
-            .processes
-            .values()
-            .filter_map(|process| Some((process, process.conductor()?)))
-            .collect();
+        let processes = running(self.processes.values());
         let Some((process, conductor)) = self.operators.pick(&processes) else {
             return;
         };
@@ -41,12 +38,7 @@ impl World {
     /// # Errors
     /// The target conductor does not run.
     pub fn move_leader(&mut self, to: Host) -> Result<(), &'static str> {
-        let to = self
-            .conductors()
-            .get(&to)
-            .ok_or("it does not run")?
-            .cluster
-            .conductor();
+        let to = self.id_of(to)?;
         let (process, cluster) = self.random_conductor().ok_or("nobody runs")?;
         process.spawn(async move {
             // The transfer may fail for many harmless reasons.
@@ -60,12 +52,7 @@ impl World {
     /// # Errors
     /// The conductor does not run, or no other conductor runs.
     pub fn remove_member(&mut self, host: Host) -> Result<(), &'static str> {
-        let gone = self
-            .conductors()
-            .get(&host)
-            .ok_or("it does not run")?
-            .cluster
-            .conductor();
+        let gone = self.id_of(host)?;
         let others = self.processes.iter().filter(|(other, _)| **other != host);
         let (process, conductor) = others
             .filter_map(|(_, process)| Some((process, process.conductor()?)))
@@ -80,12 +67,19 @@ impl World {
 
     /// Picks a random conductor that has started.
     pub(super) fn random_conductor(&mut self) -> Option<(&Process, Cluster)> {
-        let all: Vec<(&Process, Conductor)> = self
-            .processes
-            .values()
-            .filter_map(|process| Some((process, process.conductor()?)))
-            .collect();
+        let all = running(self.processes.values());
         let (process, conductor) = self.operators.pick(&all)?;
         Some((process, conductor.cluster.clone()))
     }
+
+    fn id_of(&self, host: Host) -> Result<ConductorId, &'static str> {
+        let conductor = self.conductors().remove(&host).ok_or("it does not run")?;
+        Ok(conductor.cluster.conductor())
+    }
+}
+
+/// The processes whose conductor has started.
+fn running<'a>(all: impl Iterator<Item = &'a Process>) -> Vec<(&'a Process, Conductor)> {
+    let all = all.filter_map(|process| Some((process, process.conductor()?)));
+    all.collect()
 }

@@ -1,7 +1,7 @@
 //! One end of a simulated connection, and the transport with which a process opens and accepts
 //! connections.
 
-use super::net::{Connecting, Host, Net};
+use super::net::{Host, Net};
 use baton_cluster::peer::transport::{BoxStream, Listener, Transport};
 use baton_model::port::BoxFuture;
 use std::io;
@@ -27,7 +27,7 @@ impl Transport for SimTransport {
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxStream>> {
         Box::pin(async move {
             let connecting = self.net.connect(self.host, address);
-            let (read, write) = Dialling(connecting).await?;
+            let (read, write) = std::future::poll_fn(move |cx| connecting.poll(cx)).await?;
             let net = self.net.clone();
             Ok(Box::new(SimStream { net, read, write }) as BoxStream)
         })
@@ -46,16 +46,6 @@ impl Transport for SimTransport {
 
     fn complete(&self, stream: BoxStream) -> BoxFuture<'_, io::Result<BoxStream>> {
         Box::pin(async move { Ok(stream) })
-    }
-}
-
-struct Dialling(Connecting);
-
-impl Future for Dialling {
-    type Output = io::Result<(u64, u64)>;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        self.0.poll(cx)
     }
 }
 

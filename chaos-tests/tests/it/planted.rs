@@ -90,12 +90,12 @@ fn machines_that_nobody_reads_are_caught() {
 
 #[test]
 fn events_that_are_lost_are_caught() {
-    assert_caught(Plant::LoseEvents, &["told"]);
+    assert_caught(Plant::LoseEvents, &["notified"]);
 }
 
 #[test]
 fn events_that_two_send_are_caught() {
-    assert_caught(Plant::TwoNotifiers, &["told"]);
+    assert_caught(Plant::TwoNotifiers, &["notified"]);
 }
 
 /// Asserts that this invariant of flows catches the planted bug, and that the same run without the

@@ -10,13 +10,13 @@ mod ended;
 mod jobs;
 mod linearizable;
 mod networks;
+mod notified;
 mod one_owner;
 mod ran;
 mod stays_on;
 mod taken_over;
 #[cfg(test)]
 mod tests;
-mod told;
 mod zones;
 
 use super::flows::Flow;
@@ -45,7 +45,7 @@ pub(super) const CHECKS: &[(&str, Check)] = &[
     ("one_owner", |_, records, _| one_owner::check(records)),
     ("asked_for", |_, records, _| asked_for::check(records)),
     ("ended", |_, records, _| ended::check(records)),
-    ("told", told::check),
+    ("notified", notified::check),
     ("taken_over", |_, records, _| taken_over::check(records)),
     ("healed", |_, _, last| last.unhealed.clone()),
     ("ran", |world, records, _| ran::check(world, records)),

@@ -48,10 +48,7 @@ pub enum Undo {
 
 impl fmt::Display for FaultMix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Mixed => "mixed",
-            Self::Isolating => "isolating",
-        })
+        crate::plant::write_name(self, f)
     }
 }
 

@@ -88,8 +88,7 @@ impl Net {
         self.inner().carried
     }
 
-    // ---
-    // Faults -------------------------------------------------------------------------------------
+    // --- Faults ----------------------------------------------------------------------------------
 
     /// Switches the power of a host on or off.
     pub fn set_power(&self, host: Host, on: bool) {
@@ -145,8 +144,7 @@ impl Net {
         self.inner().link(from, to).slower_ms = slower_ms;
     }
 
-    // ---
-    // Connections --------------------------------------------------------------------------------
+    // --- Connections -----------------------------------------------------------------------------
 
     pub(super) fn connect(&self, from: Host, address: &str) -> Connecting {
         let slot = Slot::default();
