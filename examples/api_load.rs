@@ -1,9 +1,9 @@
 //! `scripts/bench api`: one kind of request after another at the public API, from several
 //! connections at once.
 //!
-//! Usage: `api_load KIND COUNT CONNECTIONS PORT[,PORT…] NODES
-//! [FIRST]`, where KIND is `show`, `list`, `detail`, `patch`, `create` or `walk`. Nodes are named `sim-00000` and up, as `baton
-//! dev` enrolls them; FIRST numbers what `create` makes. Prints one line of JSON: seconds,
+//! Usage: `api_load KIND COUNT CONNECTIONS PORT[,PORT…] NODES [FIRST]`, where KIND is `show`,
+//! `list`, `detail`, `patch`, `create` or `walk`. Nodes are named `sim-00000` and up, as
+//! `baton dev` enrolls them; FIRST numbers what `create` makes. Prints one line of JSON: seconds,
 //! requests, and p50, p99 and maximum latency in milliseconds.
 
 use anyhow::{Context as _, bail};

@@ -78,8 +78,7 @@ impl Conversation<'_> {
         Ok(self.media().await?.iter().filter_map(show).collect())
     }
 
-    // ---
-    // Out -----------------------------------------------------------------------------------------------------------
+    // --- Out -------------------------------------------------------------------------------------
 
     /// Takes media out: of the drives of one kind, or of all. An empty drive is left alone.
     pub(super) async fn eject_media(&mut self, kind: Option<&str>) -> Result<(), BmcError> {
@@ -125,8 +124,7 @@ impl Conversation<'_> {
         self.check_change(&response)
     }
 
-    // ---
-    // In ------------------------------------------------------------------------------------------------------------
+    // --- In --------------------------------------------------------------------------------------
 
     /// Inserts an image into a virtual CD drive, and waits until the drive reports it.
     pub(super) async fn insert_media(&mut self, image: &str) -> Result<(), BmcError> {

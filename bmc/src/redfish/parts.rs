@@ -64,8 +64,7 @@ fn status(resource: &Value) -> Option<Value> {
     (!shown.is_empty()).then_some(Value::Object(shown))
 }
 
-// ---
-// Processors -----------------------------------------------------------------------------------------------------------
+// --- Processors ----------------------------------------------------------------------------------
 
 /// A processor that runs the operating system.
 pub(super) struct Processor {
@@ -101,8 +100,7 @@ impl Processor {
     }
 }
 
-// ---
-// Network ----------------------------------------------------------------------------------------------------------------
+// --- Network -------------------------------------------------------------------------------------
 
 /// Normalises a MAC address to lower case with colons. Returns `None` for invalid text, and for
 /// addresses that no card has: all zeros, and multicast.
@@ -145,8 +143,7 @@ impl Interface {
     }
 }
 
-// ---
-// Storage ------------------------------------------------------------------------------------------------------------------
+// --- Storage -------------------------------------------------------------------------------------
 
 /// A drive, or a device of the older SimpleStorage.
 pub(super) struct Disk {
@@ -227,8 +224,7 @@ impl Storage {
     }
 }
 
-// ---
-// PCI ----------------------------------------------------------------------------------------------------------------------
+// --- PCI -----------------------------------------------------------------------------------------
 
 /// A function of a PCI device, with the names that the deploy agent gives to the same things.
 pub(super) fn pci_function(function: &Value) -> Option<Value> {

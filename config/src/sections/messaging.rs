@@ -42,8 +42,8 @@ section! {
 
     /// Format of the messages. With `noop`, none are sent.
     driver: NotificationDriver = "messagingv2";
-    /// The RabbitMQ servers:
-    /// `rabbit://user:password@host:port,user:password@host:port/vhost`. Unset: `DEFAULT.transport_url`.
+    /// The RabbitMQ servers: `rabbit://user:password@host:port,user:password@host:port/vhost`.
+    /// Unset: `DEFAULT.transport_url`.
     transport_url: Option<TransportUrl> = Nothing;
     /// Topics that get the periodic sensor readings. Empty: they are not sent.
     topics: Vec<String> = ["notifications"];

@@ -58,8 +58,8 @@ pub struct Job {
     /// The node's epoch at submission; checked before a write is sent.
     pub epoch: Epoch,
     /// The last reason to try the login; see
-    /// [`NodeRecord::reason_to_log_in`](baton_model::node::record::NodeRecord::reason_to_log_in). An auth
-    /// breaker that opened for an earlier reason lets the job through.
+    /// [`NodeRecord::reason_to_log_in`](baton_model::node::record::NodeRecord::reason_to_log_in).
+    /// An auth breaker that opened for an earlier reason lets the job through.
     pub login_reason: LogIndex,
 }
 

@@ -339,8 +339,7 @@ impl Table {
         self.handle_progress(id.slot, progress, now, fx);
     }
 
-    // ---
-    // Inside -----------------------------------------------------------------------------------------
+    // --- Inside ----------------------------------------------------------------------------------
 
     fn peer(&self, slot: u32) -> Option<&Peer> {
         self.peers.get(slot as usize)?.as_ref()

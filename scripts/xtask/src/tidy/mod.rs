@@ -14,6 +14,7 @@ mod pages;
 mod paths;
 mod releases;
 pub(crate) mod tree;
+mod width;
 mod words;
 
 use std::fmt;
@@ -63,6 +64,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<Vec<Finding>> {
         circles::check,
         headers::check,
         words::check,
+        width::check,
         menu::check,
         pages::check,
         paths::check,
