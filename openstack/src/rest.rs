@@ -86,7 +86,7 @@ impl Rest {
     /// exist.
     pub(crate) async fn find(&self, path: &str, key: &str) -> Result<Option<Value>, AgentFailure> {
         let response = self.exchange("GET", path, Value::Null, true).await?;
-        response.map(|told| self.part(told, key)).transpose()
+        response.map(|body| self.part(body, key)).transpose()
     }
 
     /// Changes or deletes a resource. A resource that no longer exists is not an error.

@@ -104,13 +104,10 @@ impl NodeActor {
                 });
                 ctx.spawn(handled);
             }
-            Effect::Respond {
-                caller: asker,
-                response: answer,
-            } => {
-                if let Some(sender) = self.callers.remove(&asker) {
+            Effect::Respond { caller, response } => {
+                if let Some(sender) = self.callers.remove(&caller) {
                     // The caller may have stopped waiting; the response is then discarded.
-                    drop(sender.send(answer));
+                    drop(sender.send(response));
                 }
             }
             Effect::WakeAt(at) => self.arm(at, ctx),

@@ -10,6 +10,7 @@ mod headers;
 mod invariants;
 mod licences;
 mod menu;
+mod names;
 mod pages;
 mod paths;
 mod releases;
@@ -65,6 +66,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<Vec<Finding>> {
         headers::check,
         words::check,
         width::check,
+        names::check,
         menu::check,
         pages::check,
         paths::check,
