@@ -28,18 +28,21 @@ impl NodeCore {
             };
             return self.switch(context, &change, out);
         }
-        let safeguards = context.settings.safeguards;
         let is_outage = std::mem::take(&mut self.was_unreachable) && expected == PowerState::On;
-        let limit = safeguards
-            .limit
-            .filter(|_| !(is_outage && safeguards.starts_after_outage));
-        let change = self.correction(context, expected, limit);
-        self.propose(
-            Some(self.record.revision),
-            vec![change],
-            AfterCommit::Idle,
-            out,
-        );
+        let change = self
+            .start_after_outage(context, is_outage)
+            .unwrap_or_else(|| {
+                self.correction(context, expected, context.settings.safeguards.limit)
+            });
+        let expect = Some(self.record.revision);
+        self.propose(expect, vec![change], AfterCommit::Idle, out);
+    }
+
+    /// Applies `power_on_after_outage`: returns the start of a machine that an outage has switched
+    /// off. The brake does not limit such starts.
+    fn start_after_outage(&self, context: Context<'_>, is_outage: bool) -> Option<NodeChange> {
+        let starts = is_outage && context.settings.safeguards.starts_after_outage;
+        starts.then(|| self.correction(context, PowerState::On, None))
     }
 
     pub(super) fn correction(
@@ -95,12 +98,9 @@ impl NodeCore {
     /// does not correct.
     pub(super) fn after_short_outage(&mut self, context: Context<'_>) -> Vec<NodeChange> {
         let was_unreachable = std::mem::take(&mut self.was_unreachable);
-        let Some(hold) = self.remember_running(context).filter(|_| was_unreachable) else {
-            return Vec::new();
-        };
-        let starts = context.settings.safeguards.starts_after_outage;
-        let start = starts.then(|| self.correction(context, PowerState::On, None));
-        [hold].into_iter().chain(start).collect()
+        let hold = self.remember_running(context).filter(|_| was_unreachable);
+        let start = self.start_after_outage(context, hold.is_some());
+        hold.into_iter().chain(start).collect()
     }
 
     /// Returns the change that follows from the first successful read after a power fault.
@@ -109,13 +109,8 @@ impl NodeCore {
         context: Context<'_>,
         actual: PowerState,
     ) -> Option<NodeChange> {
-        let starts = actual == PowerState::Off
-            && context.settings.safeguards.starts_after_outage
-            && self.record.is_held_for(HoldReason::Outage);
-        if starts {
-            Some(self.correction(context, PowerState::On, None))
-        } else {
-            self.update_fault(context)
-        }
+        let is_outage = actual == PowerState::Off && self.record.is_held_for(HoldReason::Outage);
+        self.start_after_outage(context, is_outage)
+            .or_else(|| self.update_fault(context))
     }
 }

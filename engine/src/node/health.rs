@@ -1,20 +1,15 @@
-//! Schedules the reads of sensors and of the event log, and derives the node's `health`.
-//!
-//! These reads run independently of the core's phase. Their success or failure does not affect the
-//! decisions of power sync or of work.
+//! Runs the rounds that read the sensors and the event log, and derives the node's `health`.
 
-use super::{NodeCore, READ_LOST_AFTER};
+use super::NodeCore;
 use crate::event_log::EventLog;
 use crate::interface::{CallError, Context, Effect};
-use crate::pool::Priority;
 use crate::sensors::Readings;
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
-use baton_model::ids::Ticket;
 use baton_model::machine::{
-    BmcCommand, BmcError, Call, CallResponse, Health, LogPart, Sensor, SensorCounts, SensorDigest,
-    SensorKind, SensorPart, SensorReport,
+    BmcError, Call, CallResponse, Health, LogPart, Sensor, SensorCounts, SensorDigest, SensorKind,
+    SensorPart, SensorReport,
 };
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::held::CRITICAL_HEALTH;
@@ -41,12 +36,10 @@ pub(super) struct SensorState {
     log: EventLog,
     /// Whether the running round is a periodic one.
     is_periodic: bool,
-    /// The call in flight, and when it was made.
-    in_flight: Option<(Ticket, Mono)>,
     /// When the last call ended.
     last_response_at: Option<Mono>,
     /// When the next periodic round begins.
-    due: Option<Mono>,
+    pub(super) next_round: Option<Mono>,
     /// Whether the BMC has refused the login. Only a power state read retries the login, because
     /// BMCs lock accounts.
     is_refused: bool,
@@ -56,16 +49,20 @@ impl NodeCore {
     /// Returns a summary of the last readings, if the sensors are read periodically.
     #[must_use]
     pub fn sensor_digest(&self) -> Option<SensorDigest> {
-        let sensing = self.sensor_state.as_ref().filter(|one| one.due.is_some())?;
-        sensing.readings.digest()
+        self.periodic_sensors()?.readings.digest()
     }
 
     /// Returns the last readings.
     #[must_use]
     pub fn sensors(&self) -> &[Sensor] {
-        self.sensor_state
-            .as_ref()
-            .map_or(&[], |one| one.readings.sensors())
+        let sensing = self.side_reads.sensors.as_ref();
+        sensing.map_or(&[], |one| one.readings.sensors())
+    }
+
+    /// Returns the sensor state if the sensors are read periodically.
+    fn periodic_sensors(&self) -> Option<&SensorState> {
+        let sensing = self.side_reads.sensors.as_deref();
+        sensing.filter(|one| one.next_round.is_some())
     }
 
     /// Returns the time between periodic reads; `None` if this node has none.
@@ -80,8 +77,8 @@ impl NodeCore {
 
     /// Returns the reason why the sensors cannot be read now, if there is one.
     fn sensor_pause_reason(&self) -> Option<&'static str> {
-        let is_refused = self.sensor_state.as_ref().is_some_and(|one| one.is_refused);
-        if is_refused || self.record.login_refused.is_some() {
+        let sensing = self.side_reads.sensors.as_ref();
+        if sensing.is_some_and(|one| one.is_refused) || self.record.login_refused.is_some() {
             Some("the BMC has refused the login")
         } else if self.record.provision_state == ProvisionState::Enroll {
             Some("sensors are read once the node is manageable")
@@ -95,7 +92,7 @@ impl NodeCore {
     /// Returns the cached readings for a user, and starts a new round if they are old.
     pub(super) fn sensor_report(&mut self, context: Context<'_>) -> SensorReport {
         let (now, pause) = (context.now, self.sensor_pause_reason());
-        let sensing = self.sensor_state.get_or_insert_default();
+        let sensing = self.side_reads.sensors.get_or_insert_default();
         if pause.is_none()
             && sensing
                 .last_response_at
@@ -111,26 +108,22 @@ impl NodeCore {
         report
     }
 
-    /// Makes the next sensor call, if one is due. Returns the time of the next periodic round.
-    pub(super) fn poll_sensors(
-        &mut self,
-        context: Context<'_>,
-        out: &mut Vec<Effect>,
-    ) -> Option<Mono> {
+    /// Begins a periodic round if it is due. Returns the next call of the round, if it may be made.
+    pub(super) fn next_sensor_call(&mut self, context: Context<'_>) -> Option<Call> {
         let (now, interval) = (context.now, self.sensor_interval(context));
         if interval.is_none() {
-            let sensing = self.sensor_state.as_ref()?;
+            let sensing = self.side_reads.sensors.as_ref()?;
             let is_old = sensing
                 .last_response_at
                 .is_none_or(|at| now.since(at) >= KEEP_FOR);
             if is_old && !sensing.is_reading() {
-                self.sensor_state = None;
+                self.side_reads.sensors = None;
                 return None;
             }
         }
         let may_call = context.is_owner && self.sensor_pause_reason().is_none();
-        let sensing = self.sensor_state.get_or_insert_default();
-        sensing.due = interval.map(|interval| match sensing.due {
+        let sensing = self.side_reads.sensors.get_or_insert_default();
+        sensing.next_round = interval.map(|interval| match sensing.next_round {
             Some(due) if due > now => due.min(now + interval),
             Some(due) => {
                 sensing.begin(context);
@@ -148,59 +141,20 @@ impl NodeCore {
                 now + Duration::from_millis(context.randomness[0] % millis.max(1))
             }
         });
-        let is_free = sensing
-            .in_flight
-            .is_none_or(|(_, at)| now.since(at) >= READ_LOST_AFTER);
-        if may_call
-            && is_free
-            && let Some(call) = sensing.call()
-        {
-            sensing.in_flight = Some((self.contact.call(call, Priority::Sensors, out), now));
-        }
-        sensing.due
-    }
-
-    /// Returns the sensor state if `ticket` belongs to its call in flight.
-    pub(super) fn sensor_state_for(&mut self, ticket: Ticket) -> Option<&mut SensorState> {
-        let sensing = self.sensor_state.as_deref_mut()?;
-        (sensing.in_flight?.0 == ticket).then_some(sensing)
-    }
-
-    /// Updates the sensor state after the record has changed.
-    pub(super) fn update_sensor_state(&mut self, old: &NodeRecord) {
-        let sent = old.intent.as_ref().and_then(|intent| intent.write.as_ref());
-        if sent.is_some_and(|write| write.command == BmcCommand::ClearLog) {
-            // Start a round after the work, even if no user views the machine. The round finds the
-            // log empty, which ends the log alarm.
-            let sensing = self.sensor_state.get_or_insert_default();
-            (sensing.log, sensing.in_flight) = (EventLog::new_reading(), None);
-            sensing.readings.begin(Mono(0), Mono(0));
-        }
-        let (node, Some(sensing)) = (&self.record, &mut self.sensor_state) else {
-            return;
-        };
-        sensing.is_refused &= old.login_reason == node.login_reason;
-        // Redfish lists memory modules only while one of them is unhealthy. The sensor records of
-        // IPMI do not depend on health.
-        let has_other_sensors = old.health() != node.health()
-            && old.health().max(node.health()) > Some(Health::Ok)
-            && PowerDriver::of(node) == PowerDriver::Redfish;
-        if old.power_state != node.power_state || has_other_sensors {
-            sensing.readings.search_again();
-        }
+        may_call.then(|| sensing.call())?
     }
 
     /// Keeps the health from a successful power state read, which also shows that the login works.
     pub(super) fn set_health(&mut self, health: Option<Health>) {
         self.health = health;
-        if let Some(sensing) = &mut self.sensor_state {
+        if let Some(sensing) = &mut self.side_reads.sensors {
             sensing.is_refused = false;
         }
     }
 
     /// Whether sensors are read periodically, and the readings are missing or being renewed.
     pub(super) fn awaits_sensors(&self) -> bool {
-        let periodic = self.sensor_state.as_ref().filter(|one| one.due.is_some());
+        let periodic = self.periodic_sensors();
         periodic.is_some_and(|one| one.last_response_at.is_none() || one.is_reading())
     }
 
@@ -214,7 +168,7 @@ impl NodeCore {
                 && !matches!(sensor.kind, SensorKind::Disk | SensorKind::Memory)
         });
         let recorded = self.record.log_alarm.as_deref();
-        let sensing = self.sensor_state.as_ref();
+        let sensing = self.side_reads.sensors.as_ref();
         let read = sensing.and_then(|sensing| sensing.log.alarm(recorded, context.wall));
         let alarm = read.as_ref().or(recorded).filter(|alarm| {
             let text = alarm.text.to_lowercase();
@@ -233,7 +187,7 @@ impl NodeCore {
         let recorded = self.record.health();
         let mut health = self.health;
         // IPMI reports no overall health, so use the worst sensor.
-        if let Some(sensing) = self.sensor_state.as_ref().filter(|one| one.due.is_some())
+        if let Some(sensing) = self.periodic_sensors()
             && PowerDriver::of(&self.record) == PowerDriver::Ipmi
         {
             health = health.max(sensing.readings.worst(recorded));
@@ -249,10 +203,8 @@ impl NodeCore {
     /// power sync calls this.
     pub(super) fn log_alarm_change(&self, context: Context<'_>) -> Option<NodeChange> {
         let unread = EventLog::default();
-        let sensing = self
-            .sensor_state
-            .as_ref()
-            .filter(|_| context.settings.health && context.level >= 2);
+        let is_wanted = context.settings.health && context.level >= 2;
+        let sensing = self.side_reads.sensors.as_ref().filter(|_| is_wanted);
         let log = sensing.map_or(&unread, |one| &one.log);
         let alarm = log.alarm(self.record.log_alarm.as_deref(), context.wall)?;
         Some(NodeChange::LogAlarm(Box::new(alarm)))
@@ -280,13 +232,32 @@ impl SensorState {
         sensors.or_else(|| Some(Call::ReadLog(Box::new(self.log.source()?.clone()))))
     }
 
+    /// Begins a round, even if no user views the machine. The round runs after the work and finds
+    /// the log empty, which ends the log alarm.
+    pub(super) fn on_log_cleared(&mut self) {
+        self.log = EventLog::new_reading();
+        self.readings.begin(Mono(0), Mono(0));
+    }
+
+    pub(super) fn on_record(&mut self, old: &NodeRecord, node: &NodeRecord) {
+        self.is_refused &= old.login_reason == node.login_reason;
+        // Redfish lists memory modules only while one of them is unhealthy. The sensor records of
+        // IPMI do not depend on health.
+        let has_other_sensors = old.health() != node.health()
+            && old.health().max(node.health()) > Some(Health::Ok)
+            && PowerDriver::of(node) == PowerDriver::Redfish;
+        if old.power_state != node.power_state || has_other_sensors {
+            self.readings.search_again();
+        }
+    }
+
     pub(super) fn on_response(
         &mut self,
         context: Context<'_>,
         result: Result<CallResponse, CallError>,
         out: &mut Vec<Effect>,
     ) {
-        (self.in_flight, self.last_response_at) = (None, Some(context.now));
+        self.last_response_at = Some(context.now);
         self.is_refused = matches!(result, Err(CallError::Bmc(BmcError::Refused { .. })));
         let mut counts = SensorCounts::default();
         if self.readings.source().is_some() {

@@ -1,13 +1,43 @@
-//! Handles the result of a proposal: applied, refused by `apply`, or failed.
+//! Makes a proposal, and handles its result: applied, refused by `apply`, or failed.
 
-use super::{AfterCommit, NodeCore, Phase, RETRY_AFTER, WorkEvent};
+use super::{AfterCommit, NodeCore, Phase};
 use crate::interface::{Context, Effect, LogEvent};
-use baton_model::command::{Refusal, Reply};
-use baton_model::ids::Ticket;
+use crate::work::{RETRY_AFTER, WorkEvent};
+use baton_model::command::{NodeChange, Refusal, Reply};
+use baton_model::ids::{Revision, Ticket};
 use baton_model::port::cluster::ProposeError;
 use baton_model::port::node::{NodeError, NodeResponse};
 
 impl NodeCore {
+    pub(super) fn propose(
+        &mut self,
+        expect: Option<Revision>,
+        mut changes: Vec<NodeChange>,
+        then: AfterCommit,
+        out: &mut Vec<Effect>,
+    ) {
+        changes.extend(self.login_refusal_change());
+        changes.extend(self.logins_change());
+        self.side_reads.schedule_registry(&self.record, &changes);
+        let verbs = changes.iter().filter_map(|change| match change {
+            NodeChange::Provision { verb, .. } => Some(*verb),
+            _ => None,
+        });
+        let transitions = verbs.collect();
+        let ticket = self.contact.ticket();
+        out.push(Effect::Propose {
+            ticket,
+            epoch: self.record.epoch,
+            expect,
+            changes,
+        });
+        self.phase = Phase::Proposing {
+            ticket,
+            then,
+            transitions,
+        };
+    }
+
     pub(super) fn on_proposed(
         &mut self,
         context: Context<'_>,

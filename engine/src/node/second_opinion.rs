@@ -117,7 +117,7 @@ impl NodeCore {
             is_own = true;
         }
         // Ignore failed sensor calls: a BMC may be slow only at those.
-        let counts = context.level >= detour::LEVEL && self.sensor_state_for(ticket).is_none();
+        let counts = context.level >= detour::LEVEL && !self.side_reads.is_sensor_call(ticket);
         match result {
             Err(CallError::Bmc(BmcError::Silent { .. } | BmcError::Unreachable { .. }))
                 if counts =>

@@ -23,27 +23,29 @@ mod second_opinion;
 mod steps;
 
 use super::*;
-use crate::interface::Probed;
+use crate::interface::{CallError, LogEvent, Probed};
 use crate::work::early_end;
 use baton_model::apply::apply;
 use baton_model::command::{
-    ActOnNode, Command, ConductorUp, EditNode, EventDone, EventOutcome, Fence, Proposal,
-    ProposalId, Refusal, Reply, Session,
+    ActOnNode, Command, ConductorUp, EditNode, EventDone, EventOutcome, Fence, NodeChange,
+    Proposal, ProposalId, Refusal, Reply, Session,
 };
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, StartCount};
 use baton_model::json::Json;
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcIdentity, BmcSession, Call, Controller, Inventory, PowerAction,
-    PowerRead, PowerReading, Receipt, Task,
+    BmcCommand, BmcError, BmcIdentity, BmcSession, BootState, Call, Controller, Findings,
+    Inventory, PowerAction, PowerRead, PowerReading, Receipt, Task,
 };
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::{PowerCause, PowerRequest};
+use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::Fault;
 use baton_model::object::{Kind, Object};
 use baton_model::outbox::Delivery;
 use baton_model::port::cluster::ProposeError;
 use baton_model::port::node::{Caller, NodeError, NodeRequest, NodeResponse, ProbeResult};
 use baton_model::state::{ClusterState, Stored};
+use baton_model::settings::NodeSettings;
 use proptest::prelude::*;
 use uuid::Uuid;
 

@@ -65,12 +65,13 @@ impl NodeCore {
     /// Begins the queued change if it is due. Returns `false` only if no change is queued, so power
     /// sync pauses while one waits, and a slow BMC does not hold up the queue.
     pub(super) fn take_turn(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
-        let Some(queued) = self.record.queued.as_deref().cloned() else {
+        let Some(queued) = self.record.queued.as_deref() else {
             return false;
         };
         if self.turn_due(context).is_none_or(|due| due > context.now) {
             return true;
         }
+        let queued = queued.clone();
         let (expect, expected) = (Some(self.record.revision), queued.request.target());
         let is_correction = queued.caller.is_none();
         let has_fault = is_correction && self.blocking_fault(context, expected).is_some();

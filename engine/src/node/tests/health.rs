@@ -157,7 +157,7 @@ fn sensors_are_read_while_somebody_looks_and_forgotten_afterwards() {
         (2, 3)
     );
     world.advance(MINUTE * 63);
-    assert!(world.core.sensor_state.is_none());
+    assert!(world.core.side_reads.sensors.is_none());
     assert_eq!(world.index, written);
 }
 

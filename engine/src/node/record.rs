@@ -1,0 +1,83 @@
+//! Handles a new revision of the node's record.
+
+use super::login::LoginStatus;
+use super::waiting::is_sign_of_life;
+use super::{NodeCore, Phase, sync};
+use crate::interface::{Context, Effect};
+use baton_model::node::record::NodeRecord;
+use std::sync::Arc;
+
+impl NodeCore {
+    pub(super) fn on_record(
+        &mut self,
+        context: Context<'_>,
+        record: Arc<NodeRecord>,
+        out: &mut Vec<Effect>,
+    ) {
+        if record.revision <= self.record.revision {
+            return;
+        }
+        let old = std::mem::replace(&mut self.record, record);
+        if old.last_error != self.record.last_error {
+            self.error_since = context.now;
+        }
+        if is_sign_of_life(&old, &self.record) {
+            self.waiting_since = context.now;
+        }
+        if old.maintenance && !self.record.maintenance {
+            self.failures = 0;
+        }
+        if old.epoch != self.record.epoch {
+            self.restart_clean_up(context.now, &old);
+        }
+        self.log_transitions(old.provision_state, out);
+        self.log_power_change(&old, out);
+        let reconfigured = old.driver_info != self.record.driver_info
+            || old.interfaces.power != self.record.interfaces.power;
+        self.update_side_reads(context.now, &old, reconfigured, out);
+        self.log_lock_change(context, &old, out);
+        if old.login_reason != self.record.login_reason {
+            self.login = LoginStatus::default();
+        }
+        self.update_rotation(context.now, reconfigured);
+        if reconfigured || old.detour != self.record.detour {
+            self.reset_probes();
+        }
+        if reconfigured {
+            // A rotated password or a corrected address is tried at once, not after an interval.
+            out.push(Effect::ForgetBmc);
+            self.contact.forget();
+            self.bmc_error = None;
+        }
+        // A refused login was cleared after a repair, so check at once whether the login works now.
+        let may_log_in = old.login_refused.is_some() && self.record.login_refused.is_none();
+        let is_free = matches!(
+            self.phase,
+            Phase::Idle | Phase::Reading { .. } | Phase::Confirming { .. }
+        );
+        if let (Phase::Reading { ticket, .. }, Some(_)) = (&self.phase, &self.record.queued) {
+            // A read must not hold up the queue of the rack.
+            self.contact.detach_read(*ticket);
+        }
+        if is_free && (reconfigured || may_log_in || self.record.queued.is_some()) {
+            self.idle_until(context.now);
+        }
+        let schedule_changed = sync::needs_recovery(&old) != sync::needs_recovery(&self.record)
+            || old.maintenance != self.record.maintenance;
+        if schedule_changed && matches!(self.phase, Phase::Idle) {
+            let soonest = self.next_due(context);
+            self.due = if self.record.maintenance {
+                soonest
+            } else {
+                self.due.min(soonest)
+            };
+        }
+        let held = self.record.intent.as_ref().map(|intent| intent.id);
+        match std::mem::take(&mut self.phase) {
+            Phase::Working(work) if held != Some(work.intent) || self.record.epoch != old.epoch => {
+                self.drop_work(&work, out);
+            }
+            other => self.phase = other,
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Handles the response to a call.
+
+use super::{NodeCore, Phase};
+use crate::interface::{CallError, Context, Effect, LogEvent};
+use crate::work::WorkEvent;
+use baton_model::ids::Ticket;
+use baton_model::machine::CallResponse;
+use baton_model::node::power::PowerState;
+use std::time::Duration;
+
+impl NodeCore {
+    /// Dispatches the response of a call to the part of the core that waits for its ticket.
+    pub(super) fn on_response(
+        &mut self,
+        context: Context<'_>,
+        ticket: Ticket,
+        result: Result<CallResponse, CallError>,
+        rtt: Duration,
+        out: &mut Vec<Effect>,
+    ) {
+        let is_confirmation = self.track_reachability(context, ticket, &result, rtt);
+        let result = self.track_password_result(context, ticket, result, out);
+        let Some(result) = result.filter(|_| !is_confirmation) else {
+            return;
+        };
+        if let Some(read) = self.side_reads.take(ticket) {
+            return self.on_side_read(context, read, result, out);
+        }
+        // A detached read was made before an intent was opened, or was a scheduled read that
+        // yielded to a request. Its response still provides the power state and the BMC session.
+        let is_detached = self.contact.finish_detached_read(ticket);
+        let purpose = match &self.phase {
+            Phase::Reading {
+                ticket: expected,
+                purpose: why,
+                ..
+            } if *expected == ticket => Some(*why),
+            _ => None,
+        };
+        let is_work = matches!(&self.phase, Phase::Working(work) if work.awaits(ticket));
+        if !is_detached && purpose.is_none() && !is_work {
+            out.push(Effect::Log(LogEvent::LateResponse { ticket }));
+            return;
+        }
+        self.update_bmc_status(context, &result, rtt);
+        if let Some(purpose) = purpose {
+            self.on_read(context, purpose, result, out);
+        } else if is_work {
+            if let Ok(CallResponse::Power(read)) = &result
+                && PowerState::from_reading(read.power).is_some()
+            {
+                self.confirmed = Some((context.now, context.wall));
+            }
+            self.wake_work(context, ticket, WorkEvent::Response(result), out);
+        } else if let Phase::InitialRead {
+            deadline: until, ..
+        } = &mut self.phase
+        {
+            *until = context.now;
+        }
+    }
+
+    fn update_bmc_status(
+        &mut self,
+        context: Context<'_>,
+        result: &Result<CallResponse, CallError>,
+        rtt: Duration,
+    ) {
+        self.update_login_status(result);
+        match result {
+            Ok(CallResponse::Power(read)) => {
+                self.rtt = Some(rtt);
+                self.contact.record_read(context.now, read);
+                self.set_health(read.health);
+                self.bmc_error = None;
+            }
+            Ok(_) | Err(CallError::Agent(_)) => {}
+            Err(error) => self.bmc_error = Some(error.to_string().into()),
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! Begins the work of an intent, passes events to it, and proposes its changes.
+
+use super::{AfterCommit, NodeCore, Phase};
+use crate::interface::{CallerId, Context, Effect, LogEvent};
+use crate::work::{Transition, Work, WorkContext, WorkEvent};
+use baton_model::env::Mono;
+use baton_model::ids::Ticket;
+use baton_model::port::node::NodeError;
+
+impl NodeCore {
+    /// Begins the work of the record's open intent, which this conductor holds.
+    pub(super) fn begin_work(
+        &mut self,
+        context: Context<'_>,
+        taken_over: bool,
+        caller: Option<CallerId>,
+        out: &mut Vec<Effect>,
+    ) {
+        let Some(intent) = &self.record.intent else {
+            self.back_off(context);
+            return;
+        };
+        let work = Work::new(intent.id, taken_over, caller);
+        self.drive_work(context, Box::new(work), WorkEvent::Begin, out);
+    }
+
+    /// Passes `event` to the running work if that waits for `ticket`; otherwise logs a late
+    /// response.
+    pub(super) fn wake_work(
+        &mut self,
+        context: Context<'_>,
+        ticket: Ticket,
+        event: WorkEvent,
+        out: &mut Vec<Effect>,
+    ) {
+        match std::mem::take(&mut self.phase) {
+            Phase::Working(work) if work.awaits(ticket) => {
+                self.drive_work(context, work, event, out)
+            }
+            other => {
+                self.phase = other;
+                out.push(Effect::Log(LogEvent::LateResponse { ticket }));
+            }
+        }
+    }
+
+    pub(super) fn drive_work(
+        &mut self,
+        context: Context<'_>,
+        mut work: Box<Work>,
+        event: WorkEvent,
+        out: &mut Vec<Effect>,
+    ) {
+        // The lock may be broken between the commit of a proposal and its reply.
+        if self.record.intent.as_ref().map(|intent| intent.id) != Some(work.intent) {
+            self.drop_work(&work, out);
+            return;
+        }
+        let mut ctx = WorkContext {
+            node: &self.record,
+            context,
+            contact: &mut self.contact,
+            out,
+            timeline: &self.timeline,
+        };
+        match work.handle(event, &mut ctx) {
+            Transition::Wait => self.phase = Phase::Working(work),
+            Transition::Save(changes) => {
+                self.propose(None, changes, AfterCommit::ContinueWork(work), out)
+            }
+            Transition::Close(changes) => {
+                self.propose(None, changes, AfterCommit::FinishWork(work), out)
+            }
+        }
+    }
+
+    /// Abandons work whose lock was broken or taken over. Responses that are still in flight for it
+    /// will be dropped as late.
+    pub(super) fn drop_work(&mut self, work: &Work, out: &mut Vec<Effect>) {
+        if let Some(caller) = work.caller {
+            let error = NodeError::Unavailable {
+                reason: "the lock was taken away before the work had ended".into(),
+                retry_after_s: 1,
+            };
+            let response = Err(error);
+            out.push(Effect::Respond { caller, response });
+        }
+        self.phase = Phase::Idle;
+        // The power state may be unknown now.
+        self.due = Mono(0);
+    }
+}

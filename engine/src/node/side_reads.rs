@@ -1,0 +1,308 @@
+//! Schedules the side reads: all read-only calls other than those of the power state and of work.
+//!
+//! They do not take the node's lock, and their failure affects neither power sync nor work.
+//!
+//! | read | starts | is retried |
+//! |---|---|---|
+//! | a user's query | at once | never |
+//! | boot state, firmware | after verification, or a deployment that sets the boot mode | never |
+//! | BIOS registry | once the core is idle after BIOS settings were stored | if there was no capacity |
+//! | vendor | after a power state read that matches the record | until the record has a vendor |
+//! | sensors, event log | in rounds; see `health.rs` | if the response is lost |
+
+use super::health::SensorState;
+use super::{AfterCommit, NodeCore, Phase, QUEUE_MAX, READ_LOST_AFTER, query, vendor};
+use crate::interface::{CallError, CallerId, Context, Effect};
+use crate::pool::Priority;
+use baton_model::command::NodeChange;
+use baton_model::env::Mono;
+use baton_model::hardware::PowerDriver;
+use baton_model::ids::Ticket;
+use baton_model::machine::{BiosRegistry, BmcCommand, BootState, Call, CallResponse, Findings};
+use baton_model::node::intent::IntentKind;
+use baton_model::node::provision::ProvisionState;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::{bios, boot};
+use baton_model::object::Kind;
+use std::time::Duration;
+
+/// How long a new owner delays the vendor lookup: right after a takeover, every BMC has more urgent
+/// calls to handle.
+const VENDOR_DELAY: Duration = Duration::from_secs(30);
+/// The delay before a lookup that returned no vendor is retried. A firmware update may have added
+/// the information.
+const VENDOR_RETRY: Duration = Duration::from_secs(3600);
+/// The minimum delay before a retry when this conductor has no capacity to read the registry. There
+/// is no timer for it: power sync wakes the core often enough.
+const REGISTRY_RETRY: Duration = Duration::from_secs(10);
+/// The due time of a read that is not scheduled. An `Option` would enlarge every node's core.
+const NEVER: Mono = Mono(u64::MAX);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Topic {
+    Sensors,
+    Vendor,
+    Registry,
+    Boot,
+    Other,
+}
+
+/// A side read in flight.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SideRead {
+    ticket: Ticket,
+    topic: Topic,
+    /// `None` if the call only serves to update the record.
+    caller: Option<CallerId>,
+    /// Whether the response to a query may still be stored: neither the credentials nor the value
+    /// being read have changed since the call was sent.
+    is_current: bool,
+}
+
+/// The schedule of one node's side reads, and their results.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SideReads {
+    in_flight: Vec<SideRead>,
+    /// The earliest time of the next sensor call. A call in flight counts as lost from then on.
+    sensors_due: Mono,
+    /// The same for the vendor lookup.
+    vendor_due: Mono,
+    registry_due: Mono,
+    /// Set if the sensors are read periodically or were viewed recently.
+    pub(super) sensors: Option<Box<SensorState>>,
+    // Results that are stored once the core is idle.
+    boot_state: Option<BootState>,
+    firmware: Option<Box<Findings>>,
+    registry: Option<Box<BiosRegistry>>,
+}
+
+impl SideReads {
+    pub(super) fn new(node: &NodeRecord, now: Mono) -> Self {
+        let mut reads = Self::default();
+        reads.schedule_vendor(node, now);
+        reads.registry_due = NEVER;
+        reads
+    }
+
+    /// Returns when the next periodic round of sensor reads begins. No other read needs a timer.
+    pub(super) fn wake_at(&self) -> Option<Mono> {
+        self.sensors.as_ref()?.next_round
+    }
+
+    /// Whether `QUEUE_MAX` queries are in flight. Sensors and vendor have one call each on top.
+    pub(super) fn is_full(&self) -> bool {
+        let is_query = |read: &&SideRead| !matches!(read.topic, Topic::Sensors | Topic::Vendor);
+        self.in_flight.iter().filter(is_query).count() >= QUEUE_MAX
+    }
+
+    pub(super) fn is_sensor_call(&self, ticket: Ticket) -> bool {
+        let mut reads = self.in_flight.iter();
+        reads.any(|read| read.ticket == ticket && read.topic == Topic::Sensors)
+    }
+
+    /// Removes and returns the read that waits for `ticket`.
+    pub(super) fn take(&mut self, ticket: Ticket) -> Option<SideRead> {
+        let at = self.in_flight.iter().position(|one| one.ticket == ticket)?;
+        Some(self.in_flight.swap_remove(at))
+    }
+
+    /// Schedules a read of the registry if `changes` store the values of BIOS settings.
+    pub(super) fn schedule_registry(&mut self, node: &NodeRecord, changes: &[NodeChange]) {
+        let is_bios = |change: &NodeChange| matches!(change, NodeChange::Findings { kind, .. } if *kind == Kind::Bios);
+        if &*node.interfaces.bios == "redfish" && changes.iter().any(is_bios) {
+            (self.registry_due, self.registry) = (Mono(0), None);
+        }
+    }
+
+    fn schedule_vendor(&mut self, node: &NodeRecord, now: Mono) {
+        let is_named = vendor::is_named(&node.properties);
+        self.reset_vendor(if is_named { NEVER } else { now + VENDOR_DELAY });
+    }
+
+    /// Abandons the vendor lookup in flight, and allows the next one from `due` on.
+    fn reset_vendor(&mut self, due: Mono) {
+        self.in_flight.retain(|read| read.topic != Topic::Vendor);
+        self.vendor_due = due;
+    }
+
+    /// Abandons the sensor call in flight, and allows the next one from `due` on.
+    fn reset_sensors(&mut self, due: Mono) {
+        self.in_flight.retain(|read| read.topic != Topic::Sensors);
+        self.sensors_due = due;
+    }
+}
+
+impl NodeCore {
+    /// Makes a call. A query is dropped if too many are in flight.
+    pub(super) fn start_side_read(
+        &mut self,
+        caller: Option<CallerId>,
+        call: Call,
+        out: &mut Vec<Effect>,
+    ) {
+        let (topic, priority) = match call {
+            Call::ReadSensors(_) | Call::ReadLog(_) => (Topic::Sensors, Priority::Sensors),
+            Call::Identify => (Topic::Vendor, Priority::Sync),
+            _ if self.side_reads.is_full() => return,
+            Call::ReadBiosRegistry => (Topic::Registry, Priority::Recovery),
+            Call::ReadBoot => (Topic::Boot, Priority::Recovery),
+            _ => (Topic::Other, Priority::Recovery),
+        };
+        let priority = caller.map_or(priority, |_| Priority::User);
+        self.side_reads.in_flight.push(SideRead {
+            ticket: self.contact.call(call, priority, out),
+            topic,
+            caller,
+            is_current: true,
+        });
+    }
+
+    /// Makes the next sensor call if it is due. Runs at the end of every step, in any phase.
+    pub(super) fn advance_side_reads(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        if let Some(call) = self.next_sensor_call(context)
+            && self.side_reads.sensors_due <= context.now
+        {
+            self.side_reads.reset_sensors(context.now + READ_LOST_AFTER);
+            self.start_side_read(None, call, out);
+        }
+        if self.side_reads.in_flight.is_empty() {
+            self.side_reads.in_flight.shrink_to_fit();
+        }
+    }
+
+    /// Looks up the vendor if that is due. Runs when a read of the power state matches the record.
+    pub(super) fn look_up_vendor(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        let is_due = self.side_reads.vendor_due <= context.now;
+        if is_due && context.is_owner && PowerDriver::of(&self.record).has_bmc() {
+            self.side_reads.reset_vendor(context.now + VENDOR_RETRY);
+            self.start_side_read(None, Call::Identify, out);
+        }
+    }
+
+    /// Proposes the buffered results, or else reads the registry if that is due. Runs when the core
+    /// is idle. Returns whether anything was proposed.
+    pub(super) fn store_side_reads(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+        let (node, reads) = (&self.record, &mut self.side_reads);
+        let boot_state = reads.boot_state.take();
+        let mut changes = Vec::from_iter(boot_state.and_then(|state| boot::change(node, state)));
+        if let Some(found) = reads.firmware.take() {
+            changes.extend(bios::findings(node, *found));
+        }
+        if let Some(found) = reads.registry.take_if(|_| changes.is_empty()) {
+            changes.push(NodeChange::BiosRegistry(*found));
+        }
+        if !changes.is_empty() {
+            self.propose(None, changes, AfterCommit::Idle, out);
+            return true;
+        }
+        if reads.registry_due <= context.now && context.level >= 2 {
+            reads.registry_due = NEVER;
+            self.start_side_read(None, Call::ReadBiosRegistry, out);
+        }
+        false
+    }
+
+    pub(super) fn on_side_read(
+        &mut self,
+        context: Context<'_>,
+        read: SideRead,
+        result: Result<CallResponse, CallError>,
+        out: &mut Vec<Effect>,
+    ) {
+        let is_current = read.is_current && context.is_owner;
+        let is_idle = matches!(self.phase, Phase::Idle) && self.record.intent.is_none();
+        let reads = &mut self.side_reads;
+        // A registry that is due again, or not stored yet, takes precedence.
+        let wants_registry = reads.registry_due == NEVER && reads.registry.is_none();
+        match (read.topic, &result) {
+            (Topic::Sensors, _) => {
+                reads.sensors_due = Mono(0);
+                let sensing = reads.sensors.get_or_insert_default();
+                return sensing.on_response(context, result, out);
+            }
+            (Topic::Vendor, _) => {
+                match vendor::change(&self.record, result.ok()) {
+                    None => reads.vendor_due = context.now + VENDOR_RETRY,
+                    // Something more important has started meanwhile.
+                    Some(_) if !is_idle || !context.is_owner => reads.vendor_due = Mono(0),
+                    Some(change) => {
+                        let expect = Some(self.record.revision);
+                        self.propose(expect, vec![change], AfterCommit::Idle, out);
+                    }
+                }
+                return;
+            }
+            _ if !is_current => {}
+            (_, Ok(CallResponse::Boot(state))) => reads.boot_state = Some(*state),
+            (_, Ok(CallResponse::Firmware(found))) => reads.firmware = Some(found.clone().into()),
+            (Topic::Registry, Ok(CallResponse::BiosRegistry(Some(found))))
+                if wants_registry && self.record.bios_registry != Some(found.id) =>
+            {
+                reads.registry = Some(found.clone().into());
+            }
+            (Topic::Registry, Ok(CallResponse::Running(_)) | Err(CallError::QueueFull(_)))
+                if wants_registry =>
+            {
+                reads.registry_due = context.now + REGISTRY_RETRY;
+            }
+            _ => {}
+        }
+        if is_current {
+            self.update_login_status(&result);
+        }
+        if let Some(caller) = read.caller {
+            let response = query::response(result);
+            out.push(Effect::Respond { caller, response });
+        }
+    }
+
+    /// Invalidates and starts the side reads that a change of the record affects. `reconfigured`
+    /// says whether the address or the credentials of the BMC have changed.
+    pub(super) fn update_side_reads(
+        &mut self,
+        now: Mono,
+        old: &NodeRecord,
+        reconfigured: bool,
+        out: &mut Vec<Effect>,
+    ) {
+        let (node, reads) = (&self.record, &mut self.side_reads);
+        if old.properties != node.properties {
+            reads.schedule_vendor(node, now);
+        }
+        let sent = old.intent.as_ref().and_then(|intent| intent.write.as_ref());
+        if sent.is_some_and(|write| write.command == BmcCommand::ClearLog) {
+            reads.reset_sensors(Mono(0));
+            reads.sensors.get_or_insert_default().on_log_cleared();
+        }
+        if let Some(sensing) = &mut reads.sensors {
+            sensing.on_record(old, node);
+        }
+        // A read that was sent before the command must not overwrite the new value.
+        if node.intent.is_none()
+            && let Some(IntentKind::Command(command)) = old.intent.as_ref().map(|one| &one.kind)
+            && let BmcCommand::SetBootMode(_) | BmcCommand::SetSecureBoot(_) = command
+        {
+            reads.boot_state = None;
+            for read in &mut reads.in_flight {
+                read.is_current &= read.topic != Topic::Boot;
+            }
+        }
+        let is_verified = old.provision_state == ProvisionState::Verifying
+            && node.provision_state == ProvisionState::Manageable;
+        // A deployment has changed the firmware's settings.
+        let is_set_up = old.provision_state != ProvisionState::Active
+            && node.provision_state == ProvisionState::Active
+            && (boot::wants_secure_boot(node) || boot::mode_to_set(node).is_some());
+        if is_verified || is_set_up {
+            self.query_boot_and_firmware(out);
+        }
+        if reconfigured {
+            let reads = &mut self.side_reads;
+            reads.reset_sensors(Mono(0));
+            reads.sensors = None;
+            for read in &mut reads.in_flight {
+                read.is_current = false;
+            }
+        }
+    }
+}
