@@ -106,7 +106,7 @@ impl Process {
         );
         let deployments = deployments.map_err(anyhow::Error::msg)?;
         if let Some(deployments) = &deployments {
-            conductor.set_agents(Arc::new(deployments.clone()));
+            conductor.set_provisioner(Arc::new(deployments.clone()));
             let deployments = deployments.clone();
             redfish.set_firmware(move |address| deployments.clone().firmware(address));
         }

@@ -10,12 +10,12 @@ use baton_model::env::{Env, Mono};
 use baton_model::freshness::Freshness;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId};
 use baton_model::machine::{Call, SensorCounts, SensorDigest};
-use baton_model::port::agent::Agents;
 use baton_model::port::broker::SensorSink;
 use baton_model::port::cluster::{Proposer, Sessions};
 use baton_model::port::lease::{LeaseCheck, OwnLease};
 use baton_model::port::node::{EndedWork, NodeGateway};
 use baton_model::port::peer::Peers;
+use baton_model::port::provision::Provisioner;
 use baton_model::settings::NodeSettings;
 use baton_model::state::StateView;
 use std::collections::BTreeMap;
@@ -153,7 +153,7 @@ pub struct Shared {
     /// The number of power corrections that power sync has made.
     pub(crate) corrected: AtomicU64,
     gateway: OnceLock<Arc<dyn NodeGateway>>,
-    agents: OnceLock<Arc<dyn Agents>>,
+    provisioner: OnceLock<Arc<dyn Provisioner>>,
     pub(crate) consoles: OnceLock<Arc<Consoles>>,
     pub(crate) peers: OnceLock<Arc<dyn Peers>>,
     ended: OnceLock<Sender<EndedWork>>,
@@ -194,7 +194,7 @@ impl Shared {
             sensor_sink: OnceLock::new(),
             corrected: AtomicU64::new(0),
             gateway: OnceLock::new(),
-            agents: OnceLock::new(),
+            provisioner: OnceLock::new(),
             consoles: OnceLock::new(),
             peers: OnceLock::new(),
             ended: OnceLock::new(),
@@ -213,16 +213,16 @@ impl Shared {
         self.gateway.get().cloned()
     }
 
-    /// Sets the client for deploy agents. It sends its observations to the node actors, so it is
-    /// set after them. Only the first call has an effect.
-    pub fn set_agents(&self, agents: Arc<dyn Agents>) {
-        drop(self.agents.set(agents));
+    /// Sets the provisioner. It sends its observations to the node actors, so it is set after them.
+    /// Only the first call has an effect.
+    pub fn set_provisioner(&self, provisioner: Arc<dyn Provisioner>) {
+        drop(self.provisioner.set(provisioner));
     }
 
-    /// Returns the client for deploy agents, if this conductor has one.
+    /// Returns the provisioner, if this conductor has one.
     #[must_use]
-    pub fn agents(&self) -> Option<Arc<dyn Agents>> {
-        self.agents.get().cloned()
+    pub fn provisioner(&self) -> Option<Arc<dyn Provisioner>> {
+        self.provisioner.get().cloned()
     }
 
     /// Returns a receiver for all work that ends from now on. Only the first caller's receiver gets

@@ -22,7 +22,7 @@ use baton_model::env::Env;
 use baton_model::ids::NodeId;
 use baton_model::outbox::OutboxSettings;
 use baton_model::port::BoxFuture;
-use baton_model::port::agent::Agents;
+use baton_model::port::provision::Provisioner;
 use baton_model::settings::{NodeSettings, PoolSettings};
 
 use baton_model::port::broker::SensorSink;
@@ -285,9 +285,9 @@ impl Conductor {
         self.router.clone()
     }
 
-    /// Lets the actors of nodes reach the deploy agents in their machines.
-    pub fn set_agents(&self, agents: Arc<dyn Agents>) {
-        self.shared.set_agents(agents);
+    /// Lets the actors of nodes make the calls that do not go to a BMC.
+    pub fn set_provisioner(&self, provisioner: Arc<dyn Provisioner>) {
+        self.shared.set_provisioner(provisioner);
     }
 
     /// Sets the sink for periodic sensor readings. Only the first call has an effect.

@@ -8,7 +8,7 @@ use baton_model::env::Mono;
 use baton_model::hardware::Provided;
 use baton_model::ids::{Epoch, RequestId, Revision, Ticket, WallMs};
 use baton_model::machine::{
-    AgentFailure, BmcError, BmcSession, Call, CallResponse, ErrorClass, SensorCounts,
+    BmcError, BmcSession, Call, CallResponse, ErrorClass, ProvisionError, SensorCounts,
 };
 use baton_model::node::held::HoldReason;
 use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
@@ -170,7 +170,7 @@ pub struct Probed {
     pub reach: ProbeResult,
 }
 
-/// The error of a call to a BMC or a deploy agent. Its message is suitable for `last_error`.
+/// The error of a [`Call`]. Its message is suitable for `last_error`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The BMC, or the connection to it, has failed.
@@ -186,7 +186,7 @@ pub enum CallError {
     },
     /// The deploy agent, or a service that is called for the deployment, has failed.
     #[error(transparent)]
-    Agent(#[from] AgentFailure),
+    Provision(#[from] ProvisionError),
     /// The sync pool did not accept the call, usually because its queue is full. Nothing was sent,
     /// so the state of the BMC is unknown.
     #[error("{0}")]
@@ -195,13 +195,13 @@ pub enum CallError {
 
 impl CallError {
     /// Returns the HTTP status for a waiting caller: 400 if the operation is unsupported or has
-    /// failed for good at the agent, 503 for other agent failures, and otherwise 500 as in Ironic.
+    /// a permanent `ProvisionError`, 503 for a transient one, and otherwise 500 as in Ironic.
     #[must_use]
     pub const fn status(&self) -> u16 {
         match self {
             Self::Bmc(BmcError::Unsupported { .. }) => 400,
-            Self::Agent(failure) if failure.is_final => 400,
-            Self::Agent(_) => 503,
+            Self::Provision(failure) if failure.is_final => 400,
+            Self::Provision(_) => 503,
             _ => 500,
         }
     }
@@ -212,7 +212,7 @@ impl CallError {
     pub const fn bmc(&self) -> Option<&BmcError> {
         match self {
             Self::Bmc(error) | Self::BreakerOpen { last: error, .. } => Some(error),
-            Self::Agent(_) | Self::QueueFull(_) => None,
+            Self::Provision(_) | Self::QueueFull(_) => None,
         }
     }
 
@@ -231,7 +231,7 @@ impl CallError {
             Self::Bmc(error) => {
                 matches!(error, BmcError::Busy { .. } | BmcError::SessionOver { .. })
             }
-            Self::Agent(_) => false,
+            Self::Provision(_) => false,
         }
     }
 }

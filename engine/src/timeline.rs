@@ -3,7 +3,7 @@
 
 use super::interface::{Effect, LogEvent};
 use baton_model::ids::WallMs;
-use baton_model::machine::{AgentCall, Call};
+use baton_model::machine::{AgentCall, Call, ProvisionCall};
 use baton_model::port::node::{FAILED, PRINTS};
 use std::collections::VecDeque;
 
@@ -56,14 +56,14 @@ impl NodeTimeline {
                     ..
                 } => format!("sent to the BMC: {command}"),
                 Effect::Call {
-                    call: Call::Agent(AgentCall::RunStep { step, .. }),
+                    call: Call::Provision(ProvisionCall::Agent(AgentCall::RunStep { step, .. })),
                     ..
                 } => format!(
                     "step in the deploy agent: {}",
                     baton_model::node::steps::name_of(step)
                 ),
                 Effect::Call {
-                    call: Call::Agent(call),
+                    call: Call::Provision(call),
                     ..
                 } => call.operation().to_owned(),
                 Effect::Log(LogEvent::Moved { to, .. }) => format!("provision state: {to}"),

@@ -17,10 +17,11 @@ mod indicator;
 mod inventory;
 mod job;
 mod power;
+mod provision;
 mod response;
 mod sensor;
 
-pub use agent::{AgentCall, AgentFailure, AgentSteps, Flow, Network, Tenant, WebCall};
+pub use agent::{AgentCall, AgentSteps, Flow};
 pub use bios_registry::BiosRegistry;
 pub use boot::{BootDevice, BootMode, BootOrder, BootState};
 pub use call::{BmcSession, Call};
@@ -34,6 +35,7 @@ pub use job::{
     Volume,
 };
 pub use power::{PowerAction, PowerReading};
+pub use provision::{Network, ProvisionCall, ProvisionError, Tenant, WebCall};
 pub use response::{BmcIdentity, CallResponse, Findings, FoundPort, Inventory, PowerRead};
 pub use sensor::{
     Measure, Peaks, Sensor, SensorCounts, SensorDigest, SensorId, SensorKind, SensorPart,

@@ -7,7 +7,7 @@ use crate::login::ServiceLogin;
 use crate::rest::{Dialect, Rest, escaped, text};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::machine::{AgentFailure, Tenant};
+use baton_model::machine::{ProvisionError, Tenant};
 use baton_model::port::BoxFuture;
 use baton_model::port::volume::{Attachments, Exports, Volumes};
 use baton_model::secret::Secret;
@@ -35,7 +35,7 @@ impl CinderClient {
     }
 
     /// The attachments that baton has made for a machine.
-    async fn attachments(&self, node: NodeId) -> Result<Vec<Value>, AgentFailure> {
+    async fn attachments(&self, node: NodeId) -> Result<Vec<Value>, ProvisionError> {
         let path = format!("attachments/detail?all_tenants=1&instance_id={node}");
         let mut all = self.0.list(&path, "attachments").await?;
         // Cinder's operator can disable filters, so filter again.
@@ -48,9 +48,10 @@ impl CinderClient {
         request: &Attachments,
         id: &str,
         tenant: &Tenant,
-    ) -> Result<(), AgentFailure> {
-        let missing =
-            || AgentFailure::permanent(format!("Cinder has no volume {id} that this node may use"));
+    ) -> Result<(), ProvisionError> {
+        let missing = || {
+            ProvisionError::permanent(format!("Cinder has no volume {id} that this node may use"))
+        };
         let volume = self
             .0
             .find(&format!("volumes/{}", escaped(id)), "volume")
@@ -70,7 +71,7 @@ impl CinderClient {
             return Err(missing());
         }
         if let status @ ("creating" | "downloading" | "detaching") = text(&volume["status"]) {
-            return Err(AgentFailure::transient(format!(
+            return Err(ProvisionError::transient(format!(
                 "volume {id} is still {status} in Cinder"
             )));
         }
@@ -89,7 +90,7 @@ impl CinderClient {
 }
 
 impl Volumes for CinderClient {
-    fn attach(&self, request: Attachments) -> BoxFuture<'_, Result<(), AgentFailure>> {
+    fn attach(&self, request: Attachments) -> BoxFuture<'_, Result<(), ProvisionError>> {
         Box::pin(async move {
             let mut missing = request.volumes.clone();
             for one in self.attachments(request.node).await? {
@@ -110,7 +111,7 @@ impl Volumes for CinderClient {
         })
     }
 
-    fn exports(&self, node: NodeId) -> BoxFuture<'_, Result<Exports, AgentFailure>> {
+    fn exports(&self, node: NodeId) -> BoxFuture<'_, Result<Exports, ProvisionError>> {
         Box::pin(async move {
             let export = |one: &Value| {
                 let info = Json::from_map(one["connection_info"].as_object()?);

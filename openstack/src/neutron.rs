@@ -10,7 +10,7 @@ mod ramdisk;
 use crate::login::ServiceLogin;
 use crate::rest::{Dialect, Rest, escaped, text};
 use baton_model::ids::NodeId;
-use baton_model::machine::{AgentFailure, Tenant};
+use baton_model::machine::{ProvisionError, Tenant};
 use baton_model::port::BoxFuture;
 use baton_model::port::network::{Card, Connection, IsNode, Networks, Vif};
 use serde_json::{Value, json};
@@ -97,17 +97,17 @@ fn physical_networks(network: &Value) -> Vec<Box<str>> {
 }
 
 /// Checks that Neutron has configured the switch for a port.
-fn check_active(port: &Value) -> Result<(), AgentFailure> {
+fn check_active(port: &Value) -> Result<(), ProvisionError> {
     let [id, address, status] = ["id", "mac_address", "status"].map(|key| text(&port[key]));
     if port["binding:vif_type"] == "binding_failed" || status == "ERROR" {
-        Err(AgentFailure::permanent(format!(
+        Err(ProvisionError::permanent(format!(
             "Neutron could not bind its port {id} to {address}; check local_link_connection and physical_network of the node's \
              port, and the log of Neutron"
         )))
     } else if status == "ACTIVE" || port["admin_state_up"] == false {
         Ok(())
     } else {
-        Err(AgentFailure::transient(format!(
+        Err(ProvisionError::transient(format!(
             "Neutron has not set the switch for {address} yet: its port {id} is {status}"
         )))
     }
@@ -123,13 +123,13 @@ impl NeutronClient {
     /// Finds the network with this id or name among those that `tenant` may use. `shared` is
     /// ignored: it is also true for a network that is shared only with the project of baton's
     /// login.
-    async fn network(&self, named: &str, tenant: &Tenant) -> Result<Value, AgentFailure> {
+    async fn network(&self, named: &str, tenant: &Tenant) -> Result<Value, ProvisionError> {
         for key in ["id", "name"] {
             let path = format!("networks?{key}={}", escaped(named));
             let mut found = self.0.list(&path, "networks").await?;
             found.retain(|network| tenant.may_use(network["project_id"].as_str()));
             if found.len() > 1 {
-                return Err(AgentFailure::permanent(format!(
+                return Err(ProvisionError::permanent(format!(
                     "Neutron has {} networks of the name {named}; write the id of the one that is meant",
                     found.len()
                 )));
@@ -143,25 +143,25 @@ impl NeutronClient {
         } else {
             " in the project that has named it"
         };
-        Err(AgentFailure::permanent(format!(
+        Err(ProvisionError::permanent(format!(
             "Neutron has no network {named}{among}"
         )))
     }
 
     /// Returns the ports whose attribute `key` is the UUID of the node. Filters the result again,
     /// because Neutron may ignore a filter and the caller changes these ports.
-    async fn ports(&self, key: &str, request: &Connection) -> Result<Vec<Value>, AgentFailure> {
+    async fn ports(&self, key: &str, request: &Connection) -> Result<Vec<Value>, ProvisionError> {
         let node = request.node.to_string();
         let mut all = self.0.list(&format!("ports?{key}={node}"), "ports").await?;
         all.retain(|port| port[key] == node);
         Ok(all)
     }
 
-    async fn port(&self, id: &str) -> Result<Option<Value>, AgentFailure> {
+    async fn port(&self, id: &str) -> Result<Option<Value>, ProvisionError> {
         self.0.find(&format!("ports/{}", escaped(id)), "port").await
     }
 
-    async fn subnet(&self, id: &str) -> Result<Value, AgentFailure> {
+    async fn subnet(&self, id: &str) -> Result<Value, ProvisionError> {
         let path = format!("subnets/{}", escaped(id));
         self.0.call("GET", &path, Value::Null, "subnet").await
     }
@@ -173,7 +173,7 @@ impl NeutronClient {
     async fn routed_physical_network(
         &self,
         port: &Value,
-    ) -> Result<Option<Box<str>>, AgentFailure> {
+    ) -> Result<Option<Box<str>>, ProvisionError> {
         let Some(subnet) = port["fixed_ips"][0]["subnet_id"].as_str() else {
             return Ok(None);
         };
@@ -186,7 +186,7 @@ impl NeutronClient {
         Ok(segment["physical_network"].as_str().map(Into::into))
     }
 
-    async fn change(&self, port: &Value, attributes: Value) -> Result<Value, AgentFailure> {
+    async fn change(&self, port: &Value, attributes: Value) -> Result<Value, ProvisionError> {
         self.0
             .call("PUT", &path_of(port), json!({"port": attributes}), "port")
             .await
@@ -194,7 +194,7 @@ impl NeutronClient {
 
     /// Updates only the DHCP options of a port that is already bound correctly. The machine may now
     /// have to boot from another conductor, or from its disk.
-    async fn keep(&self, request: &Connection, port: Value) -> Result<Value, AgentFailure> {
+    async fn keep(&self, request: &Connection, port: Value) -> Result<Value, ProvisionError> {
         let options = dhcp::changes(&port, request.boot.as_ref());
         if options.is_empty() {
             return Ok(port);
@@ -210,9 +210,9 @@ impl NeutronClient {
         id: &str,
         request: &Connection,
         is_node: IsNode<'_>,
-    ) -> Result<Value, AgentFailure> {
+    ) -> Result<Value, ProvisionError> {
         let port = port.ok_or_else(|| {
-            AgentFailure::permanent(format!(
+            ProvisionError::permanent(format!(
                 "Neutron has no port {id} any more; detach it with `baremetal node vif detach`, and attach another one"
             ))
         })?;
@@ -223,7 +223,7 @@ impl NeutronClient {
         if port["status"] == "ACTIVE"
             && (is_on_hypervisor || is_on_other_node(&port, request, is_node))
         {
-            return Err(AgentFailure::permanent(format!(
+            return Err(ProvisionError::permanent(format!(
                 "port {id} of Neutron is in use on another host"
             )));
         }
@@ -236,7 +236,7 @@ impl NeutronClient {
         request: &Connection,
         Vif { id, card, .. }: &Vif,
         is_node: IsNode<'_>,
-    ) -> Result<Value, AgentFailure> {
+    ) -> Result<Value, ProvisionError> {
         let port = Self::usable(self.port(id).await?, id, request, is_node)?;
         let (host, wanted) = (
             text(&port["binding:host_id"]),
@@ -258,7 +258,7 @@ impl NeutronClient {
     }
 
     /// The ports that have the MAC address of a card, in any network.
-    async fn holders(&self, card: &Card) -> Result<Vec<Value>, AgentFailure> {
+    async fn holders(&self, card: &Card) -> Result<Vec<Value>, ProvisionError> {
         let Some(address) = &card.address else {
             return Ok(Vec::new());
         };
@@ -275,7 +275,7 @@ impl NeutronClient {
         request: &Connection,
         card: &Card,
         is_node: IsNode<'_>,
-    ) -> Result<(), AgentFailure> {
+    ) -> Result<(), ProvisionError> {
         for port in self.holders(card).await? {
             if is_leftover(&port, request, is_node) {
                 self.0
@@ -292,12 +292,12 @@ impl NeutronClient {
     /// address, if there is one.
     async fn explain(
         &self,
-        error: AgentFailure,
+        error: ProvisionError,
         port: &Value,
         request: &Connection,
         card: &Card,
         is_node: IsNode<'_>,
-    ) -> AgentFailure {
+    ) -> ProvisionError {
         if !error.is_final {
             return error;
         }
@@ -308,9 +308,9 @@ impl NeutronClient {
             // A delayed request has just created the other port, and the next attempt reuses or
             // deletes it.
             Some(other) if is_leftover(other, request, is_node) => {
-                AgentFailure::transient(error.text)
+                ProvisionError::transient(error.text)
             }
-            Some(other) => AgentFailure::permanent(format!(
+            Some(other) => ProvisionError::permanent(format!(
                 "{error} Port {} has that address; delete that port, or give it another one",
                 text(&other["id"])
             )),
@@ -319,7 +319,7 @@ impl NeutronClient {
     }
 
     /// Unbinds a user's port from the machine, without deleting the port.
-    async fn free(&self, port: &Value) -> Result<(), AgentFailure> {
+    async fn free(&self, port: &Value) -> Result<(), ProvisionError> {
         let unbound = json!({"binding:host_id": "", "binding:profile": {}});
         // Also resets the MAC address, which the next user of the machine needs.
         for change in [
@@ -334,7 +334,7 @@ impl NeutronClient {
     }
 
     /// Unbinds the instance ports that should no longer be connected.
-    async fn leave(&self, request: &Connection, is_node: IsNode<'_>) -> Result<(), AgentFailure> {
+    async fn leave(&self, request: &Connection, is_node: IsNode<'_>) -> Result<(), ProvisionError> {
         for vif in request.vifs.iter().filter(|vif| !vif.is_wanted) {
             let mut port = self.port(&vif.id).await?;
             if request.checks_vifs {
@@ -366,7 +366,7 @@ impl Networks for NeutronClient {
         &'a self,
         request: Connection,
         is_node: IsNode<'a>,
-    ) -> BoxFuture<'a, Result<(), AgentFailure>> {
+    ) -> BoxFuture<'a, Result<(), ProvisionError>> {
         Box::pin(async move {
             // A MAC address must be unique within a network, so unwanted ports are removed first.
             self.leave(&request, is_node).await?;
@@ -391,15 +391,17 @@ impl Networks for NeutronClient {
         &self,
         vif: Box<str>,
         tenant: Tenant,
-    ) -> BoxFuture<'_, Result<Vec<Box<str>>, AgentFailure>> {
+    ) -> BoxFuture<'_, Result<Vec<Box<str>>, ProvisionError>> {
         Box::pin(async move {
             let is_own = |port: &Value| tenant.may_use(port["project_id"].as_str());
             let port = self.port(&vif).await?.filter(is_own);
             let port = port.ok_or_else(|| {
-                AgentFailure::permanent(format!("Neutron has no port {vif} that this node may use"))
+                ProvisionError::permanent(format!(
+                    "Neutron has no port {vif} that this node may use"
+                ))
             })?;
             if port["device_owner"] == SUBPORT {
-                return Err(AgentFailure::permanent(format!(
+                return Err(ProvisionError::permanent(format!(
                     "port {vif} is a subport of a trunk; attach the parent port of the trunk"
                 )));
             }

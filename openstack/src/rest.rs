@@ -4,7 +4,7 @@
 use crate::identity::Token;
 use crate::login::{ServiceLogin, no_access};
 use baton_http::json_request;
-use baton_model::machine::AgentFailure;
+use baton_model::machine::ProvisionError;
 use baton_model::port::compute::ComputeError;
 use hyper::Request;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -69,13 +69,13 @@ impl Rest {
         path: &str,
         body: Value,
         key: &str,
-    ) -> Result<Value, AgentFailure> {
+    ) -> Result<Value, ProvisionError> {
         let response = self.exchange(method, path, body, false).await?;
         self.part(response.unwrap_or_default(), key)
     }
 
     /// Sends a `GET`, and returns the array in the field `key` of the response.
-    pub(crate) async fn list(&self, path: &str, key: &str) -> Result<Vec<Value>, AgentFailure> {
+    pub(crate) async fn list(&self, path: &str, key: &str) -> Result<Vec<Value>, ProvisionError> {
         match self.call("GET", path, Value::Null, key).await? {
             Value::Array(all) => Ok(all),
             _ => Err(self.incomplete(key)),
@@ -84,7 +84,11 @@ impl Rest {
 
     /// Sends a `GET`, and returns the field `key` of the response; `None` if the resource does not
     /// exist.
-    pub(crate) async fn find(&self, path: &str, key: &str) -> Result<Option<Value>, AgentFailure> {
+    pub(crate) async fn find(
+        &self,
+        path: &str,
+        key: &str,
+    ) -> Result<Option<Value>, ProvisionError> {
         let response = self.exchange("GET", path, Value::Null, true).await?;
         response.map(|body| self.part(body, key)).transpose()
     }
@@ -95,11 +99,11 @@ impl Rest {
         method: &str,
         path: &str,
         body: Value,
-    ) -> Result<(), AgentFailure> {
+    ) -> Result<(), ProvisionError> {
         self.exchange(method, path, body, true).await.map(drop)
     }
 
-    fn part(&self, mut response: Value, key: &str) -> Result<Value, AgentFailure> {
+    fn part(&self, mut response: Value, key: &str) -> Result<Value, ProvisionError> {
         response
             .get_mut(key)
             .map(Value::take)
@@ -108,8 +112,8 @@ impl Rest {
 
     /// Returns a retryable error, so that a truncated document or a proxy's page is not mistaken
     /// for an empty result.
-    fn incomplete(&self, key: &str) -> AgentFailure {
-        AgentFailure::transient(format!(
+    fn incomplete(&self, key: &str) -> ProvisionError {
+        ProvisionError::transient(format!(
             "{} sent an incomplete answer, without `{key}`",
             self.dialect.name
         ))
@@ -121,7 +125,7 @@ impl Rest {
         path: &str,
         body: Value,
         may_lack: bool,
-    ) -> Result<Option<Value>, AgentFailure> {
+    ) -> Result<Option<Value>, ProvisionError> {
         let Dialect {
             name,
             version,
@@ -158,7 +162,7 @@ impl Rest {
         };
         let _permit = self.permits.acquire().await;
         let response = self.login.send(make).await.map_err(no_access);
-        let response = response.map_err(|no| AgentFailure {
+        let response = response.map_err(|no| ProvisionError {
             text: format!("{name}: {no}").into(),
             is_final: !no.is_transient,
         })?;
@@ -173,7 +177,7 @@ impl Rest {
                 let message = error.map_or("", |error| text(error.get("message").unwrap_or(error)));
                 let message: String = message.chars().take(MESSAGE_MAX).collect();
                 let kind = error.map_or("", |error| text(&error["type"]));
-                Err(AgentFailure {
+                Err(ProvisionError {
                     text: format!("{name} refused {method} {path} with HTTP {status}: {message}")
                         .into(),
                     is_final: match status {

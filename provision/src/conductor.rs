@@ -23,13 +23,13 @@ use crate::web::{HostPolicy, Web, WebOptions};
 use baton_config::Config;
 use baton_model::env::Env;
 use baton_model::ids::{NodeId, RequestId};
-use baton_model::machine::{AgentCall, AgentFailure, CallResponse};
+use baton_model::machine::{AgentCall, CallResponse, ProvisionCall, ProvisionError};
 use baton_model::node::ramdisk::{HASHED_PASSWORD, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
-use baton_model::port::agent::Agents;
 use baton_model::port::network::Networks;
 use baton_model::port::node::{NodeGateway, NodeRequest};
+use baton_model::port::provision::Provisioner;
 use baton_model::port::volume::Volumes;
 use baton_model::port::work::WorkRules;
 use baton_model::secret::Secret;
@@ -52,8 +52,8 @@ const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// Maximum number of downloads whose last report time is kept.
 const REPORTS_MAX: usize = 10_000;
 
-/// The handle of the deployment service, which implements the `Agents` port and serves boot files
-/// and images.
+/// The handle of the deployment service, which implements the `Provisioner` port and serves boot
+/// files and images.
 #[derive(Clone)]
 pub struct Deployments(Arc<Inner>);
 
@@ -238,12 +238,12 @@ impl Deployments {
     }
 }
 
-impl Agents for Deployments {
+impl Provisioner for Deployments {
     fn call(
         &self,
         node: Arc<NodeRecord>,
-        call: AgentCall,
-    ) -> BoxFuture<'static, Result<CallResponse, AgentFailure>> {
+        call: ProvisionCall,
+    ) -> BoxFuture<'static, Result<CallResponse, ProvisionError>> {
         let inner = Arc::clone(&self.0);
         let work = self
             .0
@@ -251,7 +251,7 @@ impl Agents for Deployments {
             .spawn(async move { inner.call(&node, call).await });
         Box::pin(async move {
             work.await.unwrap_or_else(|error| {
-                Err(AgentFailure::transient(format!(
+                Err(ProvisionError::transient(format!(
                     "Internal error: {error}; see the log of the conductor"
                 )))
             })
@@ -259,7 +259,7 @@ impl Agents for Deployments {
     }
 }
 
-impl From<crate::agent::AgentError> for AgentFailure {
+impl From<crate::agent::AgentError> for ProvisionError {
     fn from(error: crate::agent::AgentError) -> Self {
         use crate::agent::AgentErrorKind::{Refused, TokenRefused};
         let is_final = matches!(error.trouble, TokenRefused | Refused { .. });
@@ -271,38 +271,70 @@ impl From<crate::agent::AgentError> for AgentFailure {
 }
 
 impl Inner {
-    async fn call(&self, node: &NodeRecord, call: AgentCall) -> Result<CallResponse, AgentFailure> {
+    async fn call(
+        &self,
+        node: &NodeRecord,
+        call: ProvisionCall,
+    ) -> Result<CallResponse, ProvisionError> {
         match call {
-            AgentCall::PrepareImage => {
+            ProvisionCall::PrepareImage => {
                 self.image(node).await?;
                 let drive = self
                     .records
                     .attempt(node)
-                    .map_err(AgentFailure::permanent)?
+                    .map_err(ProvisionError::permanent)?
                     .config_drive;
                 let stored = drive_keeper::check_stored(&self.drives, node.id, drive);
-                stored.await.map_err(AgentFailure::permanent)?;
+                stored.await.map_err(ProvisionError::permanent)?;
                 Ok(CallResponse::Done)
             }
-            AgentCall::ReadInventory => {
-                let command = Command::GetHardwareInfo;
-                let report = self.run_command(node, &command).await?;
-                let found = report
-                    .inventory()
-                    .ok_or_else(|| AgentFailure::transient("the deploy agent sent no inventory"))?;
-                Ok(CallResponse::Inventory(Box::new(found)))
-            }
-            AgentCall::CallWeb(call) => match self.web.call(&call).await {
+            ProvisionCall::Agent(call) => self.call_agent(node, call).await,
+            ProvisionCall::CallWeb(call) => match self.web.call(&call).await {
                 Ok(()) => Ok(CallResponse::Done),
-                Err(reason) => Err(AgentFailure::permanent(format!(
+                Err(reason) => Err(ProvisionError::permanent(format!(
                     "api-call of an inspection rule: {reason}"
                 ))),
             },
+            ProvisionCall::PrepareFirmware(source) => self
+                .files
+                .prepare_firmware(&source)
+                .await
+                .map(CallResponse::FirmwareFile),
+            ProvisionCall::Connect(network) => {
+                self.connect(node, network).await?;
+                Ok(CallResponse::Done)
+            }
+            ProvisionCall::FindVif(query) => {
+                let (vif, tenant) = *query;
+                let neutron = self.neutron.as_ref();
+                let neutron = neutron.ok_or_else(|| {
+                    ProvisionError::permanent("the conductor of this node has no [neutron]")
+                })?;
+                let found = neutron.service.find_vif(vif, tenant).await;
+                found.map(CallResponse::PhysicalNetworks)
+            }
+        }
+    }
+
+    async fn call_agent(
+        &self,
+        node: &NodeRecord,
+        call: AgentCall,
+    ) -> Result<CallResponse, ProvisionError> {
+        match call {
+            AgentCall::ReadInventory => {
+                let command = Command::GetHardwareInfo;
+                let report = self.run_command(node, &command).await?;
+                let found = report.inventory().ok_or_else(|| {
+                    ProvisionError::transient("the deploy agent sent no inventory")
+                })?;
+                Ok(CallResponse::Inventory(Box::new(found)))
+            }
             AgentCall::Rescue => {
                 let info = node.instance_info.to_map();
                 let hash = info.get(HASHED_PASSWORD).and_then(Value::as_str);
-                let hash =
-                    hash.ok_or_else(|| AgentFailure::permanent("the node has no rescue password"))?;
+                let hash = hash
+                    .ok_or_else(|| ProvisionError::permanent("the node has no rescue password"))?;
                 let command = Command::FinalizeRescue {
                     hashed_password: Secret::new(hash.into()),
                 };
@@ -323,25 +355,7 @@ impl Inner {
                 step,
                 version,
             } => self.step(node, flow, number, step, version).await,
-            AgentCall::PrepareFirmware(source) => self
-                .files
-                .prepare_firmware(&source)
-                .await
-                .map(CallResponse::FirmwareFile),
             AgentCall::FinishDisk => self.finish_disk(node).await,
-            AgentCall::Connect(network) => {
-                self.connect(node, network).await?;
-                Ok(CallResponse::Done)
-            }
-            AgentCall::FindVif(query) => {
-                let (vif, tenant) = *query;
-                let neutron = self.neutron.as_ref();
-                let neutron = neutron.ok_or_else(|| {
-                    AgentFailure::permanent("the conductor of this node has no [neutron]")
-                })?;
-                let found = neutron.service.find_vif(vif, tenant).await;
-                found.map(CallResponse::PhysicalNetworks)
-            }
         }
     }
 
@@ -350,37 +364,37 @@ impl Inner {
         &self,
         node: &NodeRecord,
         command: &Command,
-    ) -> Result<CommandReport, AgentFailure> {
+    ) -> Result<CommandReport, ProvisionError> {
         let report = self.client.run(&agent(node)?, command).await?;
         match &report.state {
-            CommandState::Failed(failure) => Err(AgentFailure::permanent(format!(
+            CommandState::Failed(failure) => Err(ProvisionError::permanent(format!(
                 "the deploy agent could not do {command}: {failure}"
             ))),
             _ => Ok(report),
         }
     }
 
-    fn image_request(&self, node: &NodeRecord) -> Result<ImageRequest, AgentFailure> {
+    fn image_request(&self, node: &NodeRecord) -> Result<ImageRequest, ProvisionError> {
         let request = ImageRequest::read(node.id, &node.instance_info, &self.records.options.rules);
-        request.map_err(|error| AgentFailure::permanent(error.to_string()))
+        request.map_err(|error| ProvisionError::permanent(error.to_string()))
     }
 
-    async fn image(&self, node: &NodeRecord) -> Result<Image, AgentFailure> {
+    async fn image(&self, node: &NodeRecord) -> Result<Image, ProvisionError> {
         let image = self.images.prepare(node).await;
-        image.map_err(|error| AgentFailure {
+        image.map_err(|error| ProvisionError {
             is_final: !error.is_transient(),
             text: error.to_string().into(),
         })
     }
 }
 
-fn agent(node: &NodeRecord) -> Result<Agent, AgentFailure> {
+fn agent(node: &NodeRecord) -> Result<Agent, ProvisionError> {
     let ramdisk = Ramdisk::of(node);
-    let ramdisk = ramdisk.ok_or_else(|| AgentFailure::permanent("the node has no ramdisk"))?;
+    let ramdisk = ramdisk.ok_or_else(|| ProvisionError::permanent("the node has no ramdisk"))?;
     let url = ramdisk.url.clone();
     Ok(Agent {
         node: node.id,
-        url: url.ok_or_else(|| AgentFailure::transient("the deploy agent has not called yet"))?,
+        url: url.ok_or_else(|| ProvisionError::transient("the deploy agent has not called yet"))?,
         certificate: ramdisk.certificate.clone(),
         token: Secret::new(ramdisk.token().into()),
     })

@@ -14,7 +14,7 @@ use baton_model::env::Clock;
 use baton_model::ids::NodeId;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
-use baton_model::port::agent::Drives;
+use baton_model::port::provision::Drives;
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use serde_json::Value;

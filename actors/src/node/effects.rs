@@ -12,7 +12,7 @@ use baton_model::driver::{BmcTarget, DriverInfoError};
 use baton_model::endpoint::{BmcKey, Endpoint, MachineKey};
 use baton_model::env::Mono;
 use baton_model::ids::{Ticket, WallMs};
-use baton_model::machine::{AgentCall, AgentFailure, BmcError, Call};
+use baton_model::machine::{BmcError, Call, ProvisionCall, ProvisionError};
 use baton_model::node::bios::omit_known_registry;
 use baton_model::node::intent::{LOCK_LOG, STATE_LOG};
 use baton_model::node::power::show;
@@ -161,29 +161,24 @@ impl NodeActor {
         self.resolved_bmc.get_or_insert_with(find).clone()
     }
 
-    /// Sends a call to the agent in the machine. It bypasses the sync pool, which is for BMCs: only
-    /// one conductor calls an agent.
-    fn call_agent(&self, ticket: Ticket, call: &AgentCall, ctx: &mut Context<Self>) {
+    /// Makes a call that does not go to the BMC, and so bypasses the sync pool.
+    fn call_provisioner(&self, ticket: Ticket, call: &ProvisionCall, ctx: &mut Context<Self>) {
         let record = self.core.record();
-        let (lease, agent_call) = (&self.shared.lease, Call::Agent(call.clone()));
-        if !lease.may_send(self.id, record.epoch, &agent_call) {
+        let (lease, checked) = (&self.shared.lease, Call::Provision(call.clone()));
+        if !lease.may_send(self.id, record.epoch, &checked) {
             let message = "the lease of this conductor has expired".into();
             self.fail_later(ticket, CallError::QueueFull(message), ctx);
             return;
         }
-        let Some(agents) = self.shared.agents() else {
+        let Some(provisioner) = self.shared.provisioner() else {
             let text =
                 "this conductor cannot deploy, clean or service machines; set `listen` in [deploy]";
-            let error = AgentFailure {
-                text: text.into(),
-                is_final: true,
-            };
-            self.fail_later(ticket, error.into(), ctx);
+            self.fail_later(ticket, ProvisionError::permanent(text).into(), ctx);
             return;
         };
-        let response = agents.call(record.clone(), call.clone());
+        let response = provisioner.call(record.clone(), call.clone());
         let handled = response.into_actor(self).map(move |result, actor, ctx| {
-            let result = result.map_err(CallError::Agent);
+            let result = result.map_err(CallError::Provision);
             let rtt = Duration::ZERO;
             actor.handle_input(
                 Input::Response {
@@ -198,8 +193,8 @@ impl NodeActor {
     }
 
     fn submit(&mut self, ticket: Ticket, call: Call, priority: Priority, ctx: &mut Context<Self>) {
-        if let Call::Agent(call) = &call {
-            self.call_agent(ticket, call, ctx);
+        if let Call::Provision(call) = &call {
+            self.call_provisioner(ticket, call, ctx);
             return;
         }
         let resolved = match self.resolve_bmc() {

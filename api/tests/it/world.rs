@@ -25,11 +25,11 @@ use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::outbox::{Contradiction, OutboxStats};
 use baton_model::port::BoxFuture;
-use baton_model::port::agent::Drives;
 use baton_model::port::cluster::{ChangeSink, ProposeError, Proposer};
 use baton_model::port::compute::Notifier;
 use baton_model::port::console::{ConsoleRequest, ConsoleResponse};
 use baton_model::port::node::{NodeError, NodeGateway, NodeLive, NodeRequest, NodeResponse};
+use baton_model::port::provision::Drives;
 use baton_model::state::{ClusterState, StateView};
 use http_body_util::{BodyExt, Full};
 use serde_json::Value;
@@ -231,7 +231,7 @@ impl NodeGateway for Owner {
             }
             match request {
                 // In these tests, the id of a Neutron port starts with its project.
-                NodeRequest::Ask(Call::Agent(machine::AgentCall::FindVif(lookup))) => {
+                NodeRequest::Ask(Call::Provision(machine::ProvisionCall::FindVif(lookup))) => {
                     let (vif, tenant) = *lookup;
                     if !tenant.may_use(vif.split('-').next()) {
                         return Err(Refused::new(400, "no such port").into());

@@ -107,7 +107,7 @@ impl Conversation<'_> {
             Call::EndSession(other) => {
                 Err(self.unsupported(&format!("{other} is not a session of this kind of BMC")))
             }
-            Call::Agent(_) => Err(self.unsupported("the deploy agent does it, not the BMC")),
+            Call::Provision(_) => Err(self.unsupported("this is not a call to the BMC")),
         }
     }
 

@@ -12,7 +12,7 @@ use baton_flows::{nodes, requests};
 use baton_model::env::Mono;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::{NodeId, RequestId};
-use baton_model::machine::{AgentCall, Call, CallResponse};
+use baton_model::machine::{Call, CallResponse, ProvisionCall};
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState as State;
@@ -222,15 +222,15 @@ impl FlowMachine {
                 }
                 respond(reply, result)
             }
-            Request::Agent(known, call, reply) => {
+            Request::Provision(known, call, reply) => {
                 let result = match call {
-                    AgentCall::Connect(network) if known.epoch < self.node.epoch => {
+                    ProvisionCall::Connect(network) if known.epoch < self.node.epoch => {
                         self.machine.connect_late(&known, network);
                         Ok(CallResponse::Done)
                     }
-                    _ => self.machine.call_agent(&known, &call),
+                    _ => self.machine.provision(&known, &call),
                 };
-                if let AgentCall::Connect(network) = call {
+                if let ProvisionCall::Connect(network) = call {
                     let (host, now) = (from.host, self.machine.connections());
                     self.log(format_args!(
                         "is connected to {network:?} by conductor {host}: {now:?}"

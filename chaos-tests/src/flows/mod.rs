@@ -19,7 +19,7 @@ use crate::timeline::Timeline;
 use crate::trace::Trace;
 use crate::world::net::Host;
 use baton_model::ids::NodeId;
-use baton_model::machine::{AgentCall, AgentFailure, BmcError, Call, CallResponse};
+use baton_model::machine::{BmcError, Call, CallResponse, ProvisionCall, ProvisionError};
 use baton_model::node::record::NodeRecord;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -32,7 +32,7 @@ type Reply<E> = oneshot::Sender<Result<CallResponse, E>>;
 enum Request {
     Bmc(Call, Reply<BmcError>),
     /// A call to the agent or a service, with the sender's copy of the node record.
-    Agent(Arc<NodeRecord>, AgentCall, Reply<AgentFailure>),
+    Provision(Arc<NodeRecord>, ProvisionCall, Reply<ProvisionError>),
 }
 
 enum Packet {

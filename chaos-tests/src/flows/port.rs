@@ -5,12 +5,14 @@ use crate::farm::{FarmPort, ProcessId, address, silent};
 use crate::plant::Plant;
 use baton_flows::machine::ERASE_STEP;
 use baton_model::driver::BmcTarget;
-use baton_model::machine::{AgentCall, AgentFailure, BmcCommand, BmcError, Call, CallResponse};
+use baton_model::machine::{
+    AgentCall, BmcCommand, BmcError, Call, CallResponse, ProvisionCall, ProvisionError,
+};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
 use baton_model::port::BoxFuture;
-use baton_model::port::agent::Agents;
 use baton_model::port::machine::Machines;
+use baton_model::port::provision::Provisioner;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -85,13 +87,17 @@ impl Machines for FleetPort {
 
 impl FleetPort {
     /// The call as it is sent: a planted bug may change it, or drop it.
-    fn planted(&self, node: &NodeRecord, mut call: AgentCall) -> Option<AgentCall> {
+    fn planted(&self, node: &NodeRecord, mut call: ProvisionCall) -> Option<ProvisionCall> {
         match (self.plant, &mut call) {
-            (Plant::SkipErase, AgentCall::RunStep { step, .. }) if name_of(step) == ERASE_STEP => {
+            (Plant::SkipErase, ProvisionCall::Agent(AgentCall::RunStep { step, .. }))
+                if name_of(step) == ERASE_STEP =>
+            {
                 let harmless = serde_json::json!({"interface": "deploy", "step": "burnin_cpu"});
                 *step = baton_flows::requests::object(&harmless);
             }
-            (Plant::SkipCleanUp, AgentCall::Connect(_)) if !node.provision_state.is_working() => {
+            (Plant::SkipCleanUp, ProvisionCall::Connect(_))
+                if !node.provision_state.is_working() =>
+            {
                 return None;
             }
             _ => {}
@@ -100,17 +106,17 @@ impl FleetPort {
     }
 }
 
-impl Agents for FleetPort {
+impl Provisioner for FleetPort {
     fn call(
         &self,
         node: Arc<NodeRecord>,
-        call: AgentCall,
-    ) -> BoxFuture<'static, Result<CallResponse, AgentFailure>> {
+        call: ProvisionCall,
+    ) -> BoxFuture<'static, Result<CallResponse, ProvisionError>> {
         let Some(call) = self.planted(&node, call) else {
             return Box::pin(async { Ok(CallResponse::Done) });
         };
         let (fleet, me) = (self.fleet.clone(), self.me);
-        let is_connect = matches!(call, AgentCall::Connect(_));
+        let is_connect = matches!(call, ProvisionCall::Connect(_));
         // Repairs get no breakpoint, because a delayed repair would rarely change anything.
         if is_connect && node.provision_state.is_working() {
             fleet.reach(Breakpoint::BeforeConnect, me.host, node.id);
@@ -121,11 +127,11 @@ impl Agents for FleetPort {
             if is_connect {
                 sleep(CONNECT_TAKES).await;
             }
-            fleet.send(me, node.id, Request::Agent(node, call, reply));
+            fleet.send(me, node.id, Request::Provision(node, call, reply));
         });
         Box::pin(async move {
             let result = response(receiver, AGENT_TIMEOUT).await;
-            result.unwrap_or_else(|| Err(AgentFailure::transient("no response")))
+            result.unwrap_or_else(|| Err(ProvisionError::transient("no response")))
         })
     }
 }

@@ -294,7 +294,7 @@ async fn assemble(
     };
     let settings = settings::conductor(&name, host, shared.plant, shared.fast_track);
     let actors = baton_actors::Conductor::start(parts, settings);
-    actors.set_agents(machines);
+    actors.set_provisioner(machines);
     if shared.plant == Plant::SkipLeaseCheck {
         tokio::task::spawn_local(async move {
             loop {

@@ -3,7 +3,7 @@
 use super::NodeCore;
 use crate::interface::{CallError, CallerId, Context, Effect};
 use baton_model::hardware::PowerDriver;
-use baton_model::machine::{AgentCall, Call, CallResponse};
+use baton_model::machine::{Call, CallResponse, ProvisionCall};
 use baton_model::node::boot;
 use baton_model::node::edit::Refused;
 use baton_model::node::record::NodeRecord;
@@ -28,7 +28,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         Call::ReadSubscriptions => only_redfish("get_all_subscriptions"),
         Call::ReadMedia => only_redfish("get_virtual_media"),
         Call::ReadResource(_) => only_redfish("get_resource"),
-        Call::Agent(AgentCall::FindVif(_)) => Ok(()),
+        Call::Provision(ProvisionCall::FindVif(_)) => Ok(()),
         Call::ReadSensors(_) if PowerDriver::of(node).has_bmc() => Ok(()),
         Call::ReadPower
         | Call::LogIn
@@ -40,7 +40,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         | Call::ReadLog(_)
         | Call::Send { .. }
         | Call::EndSession(_)
-        | Call::Agent(_) => Err(boot::unsupported(node, call.operation())),
+        | Call::Provision(_) => Err(boot::unsupported(node, call.operation())),
     }
 }
 

@@ -74,7 +74,7 @@ impl NodeCore {
                 self.set_health(read.health);
                 self.bmc_error = None;
             }
-            Ok(_) | Err(CallError::Agent(_)) => {}
+            Ok(_) | Err(CallError::Provision(_)) => {}
             Err(error) => self.bmc_error = Some(error.to_string().into()),
         }
     }

@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | a user's query | at once | never |
 //! | boot state, firmware | after verification, or a deployment that sets the boot mode | never |
-//! | BIOS registry | once the core is idle after BIOS settings were stored | if there was no capacity |
+//! | BIOS registry | once the core is idle after BIOS settings were stored | without capacity |
 //! | vendor | after a power state read that matches the record | until the record has a vendor |
 //! | sensors, event log | in rounds; see `health.rs` | if the response is lost |
 
@@ -304,5 +304,14 @@ impl NodeCore {
                 read.is_current = false;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    /// A conductor holds this for each of up to 100,000 nodes.
+    #[test]
+    fn the_state_of_an_idle_node_is_small() {
+        assert!(size_of::<super::SideReads>() <= 80);
     }
 }

@@ -44,8 +44,8 @@ use baton_model::object::{Kind, Object};
 use baton_model::outbox::Delivery;
 use baton_model::port::cluster::ProposeError;
 use baton_model::port::node::{Caller, NodeError, NodeRequest, NodeResponse, ProbeResult};
-use baton_model::state::{ClusterState, Stored};
 use baton_model::settings::NodeSettings;
+use baton_model::state::{ClusterState, Stored};
 use proptest::prelude::*;
 use uuid::Uuid;
 
@@ -419,7 +419,7 @@ impl World {
             Call::ReadFirmware => Ok(CallResponse::Firmware(self.findings.clone())),
             Call::ReadBiosRegistry => Ok(self.registry.clone()),
             Call::ReadInventory => Ok(CallResponse::Inventory(Box::new(self.inventory.clone()))),
-            Call::Agent(call) => self.agent.respond(self.now, call),
+            Call::Provision(call) => self.agent.respond(self.now, call),
             other => panic!("nobody asks {other:?} here"),
         }
     }
@@ -468,7 +468,7 @@ impl World {
 
     /// Returns the simulated response to any call.
     fn respond_to(&mut self, call: Call) -> Result<CallResponse, CallError> {
-        if self.now < self.outage.0 && !matches!(call, Call::Agent(_)) {
+        if self.now < self.outage.0 && !matches!(call, Call::Provision(_)) {
             return Err(self.outage.1.clone());
         }
         match call {

@@ -8,7 +8,7 @@ use baton_model::hardware::{PowerDriver, Slot, Validation, validate};
 use baton_model::inspection::report::is_inspected;
 use baton_model::json::Json;
 use baton_model::machine::{
-    AgentCall, BmcCommand, BootDevice, BootOrder, Call, Flow, Network, PowerAction,
+    AgentCall, BmcCommand, BootDevice, BootOrder, Call, Flow, Network, PowerAction, ProvisionCall,
 };
 use baton_model::node::boot;
 use baton_model::node::edit::Refused;
@@ -204,7 +204,7 @@ pub(super) fn may_be_gone(view: NodeView<'_>) -> bool {
 /// not manage them for this node.
 pub(super) fn connect(view: NodeView<'_>, network: Network) -> Option<Action> {
     let connects = view.context.settings.provided.connects(view.node);
-    connects.then(|| poll_call(view, AgentCall::Connect(network)))
+    connects.then(|| poll_call(view, ProvisionCall::Connect(network)))
 }
 
 /// Returns the action that connects the machine to the networks and volumes that its provision
@@ -219,7 +219,7 @@ pub(super) fn reconnect(view: NodeView<'_>) -> Option<Action> {
         Some(Flow::Clean) | None => Network::Nothing,
     };
     let connects = view.context.settings.provided.connects(node);
-    connects.then(|| Action::call(Call::Agent(AgentCall::Connect(network))))
+    connects.then(|| Action::call(Call::Provision(ProvisionCall::Connect(network))))
 }
 
 /// Returns the actions that boot the ramdisk.
@@ -418,7 +418,7 @@ pub(super) fn end(view: NodeView<'_>, network: Option<Network>) -> Vec<Action> {
     let mut all = stop(view);
     let has_agent = Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_some());
     if node.disable_power_off && has_agent && network == Some(Network::Instance) {
-        all.push(poll_call(view, AgentCall::LockDown));
+        all.push(poll_agent(view, AgentCall::LockDown));
     }
     all.extend(eject(node));
     all.extend(network.and_then(|network| connect(view, network)));
@@ -487,9 +487,14 @@ fn boot_timeout(view: NodeView<'_>, ramdisk: &Ramdisk) -> Duration {
         .map_or(half, |usual| half.min(usual + BOOT_MARGIN))
 }
 
-/// Returns the action that repeats an agent call until the operation has finished.
-pub(super) fn poll_call(view: NodeView<'_>, call: AgentCall) -> Action {
-    Action::poll(Call::Agent(call), agent_timeout(view))
+/// Returns the action that repeats a call until the operation has finished.
+pub(super) fn poll_call(view: NodeView<'_>, call: ProvisionCall) -> Action {
+    Action::poll(Call::Provision(call), agent_timeout(view))
+}
+
+/// Like [`poll_call`], for a request to the deploy agent.
+pub(super) fn poll_agent(view: NodeView<'_>, call: AgentCall) -> Action {
+    poll_call(view, ProvisionCall::Agent(call))
 }
 
 /// Handles a boot without a heartbeat: boots again, or fails after `BOOTS_MAX` boots.

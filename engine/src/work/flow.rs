@@ -12,7 +12,7 @@ use baton_model::command::{LimitedWork, NodeChange};
 use baton_model::hardware::Slot;
 use baton_model::json::Json;
 use baton_model::level;
-use baton_model::machine::{AgentCall, AgentSteps, CallResponse, Flow, Network};
+use baton_model::machine::{AgentCall, AgentSteps, CallResponse, Flow, Network, ProvisionCall};
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerCause, PowerState};
@@ -206,13 +206,13 @@ impl FlowWork {
         if ramdisk.is_none() && self.flow == Flow::Deploy && role == RamdiskRole::Boot {
             return Some(Next::Run(vec![agent::poll_call(
                 view,
-                AgentCall::PrepareImage,
+                ProvisionCall::PrepareImage,
             )]));
         }
         agent::ensure_running(view).or_else(|| {
             // Automated cleaning builds its list from the response, so it always makes this call.
             let has_list = ramdisk?.listed(self.flow).is_some() && !self.needs_step_list(view.node);
-            let list = agent::poll_call(view, AgentCall::ListSteps(self.flow));
+            let list = agent::poll_agent(view, AgentCall::ListSteps(self.flow));
             (!has_list).then(|| Next::Run(vec![list]))
         })
     }

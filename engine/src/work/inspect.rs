@@ -7,7 +7,9 @@ use baton_model::hardware::{PowerDriver, Slot, fake};
 use baton_model::inspection::hooks::agent_error;
 use baton_model::inspection::options::{AddPorts, InspectionOptions, KeepPorts};
 use baton_model::inspection::report::Report;
-use baton_model::machine::{AgentCall, BootState, Call, CallResponse, Inventory, Network, WebCall};
+use baton_model::machine::{
+    AgentCall, BootState, Call, CallResponse, Inventory, Network, ProvisionCall, WebCall,
+};
 use baton_model::node::boot;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::inspected::{Inspected, InspectionInput};
@@ -60,7 +62,7 @@ impl WorkKind for Inspect {
                 agent::begin_boot(view, 0)
             }
             "agent" => agent::ensure_running(view).unwrap_or_else(|| {
-                let inventory = agent::poll_call(view, AgentCall::ReadInventory);
+                let inventory = agent::poll_agent(view, AgentCall::ReadInventory);
                 Next::Run(
                     [inventory]
                         .into_iter()
@@ -112,7 +114,7 @@ fn send(view: NodeView<'_>, calls: Vec<WebCall>) -> Next {
         let text = "the conductor failed during the api-call of an inspection rule, which is not repeated; inspect the node again";
         return Next::Fail(text.to_owned());
     }
-    let action = |call| Action::call(Call::Agent(AgentCall::CallWeb(Box::new(call))));
+    let action = |call| Action::call(Call::Provision(ProvisionCall::CallWeb(Box::new(call))));
     Next::Run(calls.into_iter().map(action).collect())
 }
 

@@ -86,7 +86,7 @@ impl WorkKind for Rescue {
         } else {
             agent::ensure_running(view).unwrap_or_else(|| {
                 let login =
-                    has_password(view.node).then(|| agent::poll_call(view, AgentCall::Rescue));
+                    has_password(view.node).then(|| agent::poll_agent(view, AgentCall::Rescue));
                 // The user logs in from the network of the instance.
                 let network = agent::connect(view, Network::Instance);
                 Next::Run(

@@ -1,12 +1,7 @@
 //! Requests to the deploy agent, the program in a ramdisk that works inside the machine.
 
-use super::job::FirmwareSource;
 use crate::json::Json;
-use crate::level::Since;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-use std::fmt;
-use std::time::Duration;
 
 /// A sequence of steps.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
@@ -34,13 +29,9 @@ impl Flow {
     }
 }
 
-/// An operation inside a machine, or on its behalf. The calls are idempotent: repeating one does
-/// not start it again, but returns its progress. A new owner can therefore continue where the
-/// previous one stopped.
-#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+/// A request to the deploy agent.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum AgentCall {
-    /// Have the image of the instance ready, before the machine is touched.
-    PrepareImage,
     /// Return the hardware inventory.
     ReadInventory,
     /// Let a user log in with the rescue password of the node. The agent ends then, and the ramdisk
@@ -61,51 +52,9 @@ pub enum AgentCall {
     },
     /// Write what is in memory to the disks, and make the written disk bootable.
     FinishDisk,
-    /// Connect the machine to other networks, and to the volumes of its instance.
-    #[serde(serialize_with = "Since::<2>::variant")]
-    Connect(Network),
-    /// Return the physical networks in which this VIF can be used, if the tenant may use it.
-    /// Changes nothing.
-    #[serde(serialize_with = "Since::<2>::variant")]
-    FindVif(Box<(Box<str>, Tenant)>),
-    /// Fetch and check firmware, so that the BMC can get it from this conductor.
-    #[serde(serialize_with = "Since::<2>::variant")]
-    PrepareFirmware(FirmwareSource),
-    /// Send the request of an inspection rule. Unlike the other calls, this one is not idempotent.
-    #[serde(serialize_with = "Since::<2>::variant")]
-    CallWeb(Box<WebCall>),
     /// End the API of the agent, in a machine that is not switched off before it enters the
     /// networks of its instance. An agent that is gone already is no error.
-    #[serde(serialize_with = "Since::<3>::unit_variant")]
     LockDown,
-}
-
-/// A GET request that an inspection rule asks for. Its address and headers may be secret.
-#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct WebCall {
-    /// The URL to request.
-    pub url: Box<str>,
-    /// Its headers.
-    pub headers: BTreeMap<String, String>,
-    /// The timeout for the response.
-    pub timeout: Duration,
-}
-
-impl fmt::Debug for WebCall {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("WebCall").finish_non_exhaustive()
-    }
-}
-
-/// The networks that a machine is connected to.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-pub enum Network {
-    /// The network of the deploy agent for the node's current work.
-    Ramdisk,
-    /// The networks of the instance.
-    Instance,
-    /// No network.
-    Nothing,
 }
 
 impl AgentCall {
@@ -113,17 +62,12 @@ impl AgentCall {
     #[must_use]
     pub const fn operation(&self) -> &'static str {
         match self {
-            Self::PrepareImage => "prepare image",
             Self::ReadInventory => "read inventory from the agent",
             Self::Rescue => "set the rescue password",
             Self::ListSteps(_) => "list steps of the agent",
             Self::RunStep { .. } => "run step in the agent",
             Self::FinishDisk => "make the disk bootable",
-            Self::Connect(_) => "connect to networks",
-            Self::FindVif(_) => "look up a VIF",
-            Self::PrepareFirmware(_) => "fetch and check firmware",
             Self::LockDown => "lock the agent down",
-            Self::CallWeb(_) => "api-call of an inspection rule",
         }
     }
 }
@@ -135,48 +79,4 @@ pub struct AgentSteps {
     pub steps: Vec<Json>,
     /// The versions of the agent's hardware managers; sent back with each step.
     pub version: Json,
-}
-
-/// The error of an `AgentCall`.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text}")]
-pub struct AgentFailure {
-    /// For `last_error`.
-    pub text: Box<str>,
-    /// Whether a retry would fail the same way.
-    pub is_final: bool,
-}
-
-impl AgentFailure {
-    /// Creates a transient failure: a retry may succeed.
-    pub fn transient(text: impl Into<Box<str>>) -> Self {
-        let (text, is_final) = (text.into(), false);
-        Self { text, is_final }
-    }
-
-    /// Creates a permanent failure: a retry would fail the same way.
-    pub fn permanent(text: impl Into<Box<str>>) -> Self {
-        let (text, is_final) = (text.into(), true);
-        Self { text, is_final }
-    }
-}
-
-/// The projects whose images, ports or volumes baton may use for a request; empty means all
-/// projects. baton's own login has access to all projects.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Tenant(pub Vec<Box<str>>);
-
-impl Tenant {
-    /// Returns a tenant that may use only public resources: no project has an empty id.
-    #[must_use]
-    pub fn nobody() -> Self {
-        Self(vec!["".into()])
-    }
-
-    /// Whether this tenant may use the resources of `project`.
-    #[must_use]
-    pub fn may_use(&self, project: Option<&str>) -> bool {
-        let project = project.filter(|project| !project.is_empty());
-        self.0.is_empty() || self.0.iter().any(|own| Some(&**own) == project)
-    }
 }

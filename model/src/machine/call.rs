@@ -1,15 +1,15 @@
 //! The requests that can be sent to a machine.
 
-use super::agent::AgentCall;
 use super::command::BmcCommand;
 use super::event_log::LogSource;
 use super::job::Receipt;
+use super::provision::ProvisionCall;
 use super::sensor::SensorSource;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// One request to a machine: to its BMC, or to the deploy agent that runs in it.
+/// One request to a machine: to its BMC, or else a [`ProvisionCall`].
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Call {
     /// Reads the power state, and opens a BMC session where there is none.
@@ -36,8 +36,8 @@ pub enum Call {
     },
     /// Ends a BMC session, even one that another conductor opened.
     EndSession(BmcSession),
-    /// Performs an `AgentCall`. The BMC is not involved.
-    Agent(AgentCall),
+    /// Performs a `ProvisionCall`. The BMC is not involved.
+    Provision(ProvisionCall),
     /// Reads the Redfish resource at this path as it is.
     #[serde(serialize_with = "Since::<2>::variant")]
     ReadResource(Box<str>),
@@ -85,7 +85,7 @@ impl Call {
             Self::ReadMedia => "get virtual media",
             Self::Send { command, .. } => command.operation(),
             Self::EndSession(_) => "end session",
-            Self::Agent(call) => call.operation(),
+            Self::Provision(call) => call.operation(),
         }
     }
 
@@ -105,7 +105,7 @@ impl Call {
     #[must_use]
     pub const fn needs_lease(&self) -> bool {
         match self {
-            Self::Agent(call) => !matches!(call, AgentCall::FindVif(_)),
+            Self::Provision(call) => !matches!(call, ProvisionCall::FindVif(_)),
             _ => matches!(self, Self::Send { .. } | Self::EndSession(_)),
         }
     }
@@ -128,7 +128,7 @@ impl Call {
             | Self::ReadLog(_)
             | Self::LogIn
             | Self::Send { .. }
-            | Self::Agent(_) => true,
+            | Self::Provision(_) => true,
             Self::ReadPower | Self::Identify | Self::ReadBoot | Self::EndSession(_) => false,
         }
     }

@@ -32,21 +32,21 @@ pub enum CallResponse {
     /// Response to `ReadSubscriptions`: the subscriptions by id, with the fields that a client may
     /// see.
     Subscriptions(Json),
-    /// Response to `Agent`: the operation is still running, with this progress text. Response to
-    /// `ReadBiosRegistry`: the reason to retry later.
+    /// Response to `Provision`: the operation is still running, with this progress text. Response
+    /// to `ReadBiosRegistry`: the reason to retry later.
     Running(Box<str>),
-    /// Response to `Agent` with `ListSteps`.
+    /// Response to `ListSteps`.
     Steps(AgentSteps),
-    /// Response to `Agent` with a step that changed RAID volumes: the current volumes.
+    /// Response to `RunStep` with a step that changed RAID volumes: the current volumes.
     Raid(Json),
-    /// Response to `Agent`: the operation has finished. To `Send`: the BMC accepted the command,
-    /// but its effect is not confirmed yet. To `EndSession`: the BMC session does not exist (any
-    /// more).
+    /// Response to `Provision`: the operation has finished. To `Send`: the BMC accepted the
+    /// command, but its effect is not confirmed yet. To `EndSession`: the BMC session does not
+    /// exist (any more).
     Done,
     /// Response to `ReadResource`: the BMC's document; empty if there is no such resource.
     #[serde(serialize_with = "Since::<2>::variant")]
     Resource(Json),
-    /// Response to `Agent` with `FindVif`.
+    /// Response to `FindVif`.
     #[serde(serialize_with = "Since::<2>::variant")]
     PhysicalNetworks(Vec<Box<str>>),
     /// The BMC's response to `ReadSensors`: the readings of one source.
@@ -64,7 +64,7 @@ pub enum CallResponse {
     /// Response to `ReadStorage`.
     #[serde(serialize_with = "Since::<2>::variant")]
     Storage(Vec<Controller>),
-    /// Response to `Agent` with `PrepareFirmware`.
+    /// Response to `PrepareFirmware`.
     #[serde(serialize_with = "Since::<2>::variant")]
     FirmwareFile(FirmwareFile),
     /// Response to `ReadMedia`: each drive as the API shows it.

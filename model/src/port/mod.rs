@@ -1,7 +1,6 @@
 //! The traits that connect the sibling crates. Each is implemented in the crate with the
 //! technology, and they are wired together in `src/wiring.rs`.
 
-pub mod agent;
 pub mod broker;
 pub mod cluster;
 pub mod compute;
@@ -12,6 +11,7 @@ pub mod network;
 pub mod node;
 pub mod peer;
 pub mod power;
+pub mod provision;
 pub mod service;
 pub mod vital;
 pub mod volume;

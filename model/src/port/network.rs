@@ -4,7 +4,7 @@
 use super::BoxFuture;
 use crate::ids::NodeId;
 use crate::json::Json;
-use crate::machine::{AgentFailure, Tenant};
+use crate::machine::{ProvisionError, Tenant};
 
 /// A network card of a machine, or several that work as one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -96,7 +96,7 @@ pub trait Networks: Send + Sync {
         &'a self,
         connection: Connection,
         is_node: IsNode<'a>,
-    ) -> BoxFuture<'a, Result<(), AgentFailure>>;
+    ) -> BoxFuture<'a, Result<(), ProvisionError>>;
 
     /// The physical networks in which a VIF can be used; none if any will do. Fails if it is not
     /// for this tenant.
@@ -104,5 +104,5 @@ pub trait Networks: Send + Sync {
         &self,
         vif: Box<str>,
         tenant: Tenant,
-    ) -> BoxFuture<'_, Result<Vec<Box<str>>, AgentFailure>>;
+    ) -> BoxFuture<'_, Result<Vec<Box<str>>, ProvisionError>>;
 }

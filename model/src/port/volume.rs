@@ -4,7 +4,7 @@
 use super::BoxFuture;
 use crate::ids::NodeId;
 use crate::json::Json;
-use crate::machine::{AgentFailure, Tenant};
+use crate::machine::{ProvisionError, Tenant};
 use crate::secret::Secret;
 use std::collections::BTreeMap;
 
@@ -28,8 +28,8 @@ pub type Exports = BTreeMap<Box<str>, Secret<Json>>;
 pub trait Volumes: Send + Sync {
     /// Establishes the desired attachments. Those that Nova has made for the instance are left to
     /// Nova.
-    fn attach(&self, attachments: Attachments) -> BoxFuture<'_, Result<(), AgentFailure>>;
+    fn attach(&self, attachments: Attachments) -> BoxFuture<'_, Result<(), ProvisionError>>;
 
     /// How the machine reaches what was attached for it by [`Volumes::attach`].
-    fn exports(&self, node: NodeId) -> BoxFuture<'_, Result<Exports, AgentFailure>>;
+    fn exports(&self, node: NodeId) -> BoxFuture<'_, Result<Exports, ProvisionError>>;
 }

@@ -3,7 +3,7 @@
 
 use super::{NeutronClient, OWNER, binding, has_address, path_of};
 use crate::rest::text;
-use baton_model::machine::AgentFailure;
+use baton_model::machine::ProvisionError;
 use baton_model::port::network::{Card, Connection, IsNode, RamdiskNetwork};
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ impl NeutronClient {
         &self,
         request: &Connection,
         is_node: IsNode<'_>,
-    ) -> Result<Vec<Value>, AgentFailure> {
+    ) -> Result<Vec<Value>, ProvisionError> {
         let (mut network, mut cards) = (Value::Null, Vec::new());
         if let Some(wanted) = &request.ramdisk {
             network = self.network(&wanted.network, &wanted.tenant).await?;
@@ -70,7 +70,7 @@ impl NeutronClient {
         request: &Connection,
         card: &Card,
         is_node: IsNode<'_>,
-    ) -> Result<Value, AgentFailure> {
+    ) -> Result<Value, ProvisionError> {
         self.delete_leftovers(request, card, is_node).await?;
         match self
             .0
@@ -84,7 +84,7 @@ impl NeutronClient {
 
     /// Gives a port `count` addresses in its subnet with stateful DHCPv6. Firmware, iPXE and
     /// ramdisk identify themselves differently, so each takes a lease of its own.
-    async fn add_addresses(&self, port: Value, count: usize) -> Result<Value, AgentFailure> {
+    async fn add_addresses(&self, port: Value, count: usize) -> Result<Value, ProvisionError> {
         let mut all = port["fixed_ips"].as_array().cloned().unwrap_or_default();
         let Some(first) = all.iter().find(|ip| text(&ip["ip_address"]).contains(':')) else {
             return Ok(port);

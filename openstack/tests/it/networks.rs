@@ -4,7 +4,7 @@ use super::simulator;
 use baton_config::sections::NeutronSection;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::machine::{AgentFailure, Tenant};
+use baton_model::machine::{ProvisionError, Tenant};
 use baton_model::port::network::{
     Card, Connection, Loader, NetworkBoot, Networks as _, RamdiskNetwork, Vif,
 };
@@ -22,7 +22,7 @@ const NEIGHBOUR: NodeId = NodeId(Uuid::from_u128(8));
 struct Client(NeutronClient);
 
 impl Client {
-    async fn connect(&self, request: Connection) -> Result<(), AgentFailure> {
+    async fn connect(&self, request: Connection) -> Result<(), ProvisionError> {
         let node = request.node;
         self.0
             .connect(request, &|id| [node, NEIGHBOUR].contains(&id))

@@ -4,7 +4,7 @@
 use baton_config::sections::CinderSection;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::machine::{AgentFailure, Tenant};
+use baton_model::machine::{ProvisionError, Tenant};
 use baton_model::port::volume::{Attachments, Volumes as _};
 use baton_model::secret::Secret;
 use baton_openstack::{CinderClient, ComputeOptions, ServiceLogin};
@@ -49,11 +49,11 @@ fn respond<B>(request: &hyper::Request<B>, url: &str, has_nova: bool) -> (u16, V
     }
 }
 
-async fn detach(has_nova: bool) -> Result<(), AgentFailure> {
+async fn detach(has_nova: bool) -> Result<(), ProvisionError> {
     attach(has_nova, Vec::new()).await
 }
 
-async fn attach(has_nova: bool, volumes: Vec<(Box<str>, Tenant)>) -> Result<(), AgentFailure> {
+async fn attach(has_nova: bool, volumes: Vec<(Box<str>, Tenant)>) -> Result<(), ProvisionError> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let section = CinderSection {

@@ -4,7 +4,7 @@
 use super::{Inner, volumes};
 use crate::switch::Machine;
 use baton_model::authority::cables::other_user;
-use baton_model::machine::{AgentFailure, Network};
+use baton_model::machine::{Network, ProvisionError};
 use baton_model::node::intent::IntentKind;
 use baton_model::node::intent::Rewiring::Detach;
 use baton_model::node::record::NodeRecord;
@@ -21,7 +21,7 @@ fn check_cables(
     state: &ClusterState,
     node: &NodeRecord,
     wanted: Network,
-) -> Result<(), AgentFailure> {
+) -> Result<(), ProvisionError> {
     let work = node.intent.as_ref().map(|intent| &intent.kind);
     let leaves = wanted == Network::Nothing || matches!(work, Some(IntentKind::Connect(Detach(_))));
     if leaves || !matches!(&*node.interfaces.network, "neutron" | "ironic-networking") {
@@ -29,7 +29,7 @@ fn check_cables(
     }
     for port in state.objects().of_node(node.id, Kind::Port, None) {
         if let Some(other) = other_user(state, node, port) {
-            return Err(AgentFailure::permanent(format!(
+            return Err(ProvisionError::permanent(format!(
                 "port {} names a switch port that node {other} is using; correct local_link_connection of one of them",
                 port.id
             )));
@@ -45,7 +45,7 @@ impl Inner {
         &self,
         node: &NodeRecord,
         wanted: Network,
-    ) -> Result<(), AgentFailure> {
+    ) -> Result<(), ProvisionError> {
         let lock = |node: &NodeRecord| node.intent.as_ref().map(|intent| (intent.id, intent.epoch));
         let is_held = || {
             self.records
@@ -62,12 +62,16 @@ impl Inner {
         };
         tokio::select! {
             biased;
-            () = lost => Err(AgentFailure::transient("the work has lost its lock")),
+            () = lost => Err(ProvisionError::transient("the work has lost its lock")),
             done = self.call_services(node, wanted) => done,
         }
     }
 
-    async fn call_services(&self, node: &NodeRecord, wanted: Network) -> Result<(), AgentFailure> {
+    async fn call_services(
+        &self,
+        node: &NodeRecord,
+        wanted: Network,
+    ) -> Result<(), ProvisionError> {
         let state = &self.records.state;
         check_cables(&state.read(), node, wanted)?;
         match (&*node.interfaces.network, &self.neutron) {

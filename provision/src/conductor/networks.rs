@@ -6,7 +6,7 @@ use baton_config::sections::{NeutronSection, PxeSection};
 use baton_model::authority::authors;
 use baton_model::driver::python::flag;
 use baton_model::json::Json;
-use baton_model::machine::{AgentFailure, BootMode, Flow, Network, Tenant};
+use baton_model::machine::{BootMode, Flow, Network, ProvisionError, Tenant};
 use baton_model::node::boot::{loads_ipxe_over_http, wanted_mode};
 use baton_model::node::intent::{IntentKind, Rewiring};
 use baton_model::node::provision::ProvisionState;
@@ -143,11 +143,11 @@ impl Neutron {
         state: &StateView,
         node: &NodeRecord,
         wanted: Network,
-    ) -> Result<(), AgentFailure> {
+    ) -> Result<(), ProvisionError> {
         let connection = self.desired_connection(&state.read(), node, wanted);
         let is_node = |id| state.read().node(id).is_some();
         self.service
-            .connect(connection.map_err(AgentFailure::permanent)?, &is_node)
+            .connect(connection.map_err(ProvisionError::permanent)?, &is_node)
             .await
     }
 

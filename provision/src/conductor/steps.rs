@@ -7,7 +7,7 @@ use crate::image::ImageRequest;
 use crate::serve::{Files, Item};
 use baton_config::sections::CollectLogs;
 use baton_model::json::Json;
-use baton_model::machine::{AgentFailure, AgentSteps, BootMode, CallResponse, Flow};
+use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, ProvisionError};
 use baton_model::node::boot::wanted_mode;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
@@ -134,14 +134,14 @@ impl Inner {
         &self,
         node: &NodeRecord,
         flow: Flow,
-    ) -> Result<AgentSteps, AgentFailure> {
+    ) -> Result<AgentSteps, ProvisionError> {
         let command = Command::GetSteps {
             kind: flow,
             document: self.records.document(node),
         };
         let report = self.client.run(&agent(node)?, &command).await?;
         let steps = report.steps(flow);
-        steps.ok_or_else(|| AgentFailure::transient("the deploy agent sent no list of steps"))
+        steps.ok_or_else(|| ProvisionError::transient("the deploy agent sent no list of steps"))
     }
 
     /// Starts the step with this `number` in the agent unless it was already started, and returns
@@ -153,7 +153,7 @@ impl Inner {
         number: u32,
         step: Json,
         version: Json,
-    ) -> Result<CallResponse, AgentFailure> {
+    ) -> Result<CallResponse, ProvisionError> {
         let agent = agent(node)?;
         let commands = self.client.commands(&agent).await?;
         let name = name_of(&step);
@@ -161,12 +161,12 @@ impl Inner {
             || CallResponse::Running(format!("the deploy agent to finish {name}").into());
         let report = match StepDecision::of(&commands, number, &name) {
             StepDecision::AgentRestarted => {
-                return Err(AgentFailure::permanent(
+                return Err(ProvisionError::permanent(
                     "the machine was restarted while the deploy agent worked in it, so it is not known what was done",
                 ));
             }
             StepDecision::Displaced => {
-                return Err(AgentFailure::permanent(format!(
+                return Err(ProvisionError::permanent(format!(
                     "the deploy agent has run a late request of a former conductor instead of {name}"
                 )));
             }
@@ -183,7 +183,7 @@ impl Inner {
                     Ok(_) => Ok(is_running()),
                     // The next call sees in the list of commands whether the step was started.
                     Err(error) if error.is_unsure() || error.is_busy() => {
-                        Err(AgentFailure::transient(error.to_string()))
+                        Err(ProvisionError::transient(error.to_string()))
                     }
                     Err(error) => Err(error.into()),
                 };
@@ -199,7 +199,7 @@ impl Inner {
                     "raid.create_configuration" | "raid.apply_configuration" => {
                         let made = result[format!("{}_result", flow.as_str())].as_object();
                         let made = made.filter(|made| !made.is_empty()).ok_or_else(|| {
-                            AgentFailure::permanent("the deploy agent has made no RAID volumes; does the node have a target_raid_config?")
+                            ProvisionError::permanent("the deploy agent has made no RAID volumes; does the node have a target_raid_config?")
                         })?;
                         Ok(CallResponse::Raid(Json::from_map(made)))
                     }
@@ -210,9 +210,9 @@ impl Inner {
                 if self.records.options.collect != CollectLogs::Never {
                     self.save_logs(node, &agent).await;
                 }
-                Err(AgentFailure::permanent(failure.to_string()))
+                Err(ProvisionError::permanent(failure.to_string()))
             }
-            CommandState::VersionMismatch => Err(AgentFailure::permanent(
+            CommandState::VersionMismatch => Err(ProvisionError::permanent(
                 "the hardware managers of the deploy agent change each time it lists its steps",
             )),
         }
@@ -220,7 +220,7 @@ impl Inner {
 
     /// Adds this conductor's URLs of the image and the config drive to the step
     /// `deploy.write_image`.
-    async fn with_arguments(&self, node: &NodeRecord, step: Json) -> Result<Json, AgentFailure> {
+    async fn with_arguments(&self, node: &NodeRecord, step: Json) -> Result<Json, ProvisionError> {
         if name_of(&step) != WRITE_IMAGE {
             return Ok(step);
         }
@@ -228,7 +228,7 @@ impl Inner {
         let attempt = self
             .records
             .attempt(node)
-            .map_err(AgentFailure::permanent)?;
+            .map_err(ProvisionError::permanent)?;
         let url = &self.records.options.files_url;
         let address = |item, image| format!("{url}{}", Files::path(&attempt, item, image)).into();
         let write = WriteImage {
@@ -252,7 +252,7 @@ impl Inner {
     pub(super) async fn finish_disk(
         &self,
         node: &NodeRecord,
-    ) -> Result<CallResponse, AgentFailure> {
+    ) -> Result<CallResponse, ProvisionError> {
         const NAME: &str = "install_bootloader";
         let agent = agent(node)?;
         let running = || CallResponse::Running("the deploy agent to make the disk bootable".into());
@@ -273,7 +273,7 @@ impl Inner {
                     ""
                 };
                 let text = format!("Failed to install a bootloader: {failure}{hint}");
-                return Err(AgentFailure::permanent(text));
+                return Err(ProvisionError::permanent(text));
             }
             Some(CommandState::Succeeded(_) | CommandState::VersionMismatch) => {}
         }
@@ -289,7 +289,7 @@ impl Inner {
         &self,
         node: &NodeRecord,
         agent: &Agent,
-    ) -> Result<Option<Command>, AgentFailure> {
+    ) -> Result<Option<Command>, ProvisionError> {
         let mode = boot_mode(node);
         // Query the agent for what it wrote, because the name or tag may refer to another image by
         // now.
@@ -297,7 +297,7 @@ impl Inner {
             let uuids = self.client.run(agent, &Command::GetPartitionUuids).await?;
             let uuids = uuids.partition_uuids().unwrap_or_default();
             if let Some(command) =
-                Command::boot_partitions(&uuids, mode).map_err(AgentFailure::permanent)?
+                Command::boot_partitions(&uuids, mode).map_err(ProvisionError::permanent)?
             {
                 return Ok(Some(command));
             }
@@ -321,7 +321,7 @@ impl Inner {
         node: &NodeRecord,
         mode: BootMode,
         agent: &Agent,
-    ) -> Result<Box<str>, AgentFailure> {
+    ) -> Result<Box<str>, ProvisionError> {
         let info = node.instance_info.to_map();
         let given = info.get("image_rootfs_uuid").and_then(Value::as_str);
         if let Some(given) = given {
@@ -335,7 +335,7 @@ impl Inner {
             return Ok(root);
         }
         if mode == BootMode::Bios {
-            return Err(AgentFailure::permanent(
+            return Err(ProvisionError::permanent(
                 "BIOS cannot boot this software RAID, since its root file system is not known; set image_rootfs_uuid in \
                  instance_info, or rootfs_uuid at the image in Glance",
             ));

@@ -2,7 +2,7 @@
 
 use crate::boot::volume_script;
 use baton_model::json::Json;
-use baton_model::machine::{AgentFailure, Network};
+use baton_model::machine::{Network, ProvisionError};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::boots_from_volume;
 use baton_model::node::record::NodeRecord;
@@ -17,7 +17,7 @@ pub(super) async fn connect(
     state: &StateView,
     node: &NodeRecord,
     wanted: Network,
-) -> Result<(), AgentFailure> {
+) -> Result<(), ProvisionError> {
     let targets = targets(&state.read(), node);
     let volumes = match wanted {
         Network::Instance => targets

@@ -7,7 +7,7 @@ use crate::boot::{BootError, BootFile};
 use crate::image::ImageError;
 use crate::store::Stored;
 use baton_model::ids::NodeId;
-use baton_model::machine::{AgentFailure, FirmwareFile, FirmwareSource};
+use baton_model::machine::{FirmwareFile, FirmwareSource, ProvisionError};
 use data_encoding::HEXLOWER;
 use hyper::StatusCode;
 use sha2::Digest;
@@ -68,32 +68,35 @@ async fn checksum(stored: Arc<Stored>, digits: usize) -> Result<String, String> 
 }
 
 impl Files {
-    async fn fetch_firmware(&self, url: &str) -> Result<Arc<Stored>, AgentFailure> {
+    async fn fetch_firmware(&self, url: &str) -> Result<Arc<Stored>, ProvisionError> {
         let file = BootFile::parse(url)
-            .map_err(|why| AgentFailure::permanent(format!("url of the firmware: {why}")))?;
-        self.boots.file(&file).await.map_err(|error| AgentFailure {
-            text: error.to_string().into(),
-            is_final: match error {
-                BootError::Web(error) => !ImageError::Web(error).is_transient(),
-                _ => true,
-            },
-        })
+            .map_err(|why| ProvisionError::permanent(format!("url of the firmware: {why}")))?;
+        self.boots
+            .file(&file)
+            .await
+            .map_err(|error| ProvisionError {
+                text: error.to_string().into(),
+                is_final: match error {
+                    BootError::Web(error) => !ImageError::Web(error).is_transient(),
+                    _ => true,
+                },
+            })
     }
 
     /// Fetches firmware and checks it.
     pub(crate) async fn prepare_firmware(
         &self,
         source: &FirmwareSource,
-    ) -> Result<FirmwareFile, AgentFailure> {
+    ) -> Result<FirmwareFile, ProvisionError> {
         let stored = self.fetch_firmware(&source.url).await?;
         if let Some(expected) = &source.checksum {
             let found = self
                 .checksums
                 .of(&stored, expected.len())
                 .await
-                .map_err(AgentFailure::permanent)?;
+                .map_err(ProvisionError::permanent)?;
             if !found.eq_ignore_ascii_case(expected) {
-                return Err(AgentFailure::permanent(format!(
+                return Err(ProvisionError::permanent(format!(
                     "the firmware file does not have the checksum {expected}"
                 )));
             }

@@ -11,7 +11,7 @@ mod restconf;
 pub use plan::Machine;
 
 use baton_config::sections::NetworkingSection;
-use baton_model::machine::{AgentFailure, Network};
+use baton_model::machine::{Network, ProvisionError};
 use futures_util::future::join_all;
 use plan::{PortPlan, Site};
 
@@ -38,9 +38,9 @@ impl Switches {
     ///
     /// # Errors
     /// The failure of one port. It is final only if no port has a failure that a retry might fix.
-    pub async fn connect(&self, machine: &Machine, wanted: Network) -> Result<(), AgentFailure> {
+    pub async fn connect(&self, machine: &Machine, wanted: Network) -> Result<(), ProvisionError> {
         let (plugs, mistake) = self.0.plan(machine, wanted);
-        let mistake = mistake.map(AgentFailure::permanent);
+        let mistake = mistake.map(ProvisionError::permanent);
         // When disconnecting, a misconfigured port must not leave the other ports in a tenant's
         // network.
         if let Some(mistake) = mistake.as_ref().filter(|_| wanted != Network::Nothing) {
@@ -55,7 +55,7 @@ impl Switches {
     }
 }
 
-async fn set(plug: &PortPlan<'_>) -> Result<(), AgentFailure> {
+async fn set(plug: &PortPlan<'_>) -> Result<(), ProvisionError> {
     let (switch, port, vlans) = (&plug.switch.name, plug.port, &plug.vlans);
     let work = async {
         let mut session = plug.switch.client.acquire().await?;
@@ -64,8 +64,9 @@ async fn set(plug: &PortPlan<'_>) -> Result<(), AgentFailure> {
         }
         Ok(())
     };
-    work.await.map_err(|failure: AgentFailure| AgentFailure {
-        text: format!("port {port} of switch {switch}: {}", failure.text).into(),
-        ..failure
-    })
+    work.await
+        .map_err(|failure: ProvisionError| ProvisionError {
+            text: format!("port {port} of switch {switch}: {}", failure.text).into(),
+            ..failure
+        })
 }

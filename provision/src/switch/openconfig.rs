@@ -4,7 +4,7 @@
 use super::restconf::SwitchSession;
 use crate::net::printable;
 use baton_config::{PortVlans, Vlans};
-use baton_model::machine::AgentFailure;
+use baton_model::machine::ProvisionError;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
@@ -51,10 +51,10 @@ pub(super) async fn set(
     port: &str,
     is_in_group: bool,
     vlans: &PortVlans,
-) -> Result<bool, AgentFailure> {
+) -> Result<bool, ProvisionError> {
     let ethernet = format!("{}/openconfig-if-ethernet:ethernet", interface(port));
     let found = session.get(&ethernet).await?.ok_or_else(|| {
-        AgentFailure::permanent("the switch has no such Ethernet port, or OpenConfig is not enabled; check port_id in local_link_connection")
+        ProvisionError::permanent("the switch has no such Ethernet port, or OpenConfig is not enabled; check port_id in local_link_connection")
     })?;
     let settings = member(content(&found, "ethernet"), "config");
     let parent = match member(settings, "aggregate-id").as_str() {
@@ -65,7 +65,7 @@ pub(super) async fn set(
         // It may be an uplink that somebody has named by mistake.
         Some(name) => {
             let name = printable(name, QUOTE_MAX);
-            return Err(AgentFailure::permanent(format!(
+            return Err(ProvisionError::permanent(format!(
                 "the switch has it in the link aggregation {name}, but it is in no port group"
             )));
         }
@@ -92,7 +92,7 @@ pub(super) async fn set(
         return Ok(true);
     }
     let now = printable(&now.to_string(), QUOTE_MAX);
-    Err(AgentFailure::permanent(format!(
+    Err(ProvisionError::permanent(format!(
         "the switch accepted {vlans}, but the port now has {now}"
     )))
 }

@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_config::switches::SwitchSection;
 use baton_model::causes::with_causes;
-use baton_model::machine::AgentFailure;
+use baton_model::machine::ProvisionError;
 use baton_model::secret::Secret;
 use bytes::Bytes;
 use http_body_util::Full;
@@ -39,7 +39,7 @@ const HOST_META: &str = "/.well-known/host-meta";
 const DEFAULT_ROOT: &str = "/restconf";
 
 /// The end of the current backoff, and the failure that callers get until then.
-type Pause = Option<(Instant, AgentFailure)>;
+type Pause = Option<(Instant, ProvisionError)>;
 
 pub(super) struct Client {
     name: ServerName<'static>,
@@ -87,10 +87,10 @@ impl Client {
     }
 
     /// Waits for exclusive access to the switch, at most for the request timeout.
-    pub(super) async fn acquire(&self) -> Result<SwitchSession<'_>, AgentFailure> {
+    pub(super) async fn acquire(&self) -> Result<SwitchSession<'_>, ProvisionError> {
         let pause = timeout(self.timeout, self.access.lock()).await;
         let pause = pause
-            .map_err(|_| AgentFailure::transient("the switch is still busy with other ports"))?;
+            .map_err(|_| ProvisionError::transient("the switch is still busy with other ports"))?;
         match &*pause {
             Some((until, why)) if Instant::now() < *until => Err(why.clone()),
             _ => Ok(SwitchSession {
@@ -105,7 +105,7 @@ impl Client {
         method: Method,
         path: &str,
         body: String,
-    ) -> Result<(StatusCode, Bytes), AgentFailure> {
+    ) -> Result<(StatusCode, Bytes), ProvisionError> {
         let at = &self.authority;
         let accept = match path {
             HOST_META => "application/xrd+xml",
@@ -119,16 +119,18 @@ impl Client {
             .header(ACCEPT, accept)
             .header(CONTENT_TYPE, &self.media_type)
             .body(Full::from(body))
-            .map_err(|error| AgentFailure::permanent(format!("no request can be made: {error}")))?;
+            .map_err(|error| {
+                ProvisionError::permanent(format!("no request can be made: {error}"))
+            })?;
         let lost =
-            |reason: String| AgentFailure::transient(format!("no answer from {at}: {reason}"));
+            |reason: String| ProvisionError::transient(format!("no answer from {at}: {reason}"));
         let tcp = TcpStream::connect(at).await;
         let tcp = tcp.map_err(|error| lost(error.to_string()))?;
         // Otherwise Nagle's algorithm may delay the request until the handshake is acknowledged.
         drop(tcp.set_nodelay(true));
         let tls = self.tls.connect(self.name.clone(), tcp).await;
         let tls = tls.map_err(|error| match error.downcast::<rustls::Error>() {
-            Ok(error) => AgentFailure::permanent(format!(
+            Ok(error) => ProvisionError::permanent(format!(
                 "TLS with {at} failed: {error}; check port and cafile of the switch"
             )),
             Err(error) => lost(error.to_string()),
@@ -138,7 +140,7 @@ impl Client {
         let status = response.response.status();
         match response.read(BYTES_MAX).await {
             Ok(body) => Ok((status, body)),
-            Err(BodyError::TooLarge) => Err(AgentFailure::permanent(format!(
+            Err(BodyError::TooLarge) => Err(ProvisionError::permanent(format!(
                 "the answer has more than {BYTES_MAX} bytes"
             ))),
             Err(BodyError::Broken(reason)) => Err(lost(reason)),
@@ -146,7 +148,7 @@ impl Client {
     }
 
     /// Converts an error response to a failure (RFC 8040 §7).
-    fn failure(&self, status: StatusCode, body: &[u8]) -> AgentFailure {
+    fn failure(&self, status: StatusCode, body: &[u8]) -> ProvisionError {
         let errors: Value = serde_json::from_slice(body).unwrap_or_default();
         let error = &errors["ietf-restconf:errors"]["error"][0];
         let message = match error["error-message"].as_str() {
@@ -160,10 +162,10 @@ impl Client {
         );
         let text = format!("the switch answered {status}: {message}");
         match (status.as_u16(), error["error-tag"].as_str()) {
-            (409, Some("data-missing" | "data-exists")) => AgentFailure::permanent(text),
+            (409, Some("data-missing" | "data-exists")) => ProvisionError::permanent(text),
             // The other tags of 409 mean that the configuration is locked or in use.
-            (408 | 409 | 429 | 500 | 502..=504, _) => AgentFailure::transient(text),
-            _ => AgentFailure::permanent(text),
+            (408 | 409 | 429 | 500 | 502..=504, _) => ProvisionError::transient(text),
+            _ => ProvisionError::permanent(text),
         }
     }
 }
@@ -194,19 +196,19 @@ pub(super) struct SwitchSession<'a> {
 
 impl SwitchSession<'_> {
     /// Reads a resource. Returns `None` if it does not exist or is empty.
-    pub(super) async fn get(&mut self, path: &str) -> Result<Option<Value>, AgentFailure> {
+    pub(super) async fn get(&mut self, path: &str) -> Result<Option<Value>, ProvisionError> {
         let path = self.locate(path).await?;
         match self.send(Method::GET, &path, String::new()).await? {
             (StatusCode::NOT_FOUND | StatusCode::NO_CONTENT, _) => Ok(None),
             (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(|error| {
-                AgentFailure::transient(format!("the answer is not valid JSON: {error}"))
+                ProvisionError::transient(format!("the answer is not valid JSON: {error}"))
             }),
             (status, body) => Err(self.client.failure(status, &body)),
         }
     }
 
     /// Replaces a resource.
-    pub(super) async fn put(&mut self, path: &str, data: &Value) -> Result<(), AgentFailure> {
+    pub(super) async fn put(&mut self, path: &str, data: &Value) -> Result<(), ProvisionError> {
         let path = self.locate(path).await?;
         match self.send(Method::PUT, &path, data.to_string()).await? {
             (status, _) if status.is_success() => Ok(()),
@@ -215,7 +217,7 @@ impl SwitchSession<'_> {
     }
 
     /// Returns the full path of a data resource. The first call discovers the root of the API.
-    async fn locate(&mut self, path: &str) -> Result<String, AgentFailure> {
+    async fn locate(&mut self, path: &str) -> Result<String, ProvisionError> {
         let client = self.client;
         let root = match client.root.get() {
             Some(root) => root,
@@ -240,20 +242,20 @@ impl SwitchSession<'_> {
         method: Method,
         path: &str,
         body: String,
-    ) -> Result<(StatusCode, Bytes), AgentFailure> {
+    ) -> Result<(StatusCode, Bytes), ProvisionError> {
         let client = self.client;
         let exchange = Box::pin(client.exchange(method, path, body));
         let (pause, failure) = match timeout(client.timeout, exchange).await {
             Ok(Ok((StatusCode::UNAUTHORIZED, _))) => {
                 let text = "the switch refused the login; check username and password in switch_config_file";
-                (LOGIN_PAUSE, AgentFailure::permanent(text))
+                (LOGIN_PAUSE, ProvisionError::permanent(text))
             }
             Ok(Err(failure)) if !failure.is_final => (SILENCE_PAUSE, failure),
             Ok(result) => return result,
             Err(_) => {
                 let (at, seconds) = (&client.authority, client.timeout.as_secs_f32());
                 let text = format!("no answer from {at} within {seconds} s");
-                (SILENCE_PAUSE, AgentFailure::transient(text))
+                (SILENCE_PAUSE, ProvisionError::transient(text))
             }
         };
         *self.pause = Some((Instant::now() + pause, failure.clone()));

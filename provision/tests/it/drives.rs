@@ -3,7 +3,7 @@
 
 use super::rig::{FixedClock, node};
 use baton_config::Config;
-use baton_model::port::agent::Drives as _;
+use baton_model::port::provision::Drives as _;
 use baton_model::secret::Secret;
 use baton_provision::drive_keeper::DriveKeeper;
 use serde_json::json;

@@ -3,7 +3,7 @@
 use super::file_server::{FileServer, Page};
 use super::rig::{FixedClock, Fixture, node, refused, short_timeouts};
 use baton_config::Config;
-use baton_model::port::agent::Drives as _;
+use baton_model::port::provision::Drives as _;
 use baton_model::secret::Secret;
 use baton_provision::drive_keeper::DriveKeeper;
 use baton_provision::web::WebOptions;

@@ -4,8 +4,8 @@
 mod peer;
 
 use baton_config::sections::NetworkingSection;
-use baton_model::machine::AgentFailure;
 use baton_model::machine::Network::{Instance, Nothing, Ramdisk};
+use baton_model::machine::ProvisionError;
 use baton_model::node::provision::ProvisionState;
 use baton_provision::switch::{Machine, Switches};
 use peer::{Peer, access, port};
@@ -40,7 +40,7 @@ fn machine(numbers: &[u8]) -> Machine {
 }
 
 #[track_caller]
-fn fails(result: Result<(), AgentFailure>, expected: &str) {
+fn fails(result: Result<(), ProvisionError>, expected: &str) {
     let failure = result.unwrap_err();
     assert!(
         failure.is_final && failure.text.contains(expected),
@@ -49,7 +49,7 @@ fn fails(result: Result<(), AgentFailure>, expected: &str) {
 }
 
 #[track_caller]
-fn waits(result: Result<(), AgentFailure>, expected: &str) {
+fn waits(result: Result<(), ProvisionError>, expected: &str) {
     let failure = result.unwrap_err();
     assert!(
         !failure.is_final && failure.text.contains(expected),

@@ -8,7 +8,7 @@ use crate::http::error::ApiError;
 use crate::http::ident::parse_uuid;
 use crate::http::reply::Reply;
 use baton_model::command::Command;
-use baton_model::machine::{self, AgentCall, CallResponse, Tenant};
+use baton_model::machine::{self, CallResponse, ProvisionCall, Tenant};
 use baton_model::node::boot::unsupported;
 use baton_model::node::intent::Rewiring;
 use baton_model::node::record::NodeRecord;
@@ -149,7 +149,7 @@ async fn physical_networks(
         return Ok(Vec::new());
     }
     let tenant = Tenant(Vec::from_iter(call.access.project()?.map(Box::from)));
-    let lookup = machine::Call::Agent(AgentCall::FindVif(Box::new((vif.into(), tenant))));
+    let lookup = machine::Call::Provision(ProvisionCall::FindVif(Box::new((vif.into(), tenant))));
     match cluster.query_bmc(call, node, lookup).await? {
         CallResponse::PhysicalNetworks(names) => Ok(names),
         _ => Err(ApiError::unexpected_reply()),

@@ -91,7 +91,7 @@ impl IpmiClient {
             Call::EndSession(other) => {
                 Err(errors.unsupported(format!("{other} is not a session of this kind of BMC")))
             }
-            Call::Agent(_) => Err(errors.unsupported("the deploy agent does it, not the BMC")),
+            Call::Provision(_) => Err(errors.unsupported("this is not a call to the BMC")),
         }
     }
 

@@ -1,4 +1,4 @@
-//! The fake deploy agent, as the node core sees it through `AgentCall`.
+//! The fake deploy agent, as the node core sees it through `ProvisionCall`.
 //!
 //! Like ironic-python-agent, the agent keeps only the steps of its current boot, accepts commands
 //! only with its token, and stops responding after a rescue or a lockdown.
@@ -6,7 +6,9 @@
 use super::{Event, Machine};
 use baton_model::env::Mono;
 use baton_model::json::Json;
-use baton_model::machine::{AgentCall, AgentFailure, AgentSteps, CallResponse, Flow, Inventory};
+use baton_model::machine::{
+    AgentCall, AgentSteps, CallResponse, Flow, Inventory, ProvisionCall, ProvisionError,
+};
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
@@ -52,13 +54,13 @@ impl Agent {
         step.into_iter().chain(heartbeat).min()
     }
 
-    fn run(&mut self, number: u32, step: &Json, end: Mono) -> Result<CallResponse, AgentFailure> {
+    fn run(&mut self, number: u32, step: &Json, end: Mono) -> Result<CallResponse, ProvisionError> {
         let number = usize::try_from(number).unwrap_or(usize::MAX);
         match self.ended.get(number) {
             Some(true) => Ok(CallResponse::Done),
-            Some(false) => Err(AgentFailure::permanent("the disk is broken")),
+            Some(false) => Err(ProvisionError::permanent("the disk is broken")),
             None if number > self.ended.len() => {
-                Err(AgentFailure::permanent("the agent was restarted"))
+                Err(ProvisionError::permanent("the agent was restarted"))
             }
             None => {
                 self.running.get_or_insert((name_of(step), end));
@@ -85,18 +87,30 @@ impl Machine {
     ///
     /// # Errors
     /// The agent cannot be reached, or refuses.
-    pub fn call_agent(
+    pub fn provision(
+        &mut self,
+        node: &NodeRecord,
+        call: &ProvisionCall,
+    ) -> Result<CallResponse, ProvisionError> {
+        match call {
+            ProvisionCall::Connect(network) => self.connections.connect(node, *network),
+            ProvisionCall::PrepareFirmware(_) => {
+                return Ok(CallResponse::FirmwareFile(Default::default()));
+            }
+            ProvisionCall::PrepareImage | ProvisionCall::FindVif(_) | ProvisionCall::CallWeb(_) => {
+            }
+            ProvisionCall::Agent(call) => return self.call_agent(node, call),
+        }
+        Ok(CallResponse::Done)
+    }
+
+    fn call_agent(
         &mut self,
         node: &NodeRecord,
         call: &AgentCall,
-    ) -> Result<CallResponse, AgentFailure> {
+    ) -> Result<CallResponse, ProvisionError> {
         let step_ends = self.now + self.durations.step;
         match call {
-            AgentCall::Connect(network) => self.connections.connect(node, *network),
-            AgentCall::PrepareFirmware(_) => {
-                return Ok(CallResponse::FirmwareFile(Default::default()));
-            }
-            AgentCall::PrepareImage | AgentCall::FindVif(_) | AgentCall::CallWeb(_) => {}
             AgentCall::ListSteps(flow) => {
                 return self.agent(node).map(|_| CallResponse::Steps(steps(*flow)));
             }
@@ -130,12 +144,12 @@ impl Machine {
         self.agent.as_ref().is_some_and(|agent| agent.is_serving)
     }
 
-    fn agent(&mut self, node: &NodeRecord) -> Result<&mut Agent, AgentFailure> {
+    fn agent(&mut self, node: &NodeRecord) -> Result<&mut Agent, ProvisionError> {
         let agent = self.agent.as_mut().filter(|agent| agent.is_serving);
-        let agent = agent.ok_or_else(|| AgentFailure::transient("the agent is unreachable"))?;
+        let agent = agent.ok_or_else(|| ProvisionError::transient("the agent is unreachable"))?;
         match Ramdisk::of(node) {
             Some(ramdisk) if *ramdisk.token() == *agent.token => Ok(agent),
-            _ => Err(AgentFailure::permanent("the agent has refused the token")),
+            _ => Err(ProvisionError::permanent("the agent has refused the token")),
         }
     }
 

@@ -67,7 +67,7 @@ impl Connections {
 }
 
 impl Machine {
-    /// Applies the last request of an `AgentCall::Connect` that arrives after its conductor has
+    /// Applies the last request of a `ProvisionCall::Connect` that arrives after its conductor has
     /// lost the node. `node` is that conductor's outdated record.
     pub fn connect_late(&mut self, node: &NodeRecord, wanted: Network) {
         self.record(Event::LateRequest);

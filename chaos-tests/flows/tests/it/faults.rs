@@ -5,7 +5,9 @@ use baton_engine::interface::{CallError, Effect, Input};
 use baton_flows::invariants::{Invariant, Violation};
 use baton_flows::requests::{power, verb};
 use baton_model::ids::RequestId;
-use baton_model::machine::{AgentCall, AgentFailure, BmcCommand, BmcError, Call, Flow};
+use baton_model::machine::{
+    AgentCall, BmcCommand, BmcError, Call, Flow, ProvisionCall, ProvisionError,
+};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::provision::{ProvisionState as State, Verb};
@@ -224,8 +226,10 @@ impl Fault {
             other => unreachable!("{other:?} cannot be lost"),
         };
         let error: CallError = match (call, self) {
-            (Call::Agent(_), Self::Refused) => AgentFailure::permanent("it is refused").into(),
-            (Call::Agent(_), _) => AgentFailure::transient("no response").into(),
+            (Call::Provision(_), Self::Refused) => {
+                ProvisionError::permanent("it is refused").into()
+            }
+            (Call::Provision(_), _) => ProvisionError::transient("no response").into(),
             (_, Self::Refused) => world.machine.decline(call).into(),
             _ => CallError::Bmc(BmcError::Silent {
                 bmc: "fake".into(),
@@ -303,7 +307,7 @@ fn after_takeover(node: &NodeRecord) -> Promise {
 fn after_lost_response(call: &Call) -> Promise {
     match call {
         Call::Send { command, .. } if !command.is_repeatable() => Promise::MayFail,
-        Call::Agent(AgentCall::Rescue) => Promise::MayFail,
+        Call::Provision(ProvisionCall::Agent(AgentCall::Rescue)) => Promise::MayFail,
         _ => Promise::Completes,
     }
 }

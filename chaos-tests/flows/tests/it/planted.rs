@@ -6,7 +6,9 @@ use crate::steps;
 use baton_flows::invariants::Invariant;
 use baton_flows::machine::{ERASE_STEP, Machine, System};
 use baton_model::command::NodeChange;
-use baton_model::machine::{AgentCall, BmcCommand, Call, Flow, Network, PowerAction};
+use baton_model::machine::{
+    AgentCall, BmcCommand, Call, Flow, Network, PowerAction, ProvisionCall,
+};
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
@@ -42,11 +44,14 @@ impl Bug {
     pub(crate) fn calls(self, call: &Call, machine: &Machine, node: &NodeRecord) -> Vec<Call> {
         let mut changed = call.clone();
         let is_dropped = match (self, &mut changed) {
-            (Self::SkipErase, Call::Agent(AgentCall::RunStep { step, .. })) => {
-                name_of(step) == ERASE_STEP
+            (
+                Self::SkipErase,
+                Call::Provision(ProvisionCall::Agent(AgentCall::RunStep { step, .. })),
+            ) => name_of(step) == ERASE_STEP,
+            (Self::SkipImage, Call::Provision(ProvisionCall::Agent(AgentCall::RunStep { .. })))
+            | (Self::KeepTenantPort, Call::Provision(ProvisionCall::Connect(Network::Nothing))) => {
+                true
             }
-            (Self::SkipImage, Call::Agent(AgentCall::RunStep { .. }))
-            | (Self::KeepTenantPort, Call::Agent(AgentCall::Connect(Network::Nothing))) => true,
             (_, Call::Send { command, .. }) => match (self, &*command) {
                 (Self::SendJobTwice, BmcCommand::Job(_)) => return vec![call.clone(); 2],
                 (Self::CycleForReset, BmcCommand::Power(PowerAction::Reset)) => {

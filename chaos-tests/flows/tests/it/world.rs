@@ -15,7 +15,7 @@ use baton_model::command::{
 };
 use baton_model::env::Mono;
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, StartCount, WallMs};
-use baton_model::machine::{AgentCall, Call, CallResponse};
+use baton_model::machine::{Call, CallResponse, ProvisionCall};
 use baton_model::node::cleanup;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::record::NodeRecord;
@@ -333,7 +333,7 @@ impl World {
         let mut result = Ok(CallResponse::Done);
         for call in calls {
             result = match &call {
-                Call::Agent(call) => self.machine.call_agent(&node, call).map_err(Into::into),
+                Call::Provision(call) => self.machine.provision(&node, call).map_err(Into::into),
                 _ => self
                     .machine
                     .call_bmc(&mut self.bmc_session, &call)
@@ -429,11 +429,11 @@ impl World {
     fn arrive(&mut self, late: &LateCall) {
         self.log(|| format!("late: {:?}", late.call));
         match &late.call {
-            Call::Agent(AgentCall::Connect(network)) => {
+            Call::Provision(ProvisionCall::Connect(network)) => {
                 self.machine.connect_late(&late.node, *network);
             }
             // Nobody reads the response.
-            Call::Agent(call) => drop(self.machine.call_agent(&late.node, call)),
+            Call::Provision(call) => drop(self.machine.provision(&late.node, call)),
             call => drop(self.machine.call_bmc(&mut None, call)),
         }
         self.observe();

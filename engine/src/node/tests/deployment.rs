@@ -2,7 +2,7 @@
 
 use super::*;
 use baton_model::machine::{
-    AgentCall, AgentFailure, AgentSteps, BootDevice, Flow, Inventory, Network,
+    AgentCall, AgentSteps, BootDevice, Flow, Inventory, Network, ProvisionCall, ProvisionError,
 };
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk};
 use baton_model::object::ObjectCommand;
@@ -67,34 +67,34 @@ impl Agent {
     pub(super) fn respond(
         &mut self,
         now: Mono,
-        call: &AgentCall,
+        call: &ProvisionCall,
     ) -> Result<CallResponse, CallError> {
         match call {
-            AgentCall::PrepareImage if self.fails == Some("prepare") => {
-                return Err(AgentFailure::permanent("no such image").into());
+            ProvisionCall::PrepareImage if self.fails == Some("prepare") => {
+                return Err(ProvisionError::permanent("no such image").into());
             }
-            AgentCall::PrepareImage => self.prepared += 1,
-            AgentCall::FinishDisk => self.finished += 1,
-            AgentCall::Rescue => self.rescued += 1,
-            AgentCall::Connect(_) if now < self.neutron_down_until => {
+            ProvisionCall::PrepareImage => self.prepared += 1,
+            ProvisionCall::Agent(AgentCall::FinishDisk) => self.finished += 1,
+            ProvisionCall::Agent(AgentCall::Rescue) => self.rescued += 1,
+            ProvisionCall::Connect(_) if now < self.neutron_down_until => {
                 let text = "Neutron: connection refused".into();
                 let is_final = false;
-                return Err(CallError::Agent(AgentFailure { text, is_final }));
+                return Err(CallError::Provision(ProvisionError { text, is_final }));
             }
-            AgentCall::Connect(network) => self.connected.push(*network),
-            AgentCall::FindVif(_) | AgentCall::LockDown => {}
-            AgentCall::CallWeb(_) => {
+            ProvisionCall::Connect(network) => self.connected.push(*network),
+            ProvisionCall::FindVif(_) | ProvisionCall::Agent(AgentCall::LockDown) => {}
+            ProvisionCall::CallWeb(_) => {
                 self.web_calls += 1;
                 match self.fails {
-                    Some("web") => return Err(AgentFailure::permanent("HTTP 500").into()),
+                    Some("web") => return Err(ProvisionError::permanent("HTTP 500").into()),
                     Some("slow web") => return Ok(CallResponse::Running("no answer yet".into())),
                     _ => {}
                 }
             }
-            AgentCall::PrepareFirmware(_) => {
+            ProvisionCall::PrepareFirmware(_) => {
                 return Ok(CallResponse::FirmwareFile(Default::default()));
             }
-            AgentCall::ReadInventory => {
+            ProvisionCall::Agent(AgentCall::ReadInventory) => {
                 return Ok(CallResponse::Inventory(Box::new(Inventory {
                     memory_mb: Some(4096),
                     cpu_arch: Some("x86_64".into()),
@@ -102,11 +102,15 @@ impl Agent {
                     ..Inventory::default()
                 })));
             }
-            AgentCall::ListSteps(flow) => return Ok(CallResponse::Steps(self.list(*flow))),
-            AgentCall::RunStep { flow, version, .. } if *version != self.list(*flow).version => {
+            ProvisionCall::Agent(AgentCall::ListSteps(flow)) => {
                 return Ok(CallResponse::Steps(self.list(*flow)));
             }
-            AgentCall::RunStep { number, step, .. } => {
+            ProvisionCall::Agent(AgentCall::RunStep { flow, version, .. })
+                if *version != self.list(*flow).version =>
+            {
+                return Ok(CallResponse::Steps(self.list(*flow)));
+            }
+            ProvisionCall::Agent(AgentCall::RunStep { number, step, .. }) => {
                 let name = baton_model::node::steps::name_of(step);
                 let number = usize::try_from(*number).expect("few");
                 if number == self.done.len() {
@@ -124,7 +128,7 @@ impl Agent {
                 if self.fails.is_some_and(|fails| name.contains(fails)) {
                     let text = "the disk is broken".into();
                     let is_final = true;
-                    return Err(CallError::Agent(AgentFailure { text, is_final }));
+                    return Err(CallError::Provision(ProvisionError { text, is_final }));
                 }
                 if name.starts_with("raid.") {
                     let volume = json!({"size_gb": 99, "raid_level": "1", "is_root_volume": true});

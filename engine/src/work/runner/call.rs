@@ -6,7 +6,7 @@ use crate::work::{Action, ActionResponse};
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
 use baton_model::machine::{
-    AgentCall, BmcCommand, Call, CallResponse, ErrorClass, PowerRead, PowerReading,
+    BmcCommand, Call, CallResponse, ErrorClass, PowerRead, PowerReading, ProvisionCall,
 };
 use baton_model::node::power::PowerState;
 use std::time::Duration;
@@ -114,7 +114,7 @@ impl Work {
         matches!(
             self.state,
             WorkState::Calling {
-                call: Call::Agent(AgentCall::Connect(_)),
+                call: Call::Provision(ProvisionCall::Connect(_)),
                 ..
             }
         )
@@ -352,7 +352,7 @@ impl Work {
 
 const fn needs_operator(error: &CallError) -> bool {
     match error {
-        CallError::Agent(error) => error.is_final,
+        CallError::Provision(error) => error.is_final,
         _ => {
             matches!(error.bmc(), Some(error) if matches!(error.class(), ErrorClass::NeedsOperator))
         }

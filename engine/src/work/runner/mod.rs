@@ -278,7 +278,7 @@ impl Work {
     /// command is in flight, and no caller waits for the outcome.
     pub(crate) const fn can_be_interrupted(&self) -> bool {
         let waits_for_bmc = match &self.state {
-            WorkState::Calling { call, .. } => !matches!(call, Call::Agent(_)),
+            WorkState::Calling { call, .. } => !matches!(call, Call::Provision(_)),
             WorkState::Fencing(_) | WorkState::AwaitingPower { .. } => true,
             WorkState::Sending { .. } | WorkState::OpeningSession { .. } => true,
             _ => false,
@@ -360,7 +360,7 @@ impl Work {
             WorkState::Fencing(_) => "the BMC to close the session of the former conductor",
             WorkState::Calling { reason, .. } if !reason.is_empty() => return reason.clone(),
             WorkState::Calling {
-                call: Call::Agent(call),
+                call: Call::Provision(call),
                 ..
             } => return format!("`{}` to finish", call.operation()).into(),
             WorkState::Calling { call, .. } => {

@@ -12,7 +12,7 @@ use baton_model::node::ramdisk::Ramdisk;
 /// Moves the node to its waiting state, and then polls the agent until the call is done.
 pub(super) fn call_agent(view: NodeView<'_>, call: AgentCall) -> StepResult {
     if view.node.provision_state.is_waiting() {
-        perform(vec![agent::poll_call(view, call)])
+        perform(vec![agent::poll_agent(view, call)])
     } else {
         Ok(Outcome::Pending(Next::Save(vec![by(Verb::Wait)])))
     }

@@ -8,7 +8,7 @@ use crate::work::steps::job::{JOB_LIMIT, JobRun, READY_LIMIT, RESULT_LIMIT};
 use crate::work::steps::step::{Outcome, Step, StepRequest, StepResult, perform};
 use crate::work::{Action, ActionResponse, Next};
 use baton_model::json::Json;
-use baton_model::machine::{AgentCall, Call, CallResponse, Findings, Job, Task, TaskState};
+use baton_model::machine::{Call, CallResponse, Findings, Job, ProvisionCall, Task, TaskState};
 use baton_model::node::bios::findings;
 use baton_model::node::jobs::{CurrentJob, Jobs, PlannedJob, Stage, Update, Versions};
 use serde::Deserialize;
@@ -119,7 +119,7 @@ fn current_update(run: &JobRun<'_>) -> Option<Update> {
 }
 
 fn fetch(update: &Update) -> Action {
-    let call = Call::Agent(AgentCall::PrepareFirmware(update.source.clone()));
+    let call = Call::Provision(ProvisionCall::PrepareFirmware(update.source.clone()));
     Action::poll(call, READY_LIMIT)
 }
 

@@ -1,21 +1,20 @@
-//! The agent port: operations inside a machine, through the deploy agent in its ramdisk, or on its
-//! behalf.
+//! The provisioning port: the parts of a deployment that do not involve the BMC.
 
 use super::BoxFuture;
-use crate::machine::{AgentCall, AgentFailure, CallResponse};
+use crate::machine::{CallResponse, ProvisionCall, ProvisionError};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 use std::sync::Arc;
 
-/// Access to the deploy agents of all machines.
-pub trait Agents: Send + Sync {
-    /// Starts an operation or returns its progress; see [`AgentCall`]. `node` provides the agent's
-    /// address and the data that it needs.
+/// Access to deploy agents, networks, volumes, images and firmware files.
+pub trait Provisioner: Send + Sync {
+    /// Starts an operation or returns its progress; see [`ProvisionCall`]. `node` provides the
+    /// agent's address and the data that the operation needs.
     fn call(
         &self,
         node: Arc<NodeRecord>,
-        call: AgentCall,
-    ) -> BoxFuture<'static, Result<CallResponse, AgentFailure>>;
+        call: ProvisionCall,
+    ) -> BoxFuture<'static, Result<CallResponse, ProvisionError>>;
 }
 
 /// Validates and stores the config drives of users.

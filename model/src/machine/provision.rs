@@ -1,0 +1,138 @@
+//! Calls that do not go to the BMC: to the deploy agent, switches, Neutron, Cinder and web servers.
+
+use super::agent::AgentCall;
+use super::job::FirmwareSource;
+use crate::level::Since;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+/// An operation inside a machine, or on its behalf. The calls are idempotent: repeating one does
+/// not start it again, but returns its progress. A new owner can therefore continue where the
+/// previous one stopped.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub enum ProvisionCall {
+    /// Send a request to the deploy agent.
+    Agent(AgentCall),
+    /// Have the image of the instance ready, before the machine is touched.
+    PrepareImage,
+    /// Connect the machine to other networks, and to the volumes of its instance.
+    Connect(Network),
+    /// Return the physical networks in which this VIF can be used, if the tenant may use it.
+    /// Changes nothing.
+    FindVif(Box<(Box<str>, Tenant)>),
+    /// Fetch and check firmware, so that the BMC can get it from this conductor.
+    PrepareFirmware(FirmwareSource),
+    /// Send the request of an inspection rule. Unlike the other calls, this one is not idempotent.
+    CallWeb(Box<WebCall>),
+}
+
+impl ProvisionCall {
+    /// Returns the name of the operation, for errors and logs.
+    #[must_use]
+    pub const fn operation(&self) -> &'static str {
+        match self {
+            Self::Agent(call) => call.operation(),
+            Self::PrepareImage => "prepare image",
+            Self::Connect(_) => "connect to networks",
+            Self::FindVif(_) => "look up a VIF",
+            Self::PrepareFirmware(_) => "fetch and check firmware",
+            Self::CallWeb(_) => "api-call of an inspection rule",
+        }
+    }
+}
+
+/// The variant index that released versions use for `FindVif`, the only `ProvisionCall` that is
+/// sent between conductors.
+const FIND_VIF: u32 = 7;
+
+impl Serialize for ProvisionCall {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::FindVif(query) => Since::<2>::variant(&(FIND_VIF, query), serializer),
+            _ => Err(ser::Error::custom("only a node's owner makes this call")),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for ProvisionCall {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        match Deserialize::deserialize(deserializer)? {
+            (FIND_VIF, query) => Ok(Self::FindVif(query)),
+            _ => Err(de::Error::custom("only a node's owner makes this call")),
+        }
+    }
+}
+
+/// A GET request that an inspection rule asks for. Its address and headers may be secret.
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct WebCall {
+    /// The URL to request.
+    pub url: Box<str>,
+    /// Its headers.
+    pub headers: BTreeMap<String, String>,
+    /// The timeout for the response.
+    pub timeout: Duration,
+}
+
+impl fmt::Debug for WebCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WebCall").finish_non_exhaustive()
+    }
+}
+
+/// The networks that a machine is connected to.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum Network {
+    /// The network of the deploy agent for the node's current work.
+    Ramdisk,
+    /// The networks of the instance.
+    Instance,
+    /// No network.
+    Nothing,
+}
+
+/// The error of a [`ProvisionCall`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
+pub struct ProvisionError {
+    /// For `last_error`.
+    pub text: Box<str>,
+    /// Whether a retry would fail the same way.
+    pub is_final: bool,
+}
+
+impl ProvisionError {
+    /// Creates a transient failure: a retry may succeed.
+    pub fn transient(text: impl Into<Box<str>>) -> Self {
+        let (text, is_final) = (text.into(), false);
+        Self { text, is_final }
+    }
+
+    /// Creates a permanent failure: a retry would fail the same way.
+    pub fn permanent(text: impl Into<Box<str>>) -> Self {
+        let (text, is_final) = (text.into(), true);
+        Self { text, is_final }
+    }
+}
+
+/// The projects whose images, ports or volumes baton may use for a request; empty means all
+/// projects. baton's own login has access to all projects.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Tenant(pub Vec<Box<str>>);
+
+impl Tenant {
+    /// Returns a tenant that may use only public resources: no project has an empty id.
+    #[must_use]
+    pub fn nobody() -> Self {
+        Self(vec!["".into()])
+    }
+
+    /// Whether this tenant may use the resources of `project`.
+    #[must_use]
+    pub fn may_use(&self, project: Option<&str>) -> bool {
+        let project = project.filter(|project| !project.is_empty());
+        self.0.is_empty() || self.0.iter().any(|own| Some(&**own) == project)
+    }
+}
