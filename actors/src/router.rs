@@ -135,13 +135,9 @@ impl Router {
                 tracing::debug!(conductor = %owner, reason, "could not reach the owner of the node");
                 Err(NodeError::NotOwner(None))
             }
-            Err(PeerCallError::Unknown { reason }) => Err(NodeError::Unavailable {
-                reason: format!(
-                    "conductor {owner} did not confirm that it accepted the request: {reason}"
-                )
-                .into(),
-                retry_after_s: 1,
-            }),
+            Err(PeerCallError::Unknown { reason }) => Err(NodeError::unavailable(format!(
+                "conductor {owner} did not confirm that it accepted the request: {reason}"
+            ))),
         }
     }
 
@@ -205,11 +201,9 @@ impl NodeGateway for Router {
                         tokio::time::sleep(PAUSE).await;
                     }
                     Err(NodeError::NotOwner(_)) => {
-                        return Err(NodeError::Unavailable {
-                            reason: format!("no conductor manages node {node} at the moment")
-                                .into(),
-                            retry_after_s: 1,
-                        });
+                        return Err(NodeError::unavailable(format!(
+                            "no conductor manages node {node} at the moment"
+                        )));
                     }
                     answer => return answer,
                 }

@@ -303,6 +303,18 @@ pub enum Effect {
     Log(LogEvent),
 }
 
+impl Effect {
+    pub(crate) const fn accept(caller: CallerId) -> Self {
+        let response = Ok(NodeResponse::Accepted);
+        Self::Respond { caller, response }
+    }
+
+    pub(crate) fn refuse(caller: CallerId, error: impl Into<NodeError>) -> Self {
+        let response = Err(error.into());
+        Self::Respond { caller, response }
+    }
+}
+
 /// An event for the process log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields are the log line's fields")]

@@ -105,10 +105,9 @@ impl NodeGateway for Registry {
             match actor.send(HandleRequest { id, request }).await {
                 Ok(response) => response,
                 // The actor has just retired or panicked; a retry reaches its replacement.
-                Err(_) => Err(NodeError::Unavailable {
-                    reason: format!("node {node} is being handed over").into(),
-                    retry_after_s: 1,
-                }),
+                Err(_) => Err(NodeError::unavailable(format!(
+                    "node {node} is being handed over"
+                ))),
             }
         })
     }

@@ -242,10 +242,7 @@ impl Line {
             }
             ConsoleRequest::Url => {
                 let url = self.state().url.clone().ok_or(NodeError::NotOwner(None))?;
-                let url = url.map_err(|reason| NodeError::Unavailable {
-                    reason: reason.into(),
-                    retry_after_s: 1,
-                })?;
+                let url = url.map_err(NodeError::unavailable)?;
                 Ok(ConsoleResponse::Url(url))
             }
             ConsoleRequest::Read(after) => self.read(after).await,

@@ -254,12 +254,9 @@ impl Handler<HandleRequest> for NodeActor {
             ctx,
         );
         Box::pin(async move {
-            let gone = NodeError::Unavailable {
-                reason:
-                    "the request was interrupted by an internal error; see the log of the conductor"
-                        .into(),
-                retry_after_s: 1,
-            };
+            let gone = NodeError::unavailable(
+                "the request was interrupted by an internal error; see the log of the conductor",
+            );
             receiver.await.unwrap_or(Err(gone))
         })
     }

@@ -67,9 +67,9 @@ impl NodeCore {
 
     /// Returns the time between periodic reads; `None` if this node has none.
     fn sensor_interval(&self, context: Context<'_>) -> Option<Duration> {
-        let (node, knobs) = (&self.record, context.settings);
-        knobs.sensor_interval.filter(|_| {
-            (knobs.sensors_of_undeployed || node.provision_state == ProvisionState::Active)
+        let (node, settings) = (&self.record, context.settings);
+        settings.sensor_interval.filter(|_| {
+            (settings.sensors_of_undeployed || node.provision_state == ProvisionState::Active)
                 && !node.maintenance
                 && PowerDriver::of(node).has_bmc()
         })

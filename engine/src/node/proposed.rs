@@ -1,12 +1,24 @@
 //! Makes a proposal, and handles its result: applied, refused by `apply`, or failed.
 
 use super::{AfterCommit, NodeCore, Phase};
-use crate::interface::{Context, Effect, LogEvent};
+use crate::interface::{CallerId, Context, Effect, LogEvent};
 use crate::work::{RETRY_AFTER, WorkEvent};
 use baton_model::command::{NodeChange, Refusal, Reply};
 use baton_model::ids::{Revision, Ticket};
+use baton_model::node::edit::Refused;
 use baton_model::port::cluster::ProposeError;
-use baton_model::port::node::{NodeError, NodeResponse};
+use baton_model::port::node::NodeError;
+
+impl AfterCommit {
+    /// Returns the caller whose request fails if the proposal does.
+    const fn caller(&self) -> Option<CallerId> {
+        match *self {
+            Self::Start { caller, .. } => caller,
+            Self::Respond { caller } => Some(caller),
+            _ => None,
+        }
+    }
+}
 
 impl NodeCore {
     pub(super) fn propose(
@@ -74,10 +86,7 @@ impl NodeCore {
             } => self.begin_work(context, false, caller, out),
             AfterCommit::Start { caller, .. } => {
                 match caller {
-                    Some(caller) => out.push(Effect::Respond {
-                        caller,
-                        response: Ok(NodeResponse::Accepted),
-                    }),
+                    Some(caller) => out.push(Effect::accept(caller)),
                     // Count each correction by power sync as a failure, until a read matches the
                     // record.
                     None => self.failures = self.failures.saturating_add(1),
@@ -85,10 +94,7 @@ impl NodeCore {
                 self.begin_work(context, false, None, out);
             }
             AfterCommit::Respond { caller } => {
-                out.push(Effect::Respond {
-                    caller,
-                    response: Ok(NodeResponse::Accepted),
-                });
+                out.push(Effect::accept(caller));
             }
             AfterCommit::Resume => {
                 self.contact.reset_fencing();
@@ -111,10 +117,6 @@ impl NodeCore {
         refusal: Refusal,
         out: &mut Vec<Effect>,
     ) {
-        let respond = |caller, error| Effect::Respond {
-            caller,
-            response: Err(error),
-        };
         if let (AfterCommit::Start { caller: None, .. }, Refusal::Rule(refused)) = (&then, &refusal)
             && self.record.queued.is_some()
         {
@@ -124,29 +126,21 @@ impl NodeCore {
         if let AfterCommit::FinishWork(work) = &then {
             out.extend(work.response_effect());
         }
-        if let AfterCommit::Start {
-            caller: Some(asker),
-            ..
-        }
-        | AfterCommit::Respond { caller: asker } = then
-        {
+        if let Some(caller) = then.caller() {
             let error = match refusal {
                 Refusal::Rule(refused) => NodeError::Refused(refused),
-                Refusal::NoSuchNode => NodeError::Refused(
-                    baton_model::node::edit::Refused::no_such_node(self.record.id),
-                ),
-                Refusal::Locked { host } => NodeError::Refused(
-                    baton_model::node::edit::Refused::locked(self.record.id, &host),
-                ),
-                Refusal::Moved { .. } => NodeError::Unavailable {
-                    reason: "the node was modified concurrently".into(),
-                    retry_after_s: 1,
-                },
+                Refusal::NoSuchNode => NodeError::Refused(Refused::no_such_node(self.record.id)),
+                Refusal::Locked { host } => {
+                    NodeError::Refused(Refused::locked(self.record.id, &host))
+                }
+                Refusal::Moved { .. } => {
+                    NodeError::unavailable("the node was modified concurrently")
+                }
                 Refusal::Fenced { .. } | Refusal::SessionOver | Refusal::HostTaken => {
                     NodeError::NotOwner(None)
                 }
             };
-            out.push(respond(asker, error));
+            out.push(Effect::refuse(caller, error));
         }
         // The record that caused the refusal is delivered separately, if it has not been already.
         // Retry soon.
@@ -160,21 +154,9 @@ impl NodeCore {
         error: &ProposeError,
         out: &mut Vec<Effect>,
     ) {
-        if let AfterCommit::Start {
-            caller: Some(asker),
-            ..
-        }
-        | AfterCommit::Respond { caller: asker } = then
-        {
-            let reason = error.to_string().into();
-            let error = NodeError::Unavailable {
-                reason,
-                retry_after_s: 1,
-            };
-            out.push(Effect::Respond {
-                caller: asker,
-                response: Err(error),
-            });
+        if let Some(caller) = then.caller() {
+            let error = NodeError::unavailable(error.to_string());
+            out.push(Effect::refuse(caller, error));
         }
         match then {
             // Nothing else may happen to the node until this proposal is committed.

@@ -48,10 +48,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
 pub(super) fn response(result: Result<CallResponse, CallError>) -> Result<NodeResponse, NodeError> {
     match result {
         Ok(data) => Ok(NodeResponse::Machine(Box::new(data))),
-        Err(CallError::QueueFull(reason)) => Err(NodeError::Unavailable {
-            reason,
-            retry_after_s: 1,
-        }),
+        Err(CallError::QueueFull(reason)) => Err(NodeError::unavailable(reason)),
         Err(error) => Err(Refused::new(error.status(), error.to_string()).into()),
     }
 }
@@ -68,10 +65,9 @@ impl NodeCore {
         let response = if !context.is_owner {
             Err(NodeError::NotOwner(None))
         } else if self.side_reads.is_full() {
-            Err(NodeError::Unavailable {
-                reason: "too many requests are waiting for the BMC of this node".into(),
-                retry_after_s: 1,
-            })
+            Err(NodeError::unavailable(
+                "too many requests are waiting for the BMC of this node",
+            ))
         } else {
             match check(&self.record, &call) {
                 Ok(()) if matches!(call, Call::ReadSensors(_)) => response(Ok(

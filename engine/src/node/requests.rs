@@ -67,10 +67,7 @@ impl NodeCore {
                 if matches!(self.phase, Phase::Idle) {
                     self.due = context.now;
                 }
-                out.push(Effect::Respond {
-                    caller,
-                    response: Ok(NodeResponse::Accepted),
-                });
+                out.push(Effect::accept(caller));
             }
             // The actor manages the console and handles these requests before they reach the core.
             NodeRequest::Console(_) => {
@@ -123,10 +120,7 @@ impl NodeCore {
                     let response = Err(NodeError::NotOwner(None));
                     out.push(Effect::Respond { caller, response });
                 } else if let Err(refused) = self.check(context, &request) {
-                    out.push(Effect::Respond {
-                        caller,
-                        response: Err(refused.into()),
-                    });
+                    out.push(Effect::refuse(caller, refused));
                 } else if self.queue.len() >= QUEUE_MAX {
                     out.push(self.lock_refused(&request));
                     let response = Err(Refused::locked(self.record.id, context.host).into());
@@ -196,28 +190,23 @@ impl NodeCore {
 
     /// Responds with `NotOwner` to all queued requests, so that they are retried at the new owner.
     pub(super) fn dismiss_waiting(&mut self, out: &mut Vec<Effect>) {
-        out.extend(self.queue.drain(..).map(|waiting| Effect::Respond {
-            caller: waiting.caller,
-            response: Err(NodeError::NotOwner(None)),
-        }));
+        out.extend(
+            self.queue
+                .drain(..)
+                .map(|waiting| Effect::refuse(waiting.caller, NodeError::NotOwner(None))),
+        );
     }
 
     /// Starts the first valid queued request. Returns `false` if there is none.
     pub(super) fn serve_waiting(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         while let Some(waiting) = self.queue.pop_front() {
             if self.record.requests.contains(&waiting.id) {
-                out.push(Effect::Respond {
-                    caller: waiting.caller,
-                    response: Ok(NodeResponse::Accepted),
-                });
+                out.push(Effect::accept(waiting.caller));
                 continue;
             }
             // The node may have changed while the request waited.
             if let Err(refused) = self.check(context, &waiting.request) {
-                out.push(Effect::Respond {
-                    caller: waiting.caller,
-                    response: Err(refused.into()),
-                });
+                out.push(Effect::refuse(waiting.caller, refused));
                 continue;
             }
             if self.needs_initial_read(context, &waiting) {
@@ -253,10 +242,7 @@ impl NodeCore {
         }
         match self.check(context, &waiting.request) {
             Ok(()) => self.start_request(context, waiting, out),
-            Err(refused) => out.push(Effect::Respond {
-                caller: waiting.caller,
-                response: Err(refused.into()),
-            }),
+            Err(refused) => out.push(Effect::refuse(waiting.caller, refused)),
         }
     }
 

@@ -78,12 +78,8 @@ impl NodeCore {
     /// will be dropped as late.
     pub(super) fn drop_work(&mut self, work: &Work, out: &mut Vec<Effect>) {
         if let Some(caller) = work.caller {
-            let error = NodeError::Unavailable {
-                reason: "the lock was taken away before the work had ended".into(),
-                retry_after_s: 1,
-            };
-            let response = Err(error);
-            out.push(Effect::Respond { caller, response });
+            let error = NodeError::unavailable("the lock was taken away before the work had ended");
+            out.push(Effect::refuse(caller, error));
         }
         self.phase = Phase::Idle;
         // The power state may be unknown now.

@@ -273,12 +273,8 @@ impl NodeCore {
     ) {
         if purpose == ReadPurpose::Recovery {
             if self.login_refusal_change().is_some() {
-                self.propose(
-                    Some(self.record.revision),
-                    Vec::new(),
-                    AfterCommit::Idle,
-                    out,
-                );
+                let expect = Some(self.record.revision);
+                self.propose(expect, Vec::new(), AfterCommit::Idle, out);
             } else {
                 self.due = self.next_due(context);
             }

@@ -170,6 +170,16 @@ pub enum NodeError {
     },
 }
 
+impl NodeError {
+    /// Creates an `Unavailable` error that asks for a retry after one second.
+    pub fn unavailable(reason: impl Into<Box<str>>) -> Self {
+        Self::Unavailable {
+            reason: reason.into(),
+            retry_after_s: 1,
+        }
+    }
+}
+
 /// Takes requests for nodes.
 pub trait NodeGateway: Send + Sync {
     /// Sends `request` to the owner of `node` and waits for its response.
