@@ -7,11 +7,13 @@
 //! what needs the interface refuses.
 
 pub mod fake;
+mod interfaces;
 mod power_driver;
 mod types;
 mod validate;
 mod vendors;
 
+pub use interfaces::*;
 pub use power_driver::PowerDriver;
 pub use types::{HARDWARE_TYPES, HardwareType};
 pub use validate::{Provided, Validation, check_instance_traits, glance_id, validate};
@@ -25,63 +27,7 @@ use crate::node::record::{Interfaces, NodeRecord};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A slot for an interface of a node.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-#[expect(missing_docs, reason = "each is Ironic's `<name>_interface`")]
-pub enum Slot {
-    Bios,
-    Boot,
-    Console,
-    Deploy,
-    Firmware,
-    Inspect,
-    Management,
-    Network,
-    Power,
-    Raid,
-    Rescue,
-    Storage,
-    Vendor,
-}
-
 impl Slot {
-    /// Every slot, in alphabetical order.
-    pub const ALL: [Self; 13] = [
-        Self::Bios,
-        Self::Boot,
-        Self::Console,
-        Self::Deploy,
-        Self::Firmware,
-        Self::Inspect,
-        Self::Management,
-        Self::Network,
-        Self::Power,
-        Self::Raid,
-        Self::Rescue,
-        Self::Storage,
-        Self::Vendor,
-    ];
-
-    /// Returns Ironic's name of the slot.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Bios => "bios",
-            Self::Boot => "boot",
-            Self::Console => "console",
-            Self::Deploy => "deploy",
-            Self::Firmware => "firmware",
-            Self::Inspect => "inspect",
-            Self::Management => "management",
-            Self::Network => "network",
-            Self::Power => "power",
-            Self::Raid => "raid",
-            Self::Rescue => "rescue",
-            Self::Storage => "storage",
-            Self::Vendor => "vendor",
-        }
-    }
-
     /// The name of a node's interface in this slot, as users have given it; empty if none.
     #[must_use]
     pub fn of(self, interfaces: &Interfaces) -> &str {
@@ -91,45 +37,12 @@ impl Slot {
         }
     }
 
-    /// Returns the interface in this slot, with aliases resolved.
-    const fn implementation(self, interfaces: &Interfaces) -> &str {
-        match self {
-            Self::Bios => &interfaces.bios,
-            Self::Boot => &interfaces.boot,
-            Self::Console => &interfaces.console,
-            Self::Deploy => &interfaces.deploy,
-            Self::Firmware => &interfaces.firmware,
-            Self::Inspect => &interfaces.inspect,
-            Self::Management => &interfaces.management,
-            Self::Network => &interfaces.network,
-            Self::Power => &interfaces.power,
-            Self::Raid => &interfaces.raid,
-            Self::Rescue => &interfaces.rescue,
-            Self::Storage => &interfaces.storage,
-            Self::Vendor => &interfaces.vendor,
-        }
-    }
-
     /// Sets the interface of this slot. An alias is resolved first, so that no other code has to
     /// handle aliases.
     pub fn set(self, interfaces: &mut Interfaces, name: Box<str>) {
-        let slot = match self {
-            Self::Bios => &mut interfaces.bios,
-            Self::Boot => &mut interfaces.boot,
-            Self::Console => &mut interfaces.console,
-            Self::Deploy => &mut interfaces.deploy,
-            Self::Firmware => &mut interfaces.firmware,
-            Self::Inspect => &mut interfaces.inspect,
-            Self::Management => &mut interfaces.management,
-            Self::Network => &mut interfaces.network,
-            Self::Power => &mut interfaces.power,
-            Self::Raid => &mut interfaces.raid,
-            Self::Rescue => &mut interfaces.rescue,
-            Self::Storage => &mut interfaces.storage,
-            Self::Vendor => &mut interfaces.vendor,
-        };
-        *slot = vendors::resolve(&name).into();
-        if *slot == name {
+        let resolved = vendors::resolve(&name);
+        self.set_implementation(interfaces, resolved);
+        if *resolved == *name {
             interfaces.aliases.remove(self.as_str());
         } else {
             interfaces.aliases.insert(self.as_str().into(), name);
@@ -433,9 +346,9 @@ pub fn default_for(
 
 /// The power requests that a power interface takes (Ironic `get_supported_power_states`).
 #[must_use]
-pub fn supported_power_requests(power_interface: &str) -> &'static [PowerRequest] {
-    match power_interface {
-        "agent" => &[PowerRequest::Reboot, PowerRequest::SoftReboot],
+pub const fn supported_power_requests(power: &PowerInterface) -> &'static [PowerRequest] {
+    match power {
+        PowerInterface::Agent => &[PowerRequest::Reboot, PowerRequest::SoftReboot],
         _ => &PowerRequest::ALL,
     }
 }
@@ -445,11 +358,11 @@ pub fn supported_power_requests(power_interface: &str) -> &'static [PowerRequest
 /// # Errors Ironic's text for a `driver_info` that does not fit; a text of ours for a power
 /// interface without a BMC.
 pub fn bmc_target(node: &NodeRecord) -> Result<BmcTarget, DriverInfoError> {
-    match &*node.interfaces.power {
-        "fake" => Ok(BmcTarget::Fake),
-        "ipmitool" => ipmi::parse(node.id, &node.driver_info.to_map())
+    match &node.interfaces.power {
+        PowerInterface::Fake => Ok(BmcTarget::Fake),
+        PowerInterface::Ipmitool => ipmi::parse(node.id, &node.driver_info.to_map())
             .map(|target| BmcTarget::Ipmi(Arc::new(target))),
-        "redfish" => redfish::parse(node.id, &node.driver_info.to_map())
+        PowerInterface::Redfish => redfish::parse(node.id, &node.driver_info.to_map())
             .map(|target| BmcTarget::Redfish(Arc::new(target))),
         other => Err(DriverInfoError::Unsupported(format!(
             "The power interface '{other}' of node {} has no BMC. Set power_interface to one of \

@@ -5,10 +5,10 @@ use crate::console::{Console, Service};
 use actix::{AsyncContext as _, Context, ResponseFuture};
 use baton_engine::login;
 use baton_model::console::{Tenancy, is_enabled};
-use baton_model::driver::console::{ConsoleTarget, GRAPHICAL, IPMI};
+use baton_model::driver::console::ConsoleTarget;
 use baton_model::driver::ipmi;
 use baton_model::endpoint::MachineKey;
-use baton_model::hardware::PowerDriver;
+use baton_model::hardware::{ConsoleInterface, PowerDriver};
 use baton_model::ids::RequestId;
 use baton_model::node::edit::Refused;
 use baton_model::node::ramdisk::Ramdisk;
@@ -37,7 +37,7 @@ impl NodeActor {
         let target = self.console_target(if enabled {
             &record.interfaces.console
         } else {
-            IPMI
+            &ConsoleInterface::Ipmi
         });
         let console = self
             .console
@@ -45,7 +45,7 @@ impl NodeActor {
         if enabled {
             let service = match &target {
                 Ok(vnc @ ConsoleTarget::Graphical(_, Some(_))) => Service::Vnc(vnc.clone()),
-                _ if &*record.interfaces.console == GRAPHICAL => Service::Nothing,
+                _ if record.interfaces.console == ConsoleInterface::Graphical => Service::Nothing,
                 _ => Service::Serial(ipmi::terminal_port(&record.driver_info.to_map())),
             };
             console.enable(self.id, service);
@@ -68,7 +68,7 @@ impl NodeActor {
 
     /// Returns the BMC as given by the `driver_info` keys of this console interface, regardless of
     /// the power interface, or the reason why the BMC must not be contacted.
-    fn console_target(&self, interface: &str) -> Result<ConsoleTarget, String> {
+    fn console_target(&self, interface: &ConsoleInterface) -> Result<ConsoleTarget, String> {
         let record = self.core.record();
         if record.login_refused.is_some() {
             return Err("the BMC has refused the login; correct driver_info".to_owned());

@@ -4,7 +4,7 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
-use baton_model::hardware::{self, HARDWARE_TYPES, HardwareType, Slot};
+use baton_model::hardware::{self, HARDWARE_TYPES, HardwareType, RaidInterface, Slot};
 use baton_model::state::ConductorStatus;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -231,7 +231,7 @@ pub(crate) async fn raid_properties(cluster: Handle, call: Call) -> Result<Reply
         .enabled
         .for_type(kind, Slot::Raid)
         .iter()
-        .any(|name| *name != "no-raid");
+        .any(|name| *name != RaidInterface::NoRaid.as_str());
     if has_raid {
         Ok(Reply::of(&BTreeMap::from(LOGICAL_DISK)))
     } else {

@@ -4,6 +4,7 @@
 //! claims, such as that the node is `available`.
 
 use crate::machine::{Connections, ERASE_STEP, Edge, Event, Machine, System};
+use baton_model::hardware::DeployInterface;
 use baton_model::ids::RequestId;
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
@@ -192,7 +193,7 @@ impl Checker {
         node: &NodeRecord,
         machine: &Machine,
     ) -> Result<(), Violation> {
-        let is_real = &*node.interfaces.deploy != "fake";
+        let is_real = node.interfaces.deploy != DeployInterface::Fake;
         if !from.is_working() && !from.is_waiting() {
             self.jobs.clear();
             self.has_image = false;
@@ -221,7 +222,7 @@ impl Checker {
         if from == State::Adopting {
             return Ok(());
         }
-        let is_live = &*node.interfaces.deploy == "ramdisk" || boots_from_volume(node);
+        let is_live = node.interfaces.deploy == DeployInterface::Ramdisk || boots_from_volume(node);
         let instance = if is_live { System::Live } else { System::Disk };
         let system = machine.system(node);
         ensure(!self.has_medium(machine), "the ramdisk is still inserted")?;

@@ -2,7 +2,7 @@
 //! need.
 
 use crate::requests::object;
-use baton_model::hardware::Provided;
+use baton_model::hardware::{DeployInterface, Provided, Slot};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
 use baton_model::node::power::PowerState;
@@ -18,13 +18,13 @@ pub fn redfish(id: NodeId, address: &str, state: State) -> NodeRecord {
     let mut node = NodeRecord::new(id, "redfish".into(), WallMs(0));
     let interfaces = &mut node.interfaces;
     for slot in [
-        &mut interfaces.power,
-        &mut interfaces.management,
-        &mut interfaces.bios,
-        &mut interfaces.firmware,
-        &mut interfaces.raid,
+        Slot::Power,
+        Slot::Management,
+        Slot::Bios,
+        Slot::Firmware,
+        Slot::Raid,
     ] {
-        *slot = "redfish".into();
+        slot.set(interfaces, "redfish".into());
     }
     interfaces.boot = "redfish-virtual-media".into();
     interfaces.deploy = "direct".into();
@@ -63,8 +63,8 @@ pub const fn disable_power_off(node: &mut NodeRecord) {
 /// Returns an `instance_info` that fits the node's deploy and storage interfaces.
 #[must_use]
 pub fn instance_info(node: &NodeRecord) -> Json {
-    object(&match &*node.interfaces.deploy {
-        "ramdisk" => json!({"boot_iso": "http://192.0.2.9/live.iso"}),
+    object(&match node.interfaces.deploy {
+        DeployInterface::Ramdisk => json!({"boot_iso": "http://192.0.2.9/live.iso"}),
         _ if node.interfaces.has_volumes() => json!({}),
         _ => json!({"image_source": "file:///image.raw"}),
     })

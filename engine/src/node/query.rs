@@ -2,7 +2,7 @@
 
 use super::NodeCore;
 use crate::interface::{CallError, CallerId, Context, Effect};
-use baton_model::hardware::PowerDriver;
+use baton_model::hardware::{BiosInterface, FirmwareInterface, PowerDriver};
 use baton_model::machine::{Call, CallResponse, ProvisionCall};
 use baton_model::node::boot;
 use baton_model::node::edit::Refused;
@@ -87,8 +87,8 @@ impl NodeCore {
             self.start_side_read(None, Call::ReadBoot, out);
         }
         let interfaces = &self.record.interfaces;
-        let has_firmware_data =
-            &*interfaces.bios == "redfish" || &*interfaces.firmware == "redfish";
+        let has_firmware_data = interfaces.bios == BiosInterface::Redfish
+            || interfaces.firmware == FirmwareInterface::Redfish;
         if has_firmware_data && PowerDriver::of(&self.record) == PowerDriver::Redfish {
             self.start_side_read(None, Call::ReadFirmware, out);
         }

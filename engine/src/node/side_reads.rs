@@ -16,7 +16,7 @@ use crate::interface::{CallError, CallerId, Context, Effect};
 use crate::pool::Priority;
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
-use baton_model::hardware::PowerDriver;
+use baton_model::hardware::{BiosInterface, PowerDriver};
 use baton_model::ids::Ticket;
 use baton_model::machine::{BiosRegistry, BmcCommand, BootState, Call, CallResponse, Findings};
 use baton_model::node::intent::IntentKind;
@@ -109,7 +109,7 @@ impl SideReads {
     /// Schedules a read of the registry if `changes` store the values of BIOS settings.
     pub(super) fn schedule_registry(&mut self, node: &NodeRecord, changes: &[NodeChange]) {
         let is_bios = |change: &NodeChange| matches!(change, NodeChange::Findings { kind, .. } if *kind == Kind::Bios);
-        if &*node.interfaces.bios == "redfish" && changes.iter().any(is_bios) {
+        if node.interfaces.bios == BiosInterface::Redfish && changes.iter().any(is_bios) {
             (self.registry_due, self.registry) = (Mono(0), None);
         }
     }

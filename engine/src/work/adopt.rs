@@ -1,7 +1,7 @@
 //! Adoption, `adopting` to `active`: the power and the disks of the machine are not changed.
 
 use super::{LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
-use baton_model::hardware::{Slot, Validation, fake, validate};
+use baton_model::hardware::{DeployInterface, Slot, Validation, fake, validate};
 use baton_model::machine::{CallResponse, Network};
 use baton_model::node::edit::Refused;
 use baton_model::node::power::PowerCause;
@@ -23,12 +23,12 @@ impl WorkKind for Adopt {
 
     fn begin(&self, view: NodeView<'_>) -> Next {
         let node = view.node;
-        if let Some(error) = fake::failure(node, &node.interfaces.deploy, "adopt") {
+        if let Some(error) = fake::failure(node, Slot::Deploy, "adopt") {
             return Next::Fail(error);
         }
         // A live instance boots from its medium each time, so the medium must be valid. Other
         // instances need no ramdisk until they are rebuilt or cleaned.
-        if &*node.interfaces.deploy == "ramdisk"
+        if node.interfaces.deploy == DeployInterface::Ramdisk
             && let Validation::Bad(reason) =
                 validate(node, Slot::Deploy, view.context.settings.provided)
         {

@@ -4,7 +4,9 @@
 
 use super::{Action, LockEntry, Next, NodeView, Rules, by};
 use baton_model::command::NodeChange;
-use baton_model::hardware::{PowerDriver, Slot, Validation, validate};
+use baton_model::hardware::{
+    DeployInterface, ManagementInterface, NetworkInterface, PowerDriver, Slot, Validation, validate,
+};
 use baton_model::inspection::report::is_inspected;
 use baton_model::json::Json;
 use baton_model::machine::{
@@ -91,7 +93,7 @@ pub(super) fn check(
     slots: &[Slot],
 ) -> Result<(), Refused> {
     if node.disable_power_off
-        && &*node.interfaces.network == "neutron"
+        && node.interfaces.network == NetworkInterface::Neutron
         && !rules.provided.rewires_running
     {
         let text = format!(
@@ -331,7 +333,7 @@ pub(super) fn boot_live(view: NodeView<'_>) -> Option<Vec<Action>> {
     } else {
         let info = node.instance_info.to_map();
         let url = info.get("boot_iso").and_then(Value::as_str);
-        let url = url.filter(|_| &*node.interfaces.deploy == "ramdisk")?;
+        let url = url.filter(|_| node.interfaces.deploy == DeployInterface::Ramdisk)?;
         let way = BootMethod::of(node).filter(|way| *way == BootMethod::Http);
         (
             way.unwrap_or(BootMethod::Media).device(),
@@ -356,7 +358,8 @@ fn switch(view: NodeView<'_>, action: PowerAction, state: PowerState) -> Vec<Act
 /// where the operator has fixed the boot order: first the network, then the disk (Ironic
 /// `noop_mgmt.py`).
 fn boot_from(node: &NodeRecord, device: BootDevice, persistent: bool) -> Option<BmcCommand> {
-    let is_set = &*node.interfaces.management == "noop" && device != BootDevice::Cdrom;
+    let is_set =
+        node.interfaces.management == ManagementInterface::Noop && device != BootDevice::Cdrom;
     (!is_set).then(|| BmcCommand::SetBootDevice(order(node, device, persistent)))
 }
 

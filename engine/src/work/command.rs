@@ -4,7 +4,7 @@
 use super::{Action, CommandFailure, LockEntry, Next, NodeView, Rules, WorkKind};
 use crate::interface::CallError;
 use baton_model::command::NodeChange;
-use baton_model::hardware::PowerDriver;
+use baton_model::hardware::{ManagementInterface, PowerDriver, VendorInterface};
 use baton_model::machine::{BmcCommand, BmcError, BootState, CallResponse, PowerAction};
 use baton_model::node::boot;
 use baton_model::node::edit::Refused;
@@ -20,7 +20,7 @@ const NMI: BmcCommand = BmcCommand::Power(PowerAction::Nmi);
 /// the matching protocol.
 fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
     let driver = PowerDriver::of(node);
-    let vendor = &*node.interfaces.vendor;
+    let vendor = &node.interfaces.vendor;
     let (is_supported, operation) = match command {
         &NMI => (driver.has_bmc(), "inject_nmi"),
         BmcCommand::SetBootDevice(order) => {
@@ -30,25 +30,26 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
         BmcCommand::SetBootMode(_) => return check_boot_settings(node, "set_boot_mode"),
         BmcCommand::SetSecureBoot(_) => return check_boot_settings(node, "set_secure_boot"),
         BmcCommand::SetIndicator(_) => {
-            let offers = &*node.interfaces.management == "redfish";
+            let offers = node.interfaces.management == ManagementInterface::Redfish;
             (
                 offers && driver == PowerDriver::Redfish,
                 command.operation(),
             )
         }
         BmcCommand::SendRaw(_) | BmcCommand::ResetBmc { .. } => {
-            let offers = vendor == "ipmitool";
+            let offers = *vendor == VendorInterface::Ipmitool;
             (offers && driver == PowerDriver::Ipmi, command.operation())
         }
         BmcCommand::EjectMedia(_) | BmcCommand::InsertMedia(_) => {
-            let offers = vendor == "redfish" || &*node.interfaces.management == "redfish";
+            let offers = *vendor == VendorInterface::Redfish
+                || node.interfaces.management == ManagementInterface::Redfish;
             (
                 offers && driver == PowerDriver::Redfish,
                 command.operation(),
             )
         }
         BmcCommand::Subscribe(_) | BmcCommand::Unsubscribe(_) => {
-            let offers = vendor == "redfish";
+            let offers = *vendor == VendorInterface::Redfish;
             (
                 offers && driver == PowerDriver::Redfish,
                 command.operation(),

@@ -9,7 +9,7 @@ use super::{
     agent, by, check_maintenance,
 };
 use baton_model::command::{LimitedWork, NodeChange};
-use baton_model::hardware::Slot;
+use baton_model::hardware::{DeployInterface, Slot};
 use baton_model::json::Json;
 use baton_model::level;
 use baton_model::machine::{AgentCall, AgentSteps, CallResponse, Flow, Network, ProvisionCall};
@@ -84,7 +84,7 @@ impl FlowWork {
                 Ok(steps) => Next::Save(Progress::of(node, Flow::Clean).begin_by_runbook(steps)),
                 Err(reason) => Next::Fail(reason),
             }
-        } else if &*node.interfaces.deploy == "fake" {
+        } else if node.interfaces.deploy == DeployInterface::Fake {
             let list = steps::automated(node, &[], &settings.clean_priorities);
             Next::Save(Progress::of(node, Flow::Clean).begin(list))
         } else if steps::uses_agent(node) {
@@ -258,7 +258,7 @@ impl WorkKind for FlowWork {
         match verb {
             Verb::Deploy | Verb::Rebuild => {
                 check_maintenance(node, "provisioning")?;
-                let is_live = &*node.interfaces.deploy == "ramdisk";
+                let is_live = node.interfaces.deploy == DeployInterface::Ramdisk;
                 if is_live && arguments.to_map().contains_key("configdrive") {
                     let text =
                         "The deploy interface 'ramdisk' does not support a config drive yet.";
@@ -267,7 +267,7 @@ impl WorkKind for FlowWork {
                 if steps::uses_agent(node) {
                     let slots = [Slot::Power, Slot::Boot, Slot::Deploy, Slot::Network];
                     agent::check(node, rules, "deploy", &slots)?;
-                } else if &*node.interfaces.deploy != "fake" {
+                } else if node.interfaces.deploy != DeployInterface::Fake {
                     return Err(unsupported(node, "deploy"));
                 }
             }

@@ -3,7 +3,7 @@
 
 use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
 use baton_model::command::NodeChange;
-use baton_model::hardware::{PowerDriver, Slot, fake};
+use baton_model::hardware::{InspectInterface, PowerDriver, Slot, fake};
 use baton_model::inspection::hooks::agent_error;
 use baton_model::inspection::options::{AddPorts, InspectionOptions, KeepPorts};
 use baton_model::inspection::report::Report;
@@ -24,20 +24,22 @@ pub(super) struct Inspect;
 
 impl WorkKind for Inspect {
     fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
-        match &*node.interfaces.inspect {
-            "fake" => Ok(()),
+        match node.interfaces.inspect {
+            InspectInterface::Fake => Ok(()),
             // Inspection uses the BMC connection of the power interface.
-            "redfish" if PowerDriver::of(node) == PowerDriver::Redfish => Ok(()),
-            "agent" if rules.allows_unmanaged => {
+            InspectInterface::Redfish if PowerDriver::of(node) == PowerDriver::Redfish => Ok(()),
+            InspectInterface::Agent if rules.allows_unmanaged => {
                 agent::check(node, rules, "inspection", &[Slot::Power])
             }
-            "agent" => agent::check(node, rules, "inspection", &[Slot::Power, Slot::Inspect]),
+            InspectInterface::Agent => {
+                agent::check(node, rules, "inspection", &[Slot::Power, Slot::Inspect])
+            }
             _ => Err(boot::unsupported(node, "inspect")),
         }
     }
 
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
-        let uses_agent = &*view.node.interfaces.inspect == "agent";
+        let uses_agent = view.node.interfaces.inspect == InspectInterface::Agent;
         agent::lock_entry(if uses_agent {
             agent::revoke_if_stale(view)
         } else {
@@ -46,22 +48,21 @@ impl WorkKind for Inspect {
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
-        let inspect = &*view.node.interfaces.inspect;
-        if let Some(error) = fake::failure(view.node, inspect, "inspect") {
+        if let Some(error) = fake::failure(view.node, Slot::Inspect, "inspect") {
             return Next::Fail(error);
         }
         let calls = Report::among(view.context.objects).calls;
         if !calls.is_empty() {
             return send(view, calls);
         }
-        match inspect {
-            "redfish" => Next::Run(vec![Action::call(Call::ReadInventory)]),
+        match view.node.interfaces.inspect {
+            InspectInterface::Redfish => Next::Run(vec![Action::call(Call::ReadInventory)]),
             // The previous holder may have read the inventory and stopped the agent without storing
             // the result.
-            "agent" if agent::may_be_gone(view) && !agent::keeps_running(view) => {
+            InspectInterface::Agent if agent::may_be_gone(view) && !agent::keeps_running(view) => {
                 agent::begin_boot(view, 0)
             }
-            "agent" => agent::ensure_running(view).unwrap_or_else(|| {
+            InspectInterface::Agent => agent::ensure_running(view).unwrap_or_else(|| {
                 let inventory = agent::poll_agent(view, AgentCall::ReadInventory);
                 Next::Run(
                     [inventory]
@@ -123,7 +124,7 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
     let node = view.node;
     let objects = view.context.objects;
     let mut options = InspectionOptions::clone(&view.context.settings.inspection);
-    if &*node.interfaces.inspect == "redfish" {
+    if node.interfaces.inspect == InspectInterface::Redfish {
         // A BMC lists only some of the network cards, and none of their IP addresses.
         options.keep_ports = KeepPorts::All;
         if options.add_ports == AddPorts::Active {
@@ -163,7 +164,8 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
         ..BootState::default()
     };
     changes.extend(boot::change(node, boots));
-    let has_ended = &*node.interfaces.inspect == "agent" && !agent::keeps_running(view);
+    let has_ended =
+        node.interfaces.inspect == InspectInterface::Agent && !agent::keeps_running(view);
     if let Some(forgotten) = forget_ramdisk(node).filter(|_| has_ended) {
         changes.push(forgotten);
         if !options.leaves_on {

@@ -8,7 +8,7 @@ use super::{
 use crate::relatives::{Relatives, parent_in_maintenance};
 use baton_model::command::NodeChange;
 use baton_model::corrections::Correction;
-use baton_model::hardware::{PowerDriver, fake, supported_power_requests};
+use baton_model::hardware::{PowerDriver, Slot, fake, supported_power_requests};
 use baton_model::machine::{
     BmcCommand, Call, CallResponse, Flow, Health, PowerAction, PowerReading,
 };
@@ -273,7 +273,7 @@ impl WorkKind for Power {
         if self.is_by_sync() && !view.context.is_synced(node) {
             return Next::Done(vec![NodeChange::TargetPower(None)]);
         }
-        if let Some(error) = fake::failure(node, &node.interfaces.power, "power") {
+        if let Some(error) = fake::failure(node, Slot::Power, "power") {
             return Next::Fail(error);
         }
         let is_reset = self.request == PowerRequest::Reboot && node.disable_power_off;

@@ -5,7 +5,7 @@ use super::{
     ActionResponse, LockEntry, Next, NodeView, Rules, WorkKind, agent, by, check_maintenance,
 };
 use baton_model::command::NodeChange;
-use baton_model::hardware::{Slot, fake};
+use baton_model::hardware::{RescueInterface, Slot, fake};
 use baton_model::json::Json;
 use baton_model::machine::{AgentCall, CallResponse, Network};
 use baton_model::node::boot::unsupported;
@@ -35,9 +35,9 @@ impl Rescue {
 pub(super) struct Unrescue;
 
 fn check(node: &NodeRecord, rules: Rules, operation: &str) -> Result<(), Refused> {
-    match &*node.interfaces.rescue {
-        "fake" => Ok(()),
-        "agent" => agent::check(node, rules, "rescue", &[Slot::Power, Slot::Rescue]),
+    match node.interfaces.rescue {
+        RescueInterface::Fake => Ok(()),
+        RescueInterface::Agent => agent::check(node, rules, "rescue", &[Slot::Power, Slot::Rescue]),
         _ => Err(unsupported(node, operation)),
     }
 }
@@ -76,9 +76,9 @@ impl WorkKind for Rescue {
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
-        if let Some(error) = fake::failure(view.node, &view.node.interfaces.rescue, "rescue") {
+        if let Some(error) = fake::failure(view.node, Slot::Rescue, "rescue") {
             Next::Fail(error)
-        } else if &*view.node.interfaces.rescue == "fake" {
+        } else if view.node.interfaces.rescue == RescueInterface::Fake {
             self.end(view, None)
         } else if has_password(view.node) && agent::may_be_gone(view) {
             // The agent stops responding once it has received the password.
@@ -137,9 +137,9 @@ impl WorkKind for Unrescue {
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
-        if let Some(error) = fake::failure(view.node, &view.node.interfaces.rescue, "unrescue") {
+        if let Some(error) = fake::failure(view.node, Slot::Rescue, "unrescue") {
             Next::Fail(error)
-        } else if &*view.node.interfaces.rescue == "fake" {
+        } else if view.node.interfaces.rescue == RescueInterface::Fake {
             Next::Done(vec![by(Verb::Done)])
         } else {
             let mut actions = agent::end(view, Some(Network::Instance));

@@ -83,7 +83,7 @@ impl WorkKind for TearDown {
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
-        if let Some(error) = fake::failure(view.node, &view.node.interfaces.deploy, "tear_down") {
+        if let Some(error) = fake::failure(view.node, Slot::Deploy, "tear_down") {
             Next::Fail(error)
         } else if PowerDriver::of(view.node).has_bmc() {
             Next::Run(vec![Action::call(Call::ReadPower)])

@@ -1,7 +1,7 @@
 //! Verification, `enroll` to `manageable`: checks that the BMC responds.
 
 use super::{Action, ActionResponse, LockEntry, Next, NodeView, Rules, WorkKind, by};
-use baton_model::hardware::{PowerDriver, fake};
+use baton_model::hardware::{PowerDriver, Slot, fake};
 use baton_model::machine::{Call, CallResponse, PowerReading};
 use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerCause, PowerState};
@@ -29,8 +29,7 @@ impl WorkKind for Verify {
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
-        let power = &view.node.interfaces.power;
-        if let Some(error) = fake::failure(view.node, power, "power") {
+        if let Some(error) = fake::failure(view.node, Slot::Power, "power") {
             return Next::Fail(error);
         }
         match PowerDriver::of(view.node) {
@@ -41,6 +40,7 @@ impl WorkKind for Verify {
             }]),
             PowerDriver::Fake => done(view, view.node.power_state),
             PowerDriver::None => {
+                let power = &view.node.interfaces.power;
                 Next::Fail(format!("the power interface '{power}' can not read power"))
             }
         }

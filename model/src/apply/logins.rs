@@ -1,18 +1,13 @@
 //! The rules for [`Logins`]: when a password is kept, and when it is dropped.
 
 use crate::driver::passwords::is_same_target;
+use crate::hardware::PowerInterface;
 use crate::ids::{LogIndex, WallMs};
 use crate::json::Json;
 use crate::node::logins::{LoginReport, Logins, PreviousPassword, Stage};
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use serde_json::{Map, Value};
-
-/// The password of each power interface.
-const PASSWORDS: [(&str, &str); 2] = [
-    ("ipmitool", "ipmi_password"),
-    ("redfish", "redfish_password"),
-];
 
 /// The keys that name a BMC.
 const ADDRESSES: [&str; 3] = ["ipmi_address", "ipmi_port", "redfish_address"];
@@ -49,12 +44,10 @@ pub(super) fn follow_edit(old: &NodeRecord, new: &mut NodeRecord, index: LogInde
     let is_same_bmc = ADDRESSES
         .iter()
         .all(|key| before.get(*key) == after.get(*key));
-    let mut passwords = PASSWORDS.into_iter();
-    let Some((_, key)) = passwords
-        .find(|(interface, ..)| *interface == &*new.interfaces.power)
-        .filter(|_| is_same_bmc)
-    else {
-        return;
+    let key = match new.interfaces.power {
+        PowerInterface::Ipmitool if is_same_bmc => "ipmi_password",
+        PowerInterface::Redfish if is_same_bmc => "redfish_password",
+        _ => return,
     };
     let entry = |info: &Map<String, Value>| {
         let value = info.get(key).filter(|value| !value.is_null())?;

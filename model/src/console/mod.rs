@@ -9,26 +9,20 @@ pub use filter::Filter;
 pub use history::{Excerpt, History};
 pub use screen::Screen;
 
-use crate::driver::console::{GRAPHICAL, IPMI, SSH};
 use crate::ids::LogIndex;
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use uuid::Uuid;
 
-/// Whether the node has a console interface that baton serves.
-fn is_served(node: &NodeRecord) -> bool {
-    matches!(&*node.interfaces.console, IPMI | SSH | GRAPHICAL)
-}
-
 /// Whether the node has a console that baton serves, and that console is enabled.
 #[must_use]
 pub fn is_enabled(node: &NodeRecord) -> bool {
-    node.console_enabled && is_served(node)
+    node.console_enabled && node.interfaces.console.is_served()
 }
 
 /// Whether this change of a record begins a [`Tenancy`] of a console.
 pub(crate) fn has_new_tenant(old: Option<&NodeRecord>, new: &NodeRecord) -> bool {
-    is_served(new)
+    new.interfaces.console.is_served()
         && old.is_none_or(|old| {
             old.interfaces.console != new.interfaces.console || Tenancy::of(old) != Tenancy::of(new)
         })

@@ -3,22 +3,15 @@
 use super::ipmi::{self, IpmiTarget};
 use super::redfish::{self, RedfishTarget};
 use super::{BmcTarget, DriverInfoError, python};
+use crate::hardware::ConsoleInterface;
 use crate::node::record::NodeRecord;
 use crate::secret::Secret;
 use std::sync::Arc;
 
-/// The `console_interface` for serial over LAN. It has Ironic's name, although baton runs neither
-/// ipmitool nor socat.
-pub const IPMI: &str = "ipmitool-socat";
-/// The `console_interface` for a serial console over SSH. Ironic has none.
-pub const SSH: &str = "redfish-ssh";
-/// The `console_interface` for the graphical console.
-pub const GRAPHICAL: &str = "redfish-graphical";
-
 /// Longest text: room for the fingerprints of four host keys.
 const TEXT_MAX: usize = 255;
 
-/// The keys of [`SSH`] besides those of Redfish.
+/// The keys of `redfish-ssh` besides those of Redfish.
 pub const SSH_PROPERTIES: &[(&str, &str)] = &[
     (
         "redfish_ssh_command",
@@ -44,7 +37,7 @@ pub const SSH_PROPERTIES: &[(&str, &str)] = &[
     ),
 ];
 
-/// The `driver_info` keys of [`GRAPHICAL`].
+/// The `driver_info` keys of `redfish-graphical`.
 pub const GRAPHICAL_PROPERTIES: &[(&str, &str)] = &[
     (
         "redfish_vnc_password",
@@ -109,7 +102,10 @@ impl ConsoleTarget {
     ///
     /// # Errors
     /// Describes the first invalid key.
-    pub fn parse(record: &NodeRecord, interface: &str) -> Result<Self, DriverInfoError> {
+    pub fn parse(
+        record: &NodeRecord,
+        interface: &ConsoleInterface,
+    ) -> Result<Self, DriverInfoError> {
         let (node, info) = (record.id, &record.driver_info.to_map());
         let invalid = |key: &str, wanted: &str| {
             DriverInfoError::Invalid(format!(
@@ -133,7 +129,7 @@ impl ConsoleTarget {
                 .transpose()
         };
         Ok(match interface {
-            SSH => {
+            ConsoleInterface::Ssh => {
                 let redfish = Arc::new(redfish::parse(node, info)?);
                 let own = redfish.username.as_deref().unwrap_or_default();
                 let (username, password) = match text("redfish_ssh_username")? {
@@ -155,7 +151,7 @@ impl ConsoleTarget {
                     host_keys: text("redfish_ssh_host_key")?,
                 }))
             }
-            GRAPHICAL => {
+            ConsoleInterface::Graphical => {
                 let password = Secret::new(text("redfish_vnc_password")?.unwrap_or_default());
                 let vnc =
                     port("redfish_vnc_port")?.map(|port| Arc::new(VncTarget { port, password }));
@@ -201,7 +197,7 @@ mod tests {
                 r#""redfish_address": "h", "redfish_username": "baton", "redfish_password": "a""#;
             node.driver_info = Json::parse(&format!("{{{info}{more}}}")).expect("an object");
             edit(&mut node);
-            match ConsoleTarget::parse(&node, SSH) {
+            match ConsoleTarget::parse(&node, &ConsoleInterface::Ssh) {
                 Ok(ConsoleTarget::Ssh(ssh)) => {
                     Some((ssh.password.expose().clone(), ssh.may_use_shell))
                 }

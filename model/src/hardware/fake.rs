@@ -5,17 +5,19 @@
 //! the fake interface that performs the operation. The list is read when the work begins, so
 //! removing an entry repairs the machine.
 
+use super::{FAKE, Slot};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 
 /// The key in `driver_info`.
 pub const FAILURES: &str = "fake_failures";
 
-/// Returns the error message if `operation` is configured to fail on this fake interface.
+/// Returns the error message if `operation` is configured to fail on the interface in this slot.
 #[must_use]
-pub fn failure(node: &NodeRecord, interface: &str, operation: &str) -> Option<String> {
+pub fn failure(node: &NodeRecord, slot: Slot, operation: &str) -> Option<String> {
+    let is_fake = slot.implementation(&node.interfaces) == FAKE;
     // Most nodes have no such key, and finding that out should not cost a parsed document.
-    if interface != "fake" || !node.driver_info.as_str().contains(FAILURES) {
+    if !is_fake || !node.driver_info.as_str().contains(FAILURES) {
         return None;
     }
     let info = node.driver_info.to_map();
@@ -38,6 +40,9 @@ mod tests {
 
     fn node(failures: Value) -> NodeRecord {
         let mut node = NodeRecord::new(NodeId(Uuid::nil()), "fake-hardware".into(), WallMs(0));
+        for slot in [Slot::Deploy, Slot::Inspect, Slot::Rescue] {
+            slot.set(&mut node.interfaces, FAKE.into());
+        }
         if let Value::Object(info) = json!({ FAILURES: failures }) {
             node.driver_info = Json::from_map(&info);
         }
@@ -47,18 +52,21 @@ mod tests {
     #[test]
     fn only_the_named_work_of_fake_interfaces_fails() {
         let list = node(json!(["inspect", "deploy.deploy"]));
-        assert!(failure(&list, "fake", "inspect").is_some());
-        assert!(failure(&list, "fake", "deploy.deploy").is_some());
-        assert_eq!(failure(&list, "fake", "deploy"), None);
+        assert!(failure(&list, Slot::Inspect, "inspect").is_some());
+        assert!(failure(&list, Slot::Deploy, "deploy.deploy").is_some());
+        assert_eq!(failure(&list, Slot::Deploy, "deploy"), None);
+        let mut real = list;
+        real.interfaces.inspect = "redfish".into();
         assert_eq!(
-            failure(&list, "redfish", "inspect"),
+            failure(&real, Slot::Inspect, "inspect"),
             None,
             "that one is real"
         );
         let text = node(json!("power, rescue"));
-        assert!(failure(&text, "fake", "rescue").is_some());
-        assert_eq!(failure(&node(json!(7)), "fake", "rescue"), None);
-        let bare = NodeRecord::new(NodeId(Uuid::nil()), "fake-hardware".into(), WallMs(0));
-        assert_eq!(failure(&bare, "fake", "rescue"), None);
+        assert!(failure(&text, Slot::Rescue, "rescue").is_some());
+        assert_eq!(failure(&node(json!(7)), Slot::Rescue, "rescue"), None);
+        let mut bare = text;
+        bare.driver_info = Json::EMPTY;
+        assert_eq!(failure(&bare, Slot::Rescue, "rescue"), None);
     }
 }

@@ -1,5 +1,6 @@
 //! The protocols that control a machine's power.
 
+use super::PowerInterface;
 use crate::node::record::NodeRecord;
 
 /// The implementation behind a node's `power_interface`.
@@ -19,10 +20,10 @@ impl PowerDriver {
     /// The driver behind the node's `power_interface`.
     #[must_use]
     pub fn of(node: &NodeRecord) -> Self {
-        match &*node.interfaces.power {
-            "ipmitool" => Self::Ipmi,
-            "redfish" => Self::Redfish,
-            "fake" => Self::Fake,
+        match node.interfaces.power {
+            PowerInterface::Ipmitool => Self::Ipmi,
+            PowerInterface::Redfish => Self::Redfish,
+            PowerInterface::Fake => Self::Fake,
             _ => Self::None,
         }
     }

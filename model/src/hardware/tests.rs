@@ -3,6 +3,7 @@
 use super::*;
 use crate::ids::WallMs;
 use crate::json::Json;
+use std::collections::BTreeSet;
 use uuid::Uuid;
 
 fn node(driver: &str, driver_info: &str) -> NodeRecord {
@@ -42,14 +43,14 @@ fn the_type_and_not_the_enabled_list_orders_the_defaults() {
     let enabled = Enabled::default();
     let redfish =
         compose("redfish", None, &Interfaces::default(), &enabled).expect("redfish is enabled");
-    assert_eq!(&*redfish.bios, "redfish");
-    assert_eq!(&*redfish.inspect, "redfish");
-    assert_eq!(&*redfish.storage, "noop");
-    assert_eq!(&*redfish.power, "redfish");
+    assert_eq!(redfish.bios, BiosInterface::Redfish);
+    assert_eq!(redfish.inspect, InspectInterface::Redfish);
+    assert_eq!(redfish.storage, StorageInterface::Noop);
+    assert_eq!(redfish.power, PowerInterface::Redfish);
     let ipmi = compose("ipmi", None, &Interfaces::default(), &enabled).expect("ipmi is enabled");
-    assert_eq!(&*ipmi.raid, "no-raid");
-    assert_eq!(&*ipmi.vendor, "ipmitool");
-    assert_eq!(&*ipmi.network, "flat");
+    assert_eq!(ipmi.raid, RaidInterface::NoRaid);
+    assert_eq!(ipmi.vendor, VendorInterface::Ipmitool);
+    assert_eq!(ipmi.network, NetworkInterface::Flat);
 }
 
 #[test]
@@ -278,4 +279,41 @@ fn an_inspection_from_the_servers_of_the_site_needs_no_kernel() {
             "{boot}: {validation:?}"
         );
     }
+}
+
+#[test]
+fn the_hardware_types_list_exactly_the_interfaces_of_the_enums() {
+    for slot in Slot::ALL {
+        let listed = HARDWARE_TYPES.iter().flat_map(|kind| kind.supported(slot));
+        let listed: BTreeSet<&str> = listed.map(|name| vendors::resolve(name)).collect();
+        let variants: BTreeSet<&str> = slot.variant_names().iter().copied().collect();
+        assert_eq!(listed, variants, "{slot:?}");
+    }
+}
+
+#[test]
+fn any_stored_name_is_written_back_unchanged() {
+    let unknown = [
+        "",
+        " ",
+        "Fake",
+        "ilo",
+        "idrac-redfish",
+        "ipmitool-shellinabox",
+    ];
+    let known = Slot::ALL.into_iter().flat_map(Slot::variant_names);
+    for name in known.copied().chain(unknown) {
+        let mut stored = serde_json::json!({"aliases": {"raid": "idrac-redfish"}});
+        for slot in Slot::ALL {
+            stored[slot.as_str()] = name.into();
+        }
+        let read: Interfaces = serde_json::from_value(stored.clone()).expect(name);
+        assert_eq!(serde_json::to_value(&read).expect(name), stored);
+        assert_eq!(read.power.to_string(), name);
+    }
+}
+
+#[test]
+fn an_interface_is_no_larger_than_its_name() {
+    assert!(size_of::<DeployInterface>() <= size_of::<Box<str>>());
 }

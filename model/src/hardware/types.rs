@@ -1,7 +1,8 @@
 //! The tables: every hardware type with the interfaces it supports, and the `driver_info` keys of
-//! each interface.
+//! each interface. The lists hold names, because they include aliases; a test compares them with
+//! the enums.
 
-use super::Slot;
+use super::{BootInterface, ConsoleInterface, FAKE, IPMITOOL, REDFISH, RescueInterface, Slot};
 use crate::driver::{console, ipmi, redfish};
 
 /// A hardware type: what `driver` of a node names.
@@ -15,12 +16,12 @@ pub struct HardwareType {
 }
 
 /// The hardware type without hardware.
-const FAKE: &str = "fake-hardware";
+const FAKE_HARDWARE: &str = "fake-hardware";
 
 /// All hardware types. A new type needs one row here and one function.
 pub const HARDWARE_TYPES: &[HardwareType] = &[
     HardwareType {
-        name: FAKE,
+        name: FAKE_HARDWARE,
         class: "FakeHardware",
         own: fake_hardware,
     },
@@ -70,7 +71,7 @@ impl HardwareType {
     #[must_use]
     pub fn accepts(&self, slot: Slot, name: &str) -> bool {
         self.supported(slot).contains(&name)
-            || (self.name == FAKE
+            || (self.name == FAKE_HARDWARE
                 && HARDWARE_TYPES
                     .iter()
                     .any(|kind| kind.supported(slot).contains(&name)))
@@ -237,20 +238,28 @@ pub(super) fn properties_of(
     slot: Slot,
     interface: &str,
 ) -> impl Iterator<Item = (&'static str, &'static str)> {
+    use BootInterface::{Http, HttpIpxe, Ipxe, Pxe, RedfishHttps, RedfishVirtualMedia};
+    let boot_interface = (slot == Slot::Boot).then(|| BootInterface::from(interface));
+    let boots_iso = matches!(boot_interface, Some(RedfishVirtualMedia | RedfishHttps));
     let boot = match (slot, interface) {
-        (Slot::Boot, "redfish-virtual-media" | "redfish-https") => ISO,
-        (Slot::Management, "ipmitool" | "redfish") => BOOT_DEVICE,
+        _ if boots_iso => ISO,
+        (Slot::Management, IPMITOOL | REDFISH) => BOOT_DEVICE,
         _ => &[],
     };
     let own = match (slot, interface) {
-        (_, "ipmitool" | "ipmitool-socat") => ipmi::properties(),
-        (_, "redfish" | "redfish-virtual-media" | "redfish-https") => redfish::properties(),
-        (Slot::Boot, "ipxe" | "pxe" | "http-ipxe" | "http") => RAMDISK,
-        (Slot::Console, "redfish-ssh") => console::SSH_PROPERTIES,
-        (Slot::Console, "redfish-graphical") => console::GRAPHICAL_PROPERTIES,
-        (Slot::Rescue, "agent") => RESCUE,
-        (Slot::Vendor, "fake") => FAKE_VENDOR,
-        (Slot::Deploy | Slot::Inspect | Slot::Power | Slot::Rescue, "fake") => FAKE_ANY,
+        (_, IPMITOOL) => ipmi::properties(),
+        (_, REDFISH) => redfish::properties(),
+        _ if boots_iso => redfish::properties(),
+        _ if matches!(boot_interface, Some(Ipxe | Pxe | HttpIpxe | Http)) => RAMDISK,
+        (Slot::Console, _) => match ConsoleInterface::from(interface) {
+            ConsoleInterface::Ipmi => ipmi::properties(),
+            ConsoleInterface::Ssh => console::SSH_PROPERTIES,
+            ConsoleInterface::Graphical => console::GRAPHICAL_PROPERTIES,
+            _ => &[],
+        },
+        (Slot::Rescue, _) if RescueInterface::from(interface) == RescueInterface::Agent => RESCUE,
+        (Slot::Vendor, FAKE) => FAKE_VENDOR,
+        (Slot::Deploy | Slot::Inspect | Slot::Power | Slot::Rescue, FAKE) => FAKE_ANY,
         _ => &[],
     };
     own.iter().chain(boot).copied()

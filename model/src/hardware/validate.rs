@@ -1,12 +1,15 @@
 //! `GET /v1/nodes/{node}/validate`: checks each interface of a node, using only its record.
 
-use super::Slot;
+use super::{
+    BootInterface, DeployInterface, FAKE, IPMITOOL, InspectInterface, ManagementInterface,
+    NetworkInterface, PowerInterface, REDFISH, RescueInterface, Slot, StorageInterface,
+};
 use crate::driver::console::ConsoleTarget;
 use crate::driver::python::is_truthy;
 use crate::driver::{DriverInfoError, ipmi, redfish};
 use crate::machine::BootMode;
 use crate::node::boot::{wanted_mode, wants_secure_boot};
-use crate::node::ramdisk::{boots_from_volume, boots_iso, is_rescued, named_medium};
+use crate::node::ramdisk::{BootMethod, boots_from_volume, boots_iso, is_rescued, named_medium};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 use uuid::Uuid;
@@ -36,19 +39,24 @@ impl Provided {
     /// Whether Neutron connects this machine.
     #[must_use]
     pub fn has_networks(self, node: &NodeRecord) -> bool {
-        self.networks && matches!(&*node.interfaces.network, "flat" | "neutron")
+        self.networks
+            && matches!(
+                node.interfaces.network,
+                NetworkInterface::Flat | NetworkInterface::Neutron
+            )
     }
 
     /// Whether Cinder gives this machine its volumes.
     #[must_use]
     pub fn has_volumes(self, node: &NodeRecord) -> bool {
-        self.volumes && &*node.interfaces.storage == "cinder"
+        self.volumes && node.interfaces.storage == StorageInterface::Cinder
     }
 
     /// Whether baton manages the networks or the volumes of this machine.
     #[must_use]
     pub fn connects(self, node: &NodeRecord) -> bool {
-        let has_switch = self.switches && &*node.interfaces.network == "ironic-networking";
+        let has_switch =
+            self.switches && node.interfaces.network == NetworkInterface::IronicNetworking;
         has_switch || self.has_networks(node) || self.has_volumes(node)
     }
 
@@ -77,14 +85,15 @@ impl Validation {
     }
 }
 
-/// Deploy interfaces that baton does not implement.
-const OTHER_DEPLOYS: &[&str] = &["ansible", "anaconda", "bootc", "custom-agent"];
-
 /// Validates one interface of a node without contacting the BMC.
 #[must_use]
 pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation {
+    use DeployInterface::{
+        Anaconda, Ansible, Autodetect, Bootc, CustomAgent, Direct, Noop, Ramdisk,
+    };
     let info = || node.driver_info.to_map();
-    let name = slot.implementation(&node.interfaces);
+    let interfaces = &node.interfaces;
+    let name = slot.implementation(interfaces);
     if let (Slot::Deploy, Err(reason)) = (slot, check_instance_traits(node)) {
         return Validation::Bad(reason.into());
     }
@@ -95,46 +104,65 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
         );
         return Validation::Bad(text.into());
     }
-    match (slot, name) {
-        (Slot::Console, "ipmitool-shellinabox") => not_implemented(node, slot, name),
-        (_, "ipmitool") => Validation::of(ipmi::parse(node.id, &info())),
-        (Slot::Console, "ipmitool-socat" | "redfish-ssh" | "redfish-graphical") => Validation::of(ConsoleTarget::parse(node, name)),
-        (_, "redfish") => Validation::of(redfish::parse(node.id, &info())),
-        (Slot::Boot, _) if boots_iso(node) => iso(node, provided, is_rescued(node)),
-        (Slot::Rescue, "agent") if boots_iso(node) => iso(node, provided, true),
-        (Slot::Boot, "ipxe" | "pxe" | "http-ipxe" | "http") => ramdisk(node, provided, false),
-        (Slot::Inspect, "agent") if provided.unmanaged_boot && !boots_iso(node) => Validation::Good,
-        // These interfaces only need a working boot interface.
-        (Slot::Inspect | Slot::Rescue, "agent") => validate(node, Slot::Boot, provided),
+    match slot {
+        _ if name == FAKE => Validation::Good,
+        _ if name == IPMITOOL => Validation::of(ipmi::parse(node.id, &info())),
+        _ if name == REDFISH => Validation::of(redfish::parse(node.id, &info())),
+        _ if name.is_empty() || name.starts_with("no-") => unsupported(node, slot),
+        Slot::Console if interfaces.console.is_served() => {
+            Validation::of(ConsoleTarget::parse(node, &interfaces.console))
+        }
+        Slot::Boot if boots_iso(node) => iso(node, provided, is_rescued(node)),
+        Slot::Boot if BootMethod::of(node).is_some() => ramdisk(node, provided, false),
+        Slot::Rescue if interfaces.rescue == RescueInterface::Agent => {
+            if boots_iso(node) {
+                iso(node, provided, true)
+            } else {
+                validate(node, Slot::Boot, provided)
+            }
+        }
+        Slot::Inspect if interfaces.inspect == InspectInterface::Agent => {
+            if provided.unmanaged_boot && !boots_iso(node) {
+                Validation::Good
+            } else {
+                validate(node, Slot::Boot, provided)
+            }
+        }
         // Volumes are separate records, which `object::volume::check` validates.
-        (Slot::Deploy, _) if boots_from_volume(node) => Validation::Good,
-        (Slot::Storage, _) if node.interfaces.has_volumes() => Validation::Good,
-        (Slot::Deploy, "direct" | "autodetect") => image(node, provided),
-        (Slot::Deploy, "ramdisk") => live_medium(node),
-        (Slot::Deploy, name) if OTHER_DEPLOYS.contains(&name) => Validation::Bad(
-            format!(
-                "The deploy interface '{name}' of node {} is not supported by this version of baton. Set \
-                 deploy_interface to direct.",
-                node.id
-            )
-            .into(),
-        ),
-        (Slot::Power, "agent") => Validation::Bad(
+        Slot::Deploy if boots_from_volume(node) => Validation::Good,
+        Slot::Storage if interfaces.has_volumes() => Validation::Good,
+        Slot::Storage if interfaces.storage == StorageInterface::Noop => Validation::Good,
+        Slot::Management if interfaces.management == ManagementInterface::Noop => Validation::Good,
+        Slot::Deploy => match interfaces.deploy {
+            Noop => Validation::Good,
+            Direct | Autodetect => image(node, provided),
+            Ramdisk => live_medium(node),
+            Anaconda | Ansible | Bootc | CustomAgent => Validation::Bad(
+                format!(
+                    "The deploy interface '{name}' of node {} is not supported by this version of baton. Set \
+                     deploy_interface to direct.",
+                    node.id
+                )
+                .into(),
+            ),
+            _ => not_implemented(node, slot, name),
+        },
+        Slot::Power if interfaces.power == PowerInterface::Agent => Validation::Bad(
             "Fast track mode must be enabled to use the agent power interface".into(),
         ),
-        (Slot::Storage | Slot::Network | Slot::Management | Slot::Deploy, "noop")
-        | (_, "fake")
-        | (Slot::Network, "flat") => Validation::Good,
-        (Slot::Network, "neutron") if provided.networks => Validation::Good,
-        (Slot::Network, "neutron") => Validation::Bad(
-            format!("Node {} is to be connected by Neutron, which is not configured: set [neutron] provisioning_network.", node.id).into(),
-        ),
-        (Slot::Network, "ironic-networking") if provided.switches => Validation::Good,
-        (Slot::Network, "ironic-networking") => Validation::Bad(
-            format!("The switch ports of node {} cannot be set without [ironic_networking] switch_config_file and [deploy] listen.", node.id).into(),
-        ),
-        (_, name) if name.is_empty() || name.starts_with("no-") => unsupported(node, slot),
-        (_, name) => not_implemented(node, slot, name),
+        Slot::Network => match interfaces.network {
+            NetworkInterface::Noop | NetworkInterface::Flat => Validation::Good,
+            NetworkInterface::Neutron if provided.networks => Validation::Good,
+            NetworkInterface::Neutron => Validation::Bad(
+                format!("Node {} is to be connected by Neutron, which is not configured: set [neutron] provisioning_network.", node.id).into(),
+            ),
+            NetworkInterface::IronicNetworking if provided.switches => Validation::Good,
+            NetworkInterface::IronicNetworking => Validation::Bad(
+                format!("The switch ports of node {} cannot be set without [ironic_networking] switch_config_file and [deploy] listen.", node.id).into(),
+            ),
+            _ => not_implemented(node, slot, name),
+        },
+        _ => not_implemented(node, slot, name),
     }
 }
 
@@ -147,8 +175,11 @@ fn not_implemented(node: &NodeRecord, slot: Slot, name: &str) -> Validation {
     Validation::Bad(text.into())
 }
 
-fn switches_secure_boot(node: &NodeRecord) -> bool {
-    matches!(&*node.interfaces.management, "redfish" | "fake")
+const fn switches_secure_boot(node: &NodeRecord) -> bool {
+    matches!(
+        node.interfaces.management,
+        ManagementInterface::Redfish | ManagementInterface::Fake
+    )
 }
 
 /// Whether the node has the traits that its instance wants (Ironic `conductor/utils.py`,
@@ -197,7 +228,7 @@ fn unsupported(node: &NodeRecord, slot: Slot) -> Validation {
 
 /// Validates a boot interface that has the BMC boot an ISO image.
 fn iso(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation {
-    if &*node.interfaces.boot == "redfish-https" && wanted_mode(node) != BootMode::Uefi {
+    if node.interfaces.boot == BootInterface::RedfishHttps && wanted_mode(node) != BootMode::Uefi {
         let text = format!(
             "The boot interface redfish-https of node {} needs UEFI. Set boot_mode:uefi in its capabilities.",
             node.id

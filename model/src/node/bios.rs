@@ -3,6 +3,7 @@
 
 use super::record::NodeRecord;
 use crate::command::NodeChange;
+use crate::hardware::{BiosInterface, FirmwareInterface};
 use crate::json::Json;
 use crate::machine::Findings;
 use crate::object::Kind;
@@ -25,9 +26,10 @@ pub fn as_text(value: &Value) -> Option<Value> {
 /// Returns the changes that store a BMC's BIOS settings and firmware versions, if the node's
 /// interfaces expose them.
 pub fn findings(node: &NodeRecord, found: Findings) -> impl Iterator<Item = NodeChange> {
-    let shows = |interface: &str| interface == "redfish";
-    let bios = found.bios.filter(|_| shows(&node.interfaces.bios));
-    let firmware = found.firmware.filter(|_| shows(&node.interfaces.firmware));
+    let has_bios = node.interfaces.bios == BiosInterface::Redfish;
+    let has_firmware = node.interfaces.firmware == FirmwareInterface::Redfish;
+    let bios = found.bios.filter(|_| has_bios);
+    let firmware = found.firmware.filter(|_| has_firmware);
     [(Kind::Bios, bios), (Kind::Firmware, firmware)]
         .into_iter()
         .filter_map(|(kind, body)| Some(NodeChange::Findings { kind, body: body? }))

@@ -4,7 +4,7 @@ use super::edit::Refused;
 use super::record::NodeRecord;
 use crate::command::NodeChange;
 use crate::driver::python::flag;
-use crate::hardware::PowerDriver;
+use crate::hardware::{BootInterface, ManagementInterface, PowerDriver};
 use crate::json::Json;
 use crate::machine::{BootDevice, BootMode, BootOrder, BootState};
 use serde_json::{Map, Value};
@@ -12,13 +12,13 @@ use serde_json::{Map, Value};
 /// Devices that a management interface can boot from, in Ironic's order; `None` for one that cannot
 /// choose.
 #[must_use]
-pub fn devices_of(management: &str) -> Option<&'static [BootDevice]> {
+pub const fn devices_of(management: &ManagementInterface) -> Option<&'static [BootDevice]> {
     use BootDevice::{Bios, Cdrom, Disk, Pxe, Safe, UefiHttp};
     match management {
-        "fake" => Some(&[Pxe]),
-        "ipmitool" => Some(&[Pxe, Disk, Cdrom, Bios, Safe]),
-        "redfish" => Some(&[Pxe, Disk, Cdrom, Bios, UefiHttp]),
-        "noop" => Some(&[]),
+        ManagementInterface::Fake => Some(&[Pxe]),
+        ManagementInterface::Ipmitool => Some(&[Pxe, Disk, Cdrom, Bios, Safe]),
+        ManagementInterface::Redfish => Some(&[Pxe, Disk, Cdrom, Bios, UefiHttp]),
+        ManagementInterface::Noop => Some(&[]),
         _ => None,
     }
 }
@@ -29,10 +29,10 @@ pub fn devices_of(management: &str) -> Option<&'static [BootDevice]> {
 /// # Errors
 /// 400 if the node has no interface that could perform `operation`.
 pub fn manager(node: &NodeRecord, operation: &str) -> Result<PowerDriver, Refused> {
-    match (&*node.interfaces.management, PowerDriver::of(node)) {
-        ("ipmitool", PowerDriver::Ipmi) => Ok(PowerDriver::Ipmi),
-        ("redfish", PowerDriver::Redfish) => Ok(PowerDriver::Redfish),
-        ("ipmitool" | "redfish", _) => Err(Refused::new(
+    match (&node.interfaces.management, PowerDriver::of(node)) {
+        (ManagementInterface::Ipmitool, PowerDriver::Ipmi) => Ok(PowerDriver::Ipmi),
+        (ManagementInterface::Redfish, PowerDriver::Redfish) => Ok(PowerDriver::Redfish),
+        (ManagementInterface::Ipmitool | ManagementInterface::Redfish, _) => Err(Refused::new(
             400,
             format!(
                 "The management interface '{}' of node {} needs a power interface of the same kind, not '{}'.",
@@ -84,7 +84,10 @@ pub fn wanted_mode(node: &NodeRecord) -> BootMode {
 /// Whether the firmware is to get iPXE by UEFI HTTP boot, where baton sets the DHCP options.
 #[must_use]
 pub fn loads_ipxe_over_http(node: &NodeRecord) -> bool {
-    matches!(&*node.interfaces.boot, "http-ipxe" | "http") && wanted_mode(node) == BootMode::Uefi
+    matches!(
+        node.interfaces.boot,
+        BootInterface::HttpIpxe | BootInterface::Http
+    ) && wanted_mode(node) == BootMode::Uefi
 }
 
 fn known_mode(node: &NodeRecord) -> Option<BootMode> {

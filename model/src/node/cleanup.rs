@@ -5,7 +5,7 @@
 use super::provision::ProvisionState;
 use super::ramdisk::{self, Ramdisk};
 use super::record::NodeRecord;
-use crate::hardware::{PowerDriver, Provided};
+use crate::hardware::{NetworkInterface, PowerDriver, Provided};
 use crate::json::Json;
 
 /// The key in `driver_internal_info`.
@@ -45,7 +45,8 @@ pub(crate) fn is_needed_at_level_2(node: &NodeRecord) -> bool {
     let is_touched = has_commanded(node)
         || Ramdisk::of(node).is_some()
         || node.provision_state == ProvisionState::Deleting;
-    is_touched && (&*node.interfaces.network != "noop" || node.interfaces.has_volumes())
+    is_touched
+        && (node.interfaces.network != NetworkInterface::Noop || node.interfaces.has_volumes())
 }
 
 /// Whether the node has the mark.

@@ -11,6 +11,7 @@ use super::power::{Caller, PowerRequest, PowerState};
 use super::provision::ProvisionState::{CleanHold, DeployHold, ServiceHold};
 use super::record::NodeRecord;
 use super::steps::{Progress, is_for_children, name};
+use crate::hardware::{FirmwareInterface, ManagementInterface};
 use crate::machine::Flow;
 use crate::state::ClusterState;
 use serde_json::Value;
@@ -33,8 +34,8 @@ fn flashing(node: &NodeRecord) -> Option<Progress> {
     };
     let progress = Progress::of(node, Flow::of(node.provision_state)?);
     let flashes = |step: &Value| match name(step).as_str() {
-        "firmware.update" => &*node.interfaces.firmware == "redfish",
-        "management.update_firmware" => &*node.interfaces.management == "redfish",
+        "firmware.update" => node.interfaces.firmware == FirmwareInterface::Redfish,
+        "management.update_firmware" => node.interfaces.management == ManagementInterface::Redfish,
         _ => false,
     };
     let found = progress

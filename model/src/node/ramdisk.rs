@@ -6,7 +6,7 @@
 
 use super::provision::ProvisionState;
 use super::record::NodeRecord;
-use crate::hardware::PowerDriver;
+use crate::hardware::{BootInterface, DeployInterface, PowerDriver};
 use crate::json::Json;
 use crate::machine::{BootDevice, Flow};
 use crate::secret::is_same;
@@ -44,10 +44,13 @@ impl BootMethod {
     /// Returns the method of the node's boot interface; `None` if it boots no ramdisk.
     #[must_use]
     pub fn of(node: &NodeRecord) -> Option<Self> {
-        match &*node.interfaces.boot {
-            "redfish-virtual-media" => Some(Self::Media),
-            "redfish-https" => Some(Self::Http),
-            "ipxe" | "http-ipxe" | "pxe" | "http" => Some(Self::Network),
+        match node.interfaces.boot {
+            BootInterface::RedfishVirtualMedia => Some(Self::Media),
+            BootInterface::RedfishHttps => Some(Self::Http),
+            BootInterface::Ipxe
+            | BootInterface::HttpIpxe
+            | BootInterface::Pxe
+            | BootInterface::Http => Some(Self::Network),
             _ => None,
         }
     }
@@ -68,14 +71,17 @@ impl BootMethod {
 #[must_use]
 pub fn boots_from_volume(node: &NodeRecord) -> bool {
     node.interfaces.has_volumes()
-        && matches!(&*node.interfaces.deploy, "direct" | "autodetect")
+        && matches!(
+            node.interfaces.deploy,
+            DeployInterface::Direct | DeployInterface::Autodetect
+        )
         && BootMethod::of(node) == Some(BootMethod::Network)
         && !node.instance_info.to_map().contains_key("image_source")
 }
 
 /// Whether the instance runs from a medium or a volume, so that its deployment needs no agent.
 pub fn is_live(node: &NodeRecord) -> bool {
-    &*node.interfaces.deploy == "ramdisk" || boots_from_volume(node)
+    node.interfaces.deploy == DeployInterface::Ramdisk || boots_from_volume(node)
 }
 
 /// Whether the machine may run a ramdisk that no work has ended.

@@ -10,6 +10,7 @@ use super::power::{PowerCause, PowerState};
 use super::provision::ProvisionState;
 use super::queued::Queued;
 use super::unfinished::Unfinished;
+use crate::hardware::{self, StorageInterface};
 use crate::ids::{
     ConductorId, Epoch, Incarnation, IntentId, LogIndex, NodeId, RequestId, Revision, WallMs,
 };
@@ -55,24 +56,23 @@ impl Fault {
     }
 }
 
-/// The hardware interfaces of a node, one name each (Ironic's `*_interface` fields). Empty: the
-/// driver has none.
+/// The hardware interfaces of a node (Ironic's `*_interface` fields), each stored as its name.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "each field is Ironic's `<name>_interface`")]
 pub struct Interfaces {
-    pub bios: Box<str>,
-    pub boot: Box<str>,
-    pub console: Box<str>,
-    pub deploy: Box<str>,
-    pub firmware: Box<str>,
-    pub inspect: Box<str>,
-    pub management: Box<str>,
-    pub network: Box<str>,
-    pub power: Box<str>,
-    pub raid: Box<str>,
-    pub rescue: Box<str>,
-    pub storage: Box<str>,
-    pub vendor: Box<str>,
+    pub bios: hardware::BiosInterface,
+    pub boot: hardware::BootInterface,
+    pub console: hardware::ConsoleInterface,
+    pub deploy: hardware::DeployInterface,
+    pub firmware: hardware::FirmwareInterface,
+    pub inspect: hardware::InspectInterface,
+    pub management: hardware::ManagementInterface,
+    pub network: hardware::NetworkInterface,
+    pub power: hardware::PowerInterface,
+    pub raid: hardware::RaidInterface,
+    pub rescue: hardware::RescueInterface,
+    pub storage: StorageInterface,
+    pub vendor: hardware::VendorInterface,
     /// By slot: the vendor-specific alias that the API shows in place of the interface above.
     #[serde(default, with = "Since::<2>")]
     pub aliases: BTreeMap<Box<str>, Box<str>>,
@@ -81,8 +81,11 @@ pub struct Interfaces {
 impl Interfaces {
     /// Whether the volume targets of the node are for its instance to use.
     #[must_use]
-    pub fn has_volumes(&self) -> bool {
-        matches!(&*self.storage, "cinder" | "external")
+    pub const fn has_volumes(&self) -> bool {
+        matches!(
+            self.storage,
+            StorageInterface::Cinder | StorageInterface::External
+        )
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::Kind;
 use crate::authority::authors;
-use crate::hardware::Provided;
+use crate::hardware::{DeployInterface, Provided, StorageInterface};
 use crate::ids::NodeId;
 use crate::json::Json;
 use crate::machine::Tenant;
@@ -111,7 +111,7 @@ pub fn check(state: &ClusterState, node: &NodeRecord, provided: Provided) -> Res
         .find(|target| target.index == 0);
     let has_image = node.instance_info.to_map().contains_key("image_source");
     let reason = match (first, boots_from_volume(node)) {
-        (Some(_), false) if !has_image && &*node.interfaces.deploy == "direct" => {
+        (Some(_), false) if !has_image && node.interfaces.deploy == DeployInterface::Direct => {
             "set its boot_interface to ipxe".to_owned()
         }
         (_, false) => return Ok(()),
@@ -127,7 +127,7 @@ pub fn check(state: &ClusterState, node: &NodeRecord, provided: Provided) -> Res
         _ if provided.has_volumes(node) => return Ok(()),
         (Some(first), true) => match Iscsi::read(first.properties.expose()) {
             Ok(_) => return Ok(()),
-            Err(reason) if &*node.interfaces.storage == "cinder" => {
+            Err(reason) if node.interfaces.storage == StorageInterface::Cinder => {
                 format!("{reason}, and baton has no credentials in [cinder]")
             }
             Err(reason) => reason,

@@ -4,6 +4,7 @@
 use super::{Inner, volumes};
 use crate::switch::Machine;
 use baton_model::authority::cables::other_user;
+use baton_model::hardware::NetworkInterface::{Flat, IronicNetworking, Neutron};
 use baton_model::machine::{Network, ProvisionError};
 use baton_model::node::intent::IntentKind;
 use baton_model::node::intent::Rewiring::Detach;
@@ -24,7 +25,7 @@ fn check_cables(
 ) -> Result<(), ProvisionError> {
     let work = node.intent.as_ref().map(|intent| &intent.kind);
     let leaves = wanted == Network::Nothing || matches!(work, Some(IntentKind::Connect(Detach(_))));
-    if leaves || !matches!(&*node.interfaces.network, "neutron" | "ironic-networking") {
+    if leaves || !matches!(node.interfaces.network, Neutron | IronicNetworking) {
         return Ok(());
     }
     for port in state.objects().of_node(node.id, Kind::Port, None) {
@@ -74,9 +75,9 @@ impl Inner {
     ) -> Result<(), ProvisionError> {
         let state = &self.records.state;
         check_cables(&state.read(), node, wanted)?;
-        match (&*node.interfaces.network, &self.neutron) {
-            ("flat" | "neutron", Some(neutron)) => neutron.connect(state, node, wanted).await?,
-            ("ironic-networking", _) => {
+        match (&node.interfaces.network, &self.neutron) {
+            (Flat | Neutron, Some(neutron)) => neutron.connect(state, node, wanted).await?,
+            (IronicNetworking, _) => {
                 let machine = Machine::of(&state.read(), node);
                 self.switches.connect(&machine, wanted).await?;
             }

@@ -5,6 +5,7 @@ use baton_config::Config;
 use baton_config::sections::{NeutronSection, PxeSection};
 use baton_model::authority::authors;
 use baton_model::driver::python::flag;
+use baton_model::hardware::NetworkInterface;
 use baton_model::json::Json;
 use baton_model::machine::{BootMode, Flow, Network, ProvisionError, Tenant};
 use baton_model::node::boot::{loads_ipxe_over_http, wanted_mode};
@@ -160,7 +161,7 @@ impl Neutron {
     ) -> Result<Connection, &'static str> {
         use ProvisionState::{RescueWait, Rescuing};
         let flow = Flow::of(node.provision_state);
-        let is_flat = &*node.interfaces.network == "flat";
+        let is_flat = node.interfaces.network == NetworkInterface::Flat;
         let (has_instance, boots) = match wanted {
             Network::Instance => (true, boots_from_volume(node)),
             // With `flat`, the ramdisk of an instance uses the ports of the instance (Ironic

@@ -9,6 +9,7 @@ use crate::image::ImageRules;
 use crate::serve::{Attempt, Attempts};
 use crate::signing::sign;
 use baton_config::sections::{CollectLogs, DeploySection};
+use baton_model::hardware::StorageInterface;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::machine::{FirmwareFile, FirmwareSource, Flow};
@@ -58,7 +59,7 @@ impl Records {
     pub(super) fn cinder(&self, node: &NodeRecord) -> Option<&dyn Volumes> {
         self.cinder
             .as_deref()
-            .filter(|_| &*node.interfaces.storage == "cinder")
+            .filter(|_| node.interfaces.storage == StorageInterface::Cinder)
     }
 
     /// The node that has a port with one of these addresses.

@@ -6,6 +6,7 @@ use crate::admin::{Admin, AdminState};
 use crate::http::reply::Reply;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
+use baton_model::hardware::{BiosInterface, FirmwareInterface};
 use baton_model::machine::{Call, CallResponse, Findings};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
@@ -17,17 +18,19 @@ const POLLS_MAX: u32 = 200;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 fn is_recorded(admin: &Admin, node: &NodeRecord, found: &Findings) -> bool {
+    let has_bios = node.interfaces.bios == BiosInterface::Redfish;
+    let has_firmware = node.interfaces.firmware == FirmwareInterface::Redfish;
     let tables = [
-        (Kind::Bios, &node.interfaces.bios, &found.bios, "value"),
+        (Kind::Bios, has_bios, &found.bios, "value"),
         (
             Kind::Firmware,
-            &node.interfaces.firmware,
+            has_firmware,
             &found.firmware,
             "current_version",
         ),
     ];
-    tables.into_iter().all(|(kind, interface, found, field)| {
-        let Some(found) = found.as_ref().filter(|_| &**interface == "redfish") else {
+    tables.into_iter().all(|(kind, is_stored, found, field)| {
+        let Some(found) = found.as_ref().filter(|_| is_stored) else {
             return true;
         };
         let kept = admin
@@ -68,7 +71,7 @@ pub(in crate::admin) async fn now(
             .objects()
             .get(Kind::Bios, node.id.0)
             .is_some();
-        if had_settings && found.bios.is_none() && &*node.interfaces.bios == "redfish" {
+        if had_settings && found.bios.is_none() && node.interfaces.bios == BiosInterface::Redfish {
             let text = "The BMC shows no BIOS settings now, so the recorded ones may be stale.";
             return Err(AdminError::new(StatusCode::BAD_GATEWAY, text));
         }

@@ -6,6 +6,7 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
+use baton_model::hardware::ManagementInterface;
 use baton_model::machine::{self, BmcCommand, BootDevice, BootMode, BootOrder, CallResponse};
 use baton_model::node::boot;
 use serde_json::json;
@@ -15,9 +16,9 @@ use serde_json::json;
 pub(crate) async fn device(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     let node = cluster.node(&call).await?;
-    let (device, persistent) = match &*node.interfaces.management {
-        "fake" => (Some(BootDevice::Pxe), Some(false)),
-        "noop" => (None, None),
+    let (device, persistent) = match node.interfaces.management {
+        ManagementInterface::Fake => (Some(BootDevice::Pxe), Some(false)),
+        ManagementInterface::Noop => (None, None),
         _ => match cluster
             .query_bmc(&call, &node, machine::Call::ReadBoot)
             .await?
@@ -48,12 +49,12 @@ pub(crate) async fn set_device(cluster: Handle, call: Call) -> Result<Reply, Api
     let word = arguments.text("boot_device")?;
     let persistent = arguments.flag("persistent")?.unwrap_or(false);
     let node = cluster.node(&call).await?;
-    if &*node.interfaces.management == "noop" {
+    if node.interfaces.management == ManagementInterface::Noop {
         return Ok(Reply::done(None));
     }
     let device = BootDevice::parse(word)
         .ok_or_else(|| ApiError::bad(format!("Invalid boot device {word} specified.")))?;
-    if &*node.interfaces.management == "fake" {
+    if node.interfaces.management == ManagementInterface::Fake {
         boot::check_device(&node, device)?;
         return Ok(Reply::done(None));
     }

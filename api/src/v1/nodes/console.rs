@@ -7,7 +7,8 @@ use crate::http::error::ApiError;
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use baton_model::console::is_enabled;
-use baton_model::driver::console::{ConsoleTarget, GRAPHICAL, IPMI, SSH};
+use baton_model::driver::console::ConsoleTarget;
+use baton_model::hardware::ConsoleInterface::{self, Fake, Graphical, Ipmi, NoConsole, Ssh, Unset};
 use baton_model::hardware::check_enabled;
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::{NodeEdit, Refused};
@@ -30,10 +31,10 @@ fn check_level(cluster: &Cluster) -> Result<(), ApiError> {
 pub(super) fn check_interface(
     cluster: &Cluster,
     driver: &str,
-    interface: &str,
+    interface: &ConsoleInterface,
 ) -> Result<(), ApiError> {
     match (driver, interface) {
-        ("redfish", IPMI | SSH | GRAPHICAL) => check_level(cluster),
+        ("redfish", Ipmi | Ssh | Graphical) => check_level(cluster),
         _ => Ok(()),
     }
 }
@@ -47,7 +48,7 @@ async fn console_request(
     if !is_enabled(node) {
         return Err(Refused::no_console(node.id).into());
     }
-    if &*node.interfaces.console == GRAPHICAL
+    if node.interfaces.console == Graphical
         && !matches!(request, ConsoleRequest::Url | ConsoleRequest::Viewer)
     {
         return Err(ApiError::bad(
@@ -112,7 +113,7 @@ pub(super) async fn with_vnc_port(
     call: &Call,
     node: &NodeRecord,
 ) -> Option<NodeRecord> {
-    if &*node.interfaces.console != GRAPHICAL
+    if node.interfaces.console != Graphical
         || !node.driver_info.to_map().contains_key("redfish_vnc_port")
         || call
             .access
@@ -140,17 +141,17 @@ pub(super) async fn with_vnc_port(
 pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     let node = cluster.node(&call).await?;
-    let info = match &*node.interfaces.console {
-        "" | "no-console" => return Err(unsupported(&node, "console").into()),
-        "fake" if node.console_enabled => json!({}),
-        IPMI | SSH if node.console_enabled && check_level(&cluster).is_ok() => {
+    let info = match node.interfaces.console {
+        Unset | NoConsole => return Err(unsupported(&node, "console").into()),
+        Fake if node.console_enabled => json!({}),
+        Ipmi | Ssh if node.console_enabled && check_level(&cluster).is_ok() => {
             match console_request(&cluster, &call, &node, ConsoleRequest::Url).await? {
                 ConsoleResponse::Url(Some(url)) => json!({"type": "socat", "url": url}),
                 // Nova then reports to its user that there is no serial console.
                 _ => json!({"type": "baton", "url": location(&call) + "/output"}),
             }
         }
-        GRAPHICAL if node.console_enabled => graphical(&cluster, &call, &node).await?,
+        Graphical if node.console_enabled => graphical(&cluster, &call, &node).await?,
         _ => Value::Null,
     };
     Ok(Reply::of(
@@ -163,14 +164,14 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     let enabled = call.arguments(&["enabled"])?.needed_flag("enabled")?;
     cluster
         .edit(&call, |node| {
-            match &*node.interfaces.console {
-                IPMI | SSH | GRAPHICAL if enabled => {
+            match node.interfaces.console {
+                Ipmi | Ssh | Graphical if enabled => {
                     check_level(&cluster)?;
                     check_enabled(node, &cluster.options().enabled)?;
                     ConsoleTarget::parse(node, &node.interfaces.console)
                         .map_err(|error| ApiError::bad(error.to_string()))?;
                 }
-                IPMI | SSH | GRAPHICAL | "fake" => {}
+                Ipmi | Ssh | Graphical | Fake => {}
                 // The node's interface was changed while the console was enabled.
                 _ if node.console_enabled && !enabled => {}
                 _ => return Err(unsupported(node, "console").into()),

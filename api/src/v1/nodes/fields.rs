@@ -16,8 +16,8 @@ use crate::http::policy::{Access, Action};
 use crate::resource::field::{Field, Show};
 use crate::resource::form::{Form, is_free_name, show, text, wrong_type};
 use crate::resource::table::{Detail, ItemEdit, Resource, actions};
-use baton_model::driver::{console, passwords};
-use baton_model::hardware::Slot;
+use baton_model::driver::passwords;
+use baton_model::hardware::{ConsoleInterface, Slot};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::node::edit::NodeEdit;
@@ -341,7 +341,8 @@ fn name_parent(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
 fn check_stored_command(edit: &ItemEdit<'_>) -> Result<(), ApiError> {
     let [before, after] = [&edit.before, &edit.after]
         .map(|node| node.get("console_interface").and_then(Value::as_str));
-    let may_begin = before != after && after.is_none_or(|name| name == console::SSH);
+    let may_begin =
+        before != after && after.is_none_or(|name| name == ConsoleInterface::Ssh.as_str());
     let has_command = || {
         let info = edit.after.get("driver_info").cloned();
         info.or_else(|| (edit.stored)("driver_info"))

@@ -4,6 +4,7 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
+use baton_model::hardware::ManagementInterface;
 use baton_model::machine::{self, BmcCommand, CallResponse, Component, IndicatorState};
 use baton_model::node::boot::unsupported;
 use baton_model::node::record::NodeRecord;
@@ -51,12 +52,12 @@ async fn lights(
     call: &Call,
     node: &NodeRecord,
 ) -> Result<Vec<Indicator>, ApiError> {
-    match &*node.interfaces.management {
-        "fake" => Ok(vec![
+    match node.interfaces.management {
+        ManagementInterface::Fake => Ok(vec![
             fake("led-0", "chassis", true, &["off", "on"]),
             fake("led", "system", false, &["blinking", "off", "on"]),
         ]),
-        "redfish" => match cluster
+        ManagementInterface::Redfish => match cluster
             .query_bmc(call, node, machine::Call::ReadIndicators)
             .await?
         {
@@ -130,7 +131,7 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
                 "Invalid indicator state {state}; it takes {states}"
             ))
         })?;
-    if &*node.interfaces.management != "redfish" {
+    if node.interfaces.management != ManagementInterface::Redfish {
         return Err(unsupported(&node, "set_indicator_state").into());
     }
     let id = light.name.rsplit_once('@').map_or("", |(id, _)| id);

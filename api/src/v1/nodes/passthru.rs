@@ -6,6 +6,7 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use axum::http::Method;
+use baton_model::hardware::VendorInterface::{self, Fake, Ipmitool, Redfish};
 use baton_model::json::Json;
 use baton_model::machine::{self, BmcCommand, CallResponse};
 use baton_model::node::record::NodeRecord;
@@ -14,7 +15,7 @@ use serde_json::{Map, Value, json};
 /// A method of a vendor interface.
 struct VendorMethod {
     /// The vendor interface that has this method.
-    interface: &'static str,
+    interface: VendorInterface,
     name: &'static str,
     verb: Method,
     /// Whether the response is sent before the method has finished.
@@ -26,7 +27,7 @@ struct VendorMethod {
 const FAKE: &str = "A method of the fake vendor interface; it needs the argument bar.";
 
 const fn vendor_method(
-    interface: &'static str,
+    interface: VendorInterface,
     name: &'static str,
     verb: Method,
     is_async: bool,
@@ -44,60 +45,60 @@ const fn vendor_method(
 
 static METHODS: [VendorMethod; 11] = [
     VendorMethod {
-        interface: "fake",
+        interface: Fake,
         name: "fourth_method_shared_lock",
         verb: Method::POST,
         is_async: true,
         exclusive: false,
         description: FAKE,
     },
-    vendor_method("fake", "log_passthrough", Method::POST, true, FAKE),
-    vendor_method("fake", "second_method", Method::POST, true, FAKE),
-    vendor_method("fake", "third_method_sync", Method::POST, false, FAKE),
+    vendor_method(Fake, "log_passthrough", Method::POST, true, FAKE),
+    vendor_method(Fake, "second_method", Method::POST, true, FAKE),
+    vendor_method(Fake, "third_method_sync", Method::POST, false, FAKE),
     vendor_method(
-        "ipmitool",
+        Ipmitool,
         "bmc_reset",
         Method::POST,
         true,
         "Restarts the BMC. Argument: warm (true or false, default: true).",
     ),
     vendor_method(
-        "ipmitool",
+        Ipmitool,
         "send_raw",
         Method::POST,
         true,
         "Sends a raw IPMI command. Argument: raw_bytes (network function, command and data, such as 0x00 0x01).",
     ),
     vendor_method(
-        "redfish",
+        Redfish,
         "create_subscription",
         Method::POST,
         false,
         "Creates an event subscription. Arguments: Destination (a URL), Protocol, Context, EventTypes, HttpHeaders.",
     ),
     vendor_method(
-        "redfish",
+        Redfish,
         "delete_subscription",
         Method::DELETE,
         false,
         "Deletes an event subscription. Argument: id.",
     ),
     vendor_method(
-        "redfish",
+        Redfish,
         "eject_vmedia",
         Method::POST,
         true,
         "Ejects virtual media. Argument: boot_device (cd, dvd, usb or floppy; default: all).",
     ),
     vendor_method(
-        "redfish",
+        Redfish,
         "get_all_subscriptions",
         Method::GET,
         false,
         "Lists the event subscriptions.",
     ),
     vendor_method(
-        "redfish",
+        Redfish,
         "get_subscription",
         Method::GET,
         false,
@@ -106,10 +107,9 @@ static METHODS: [VendorMethod; 11] = [
 ];
 
 fn methods_of(node: &NodeRecord) -> impl Iterator<Item = &'static VendorMethod> {
-    let vendor = node.interfaces.vendor.clone();
     METHODS
         .iter()
-        .filter(move |method| *method.interface == *vendor)
+        .filter(move |method| method.interface == node.interfaces.vendor)
 }
 
 /// `GET …/vendor_passthru/methods`.
@@ -175,8 +175,8 @@ pub(crate) async fn call(cluster: Handle, call: Call) -> Result<Reply, ApiError>
         node: &node,
         is_async: method.is_async,
     };
-    match (method.interface, method.name) {
-        ("fake", _) => fake(method, &given),
+    match (&method.interface, method.name) {
+        (Fake, _) => fake(method, &given),
         (_, "get_all_subscriptions") => passthru.subscriptions().await?.shown("collection"),
         (_, "get_subscription") => passthru.subscription(id_of(&given)?).await,
         (_, "create_subscription") => passthru.subscribe(subscription(given)?).await,

@@ -5,6 +5,7 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use axum::http::StatusCode;
+use baton_model::hardware::RaidInterface;
 use baton_model::json::Json;
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::NodeEdit;
@@ -22,7 +23,10 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     let config = Json::from_map(&config);
     cluster
         .edit(&call, |node| {
-            if matches!(&*node.interfaces.raid, "" | "no-raid") {
+            if matches!(
+                node.interfaces.raid,
+                RaidInterface::Unset | RaidInterface::NoRaid
+            ) {
                 let text = unsupported(node, "raid").text.into_string();
                 return Err(ApiError::new(StatusCode::NOT_FOUND, text));
             }

@@ -8,6 +8,7 @@ use crate::http::error::ApiError;
 use crate::http::ident::parse_uuid;
 use crate::http::reply::Reply;
 use baton_model::command::Command;
+use baton_model::hardware::NetworkInterface;
 use baton_model::machine::{self, CallResponse, ProvisionCall, Tenant};
 use baton_model::node::boot::unsupported;
 use baton_model::node::intent::Rewiring;
@@ -197,13 +198,15 @@ pub(crate) async fn attach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
         ));
     }
     let node = cluster.node(&call).await?;
-    match &*node.interfaces.network {
-        "noop" | "ironic-networking" => Ok(Reply::done(None)),
-        "" => Err(unsupported(&node, "vif_attach").into()),
-        "neutron" if !cluster.options().provided.networks => Err(ApiError::bad(format!(
-            "Node {} is to be connected by Neutron, which is not configured: set [neutron] provisioning_network.",
-            node.id
-        ))),
+    match node.interfaces.network {
+        NetworkInterface::Noop | NetworkInterface::IronicNetworking => Ok(Reply::done(None)),
+        NetworkInterface::Unset => Err(unsupported(&node, "vif_attach").into()),
+        NetworkInterface::Neutron if !cluster.options().provided.networks => {
+            Err(ApiError::bad(format!(
+                "Node {} is to be connected by Neutron, which is not configured: set [neutron] provisioning_network.",
+                node.id
+            )))
+        }
         _ => {
             let chosen = |kind: Kind, key: &str| {
                 let text = body.get(key)?.as_str()?;
@@ -233,7 +236,10 @@ pub(crate) async fn attach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
 pub(crate) async fn detach(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     let node = cluster.node(&call).await?;
-    if matches!(&*node.interfaces.network, "noop" | "ironic-networking") {
+    if matches!(
+        node.interfaces.network,
+        NetworkInterface::Noop | NetworkInterface::IronicNetworking
+    ) {
         return Ok(Reply::done(None));
     }
     remove(&cluster, &call, &node, call.segment(1)).await?;

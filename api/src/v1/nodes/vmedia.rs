@@ -5,6 +5,7 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
+use baton_model::hardware::ManagementInterface;
 use baton_model::machine::{self, BmcCommand, CallResponse};
 use baton_model::mask::MASK;
 use baton_model::node::boot::unsupported;
@@ -42,9 +43,9 @@ async fn change(cluster: &Cluster, call: &Call, command: BmcCommand) -> Result<R
     if matches!(command, BmcCommand::InsertMedia(_)) {
         check_insert(call, &node)?;
     }
-    match &*node.interfaces.management {
-        "fake" => {}
-        "redfish" => drop(cluster.send(call, &node, command).await?),
+    match node.interfaces.management {
+        ManagementInterface::Fake => {}
+        ManagementInterface::Redfish => drop(cluster.send(call, &node, command).await?),
         _ => return Err(unsupported(&node, "virtual media").into()),
     }
     Ok(Reply::done(None))
@@ -53,7 +54,7 @@ async fn change(cluster: &Cluster, call: &Call, command: BmcCommand) -> Result<R
 /// `GET …/vmedia`.
 pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?;
-    if &*node.interfaces.management != "redfish" {
+    if node.interfaces.management != ManagementInterface::Redfish {
         return Err(unsupported(&node, "get_virtual_media").into());
     }
     let CallResponse::Media(drives) = cluster

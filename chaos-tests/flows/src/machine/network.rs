@@ -2,6 +2,7 @@
 //! by the UUID of its instance.
 
 use super::{Event, Machine};
+use baton_model::hardware::NetworkInterface;
 use baton_model::machine::Network;
 use baton_model::node::intent::{IntentKind, Rewiring};
 use baton_model::node::provision::ProvisionState;
@@ -57,7 +58,7 @@ impl Connections {
     }
 
     fn add(&mut self, node: &NodeRecord, wanted: Network) {
-        let has_networks = &*node.interfaces.network == "neutron";
+        let has_networks = node.interfaces.network == NetworkInterface::Neutron;
         self.ramdisk |= has_networks && wanted == Network::Ramdisk;
         let tenant = node.instance_uuid.filter(|_| wanted == Network::Instance);
         self.networks.extend(tenant.filter(|_| has_networks));

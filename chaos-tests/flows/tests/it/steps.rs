@@ -5,6 +5,7 @@ use crate::scenarios::{Scenario, flow};
 use baton_engine::work::steps::all_steps;
 use baton_flows::machine::Machine;
 use baton_flows::requests::{self, object, run_steps, step, verb, volumes};
+use baton_model::hardware::Slot;
 use baton_model::machine::Flow;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
@@ -71,13 +72,13 @@ fn arguments(name: &str, implementation: &str) -> Option<Value> {
 fn fake_hardware(node: &mut NodeRecord) {
     let interfaces = &mut node.interfaces;
     for slot in [
-        &mut interfaces.deploy,
-        &mut interfaces.bios,
-        &mut interfaces.firmware,
-        &mut interfaces.raid,
-        &mut interfaces.vendor,
+        Slot::Deploy,
+        Slot::Bios,
+        Slot::Firmware,
+        Slot::Raid,
+        Slot::Vendor,
     ] {
-        *slot = "fake".into();
+        slot.set(interfaces, "fake".into());
     }
     interfaces.network = "noop".into();
 }

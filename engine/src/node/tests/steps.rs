@@ -2,6 +2,7 @@
 
 use super::*;
 use baton_model::apply::leave_backup;
+use baton_model::hardware::Slot;
 use baton_model::machine::Flow;
 use baton_model::node::edit::Refused;
 use serde_json::{Value, json};
@@ -9,14 +10,14 @@ use serde_json::{Value, json};
 fn fake(node: &mut NodeRecord) {
     node.driver = "fake-hardware".into();
     for slot in [
-        &mut node.interfaces.power,
-        &mut node.interfaces.deploy,
-        &mut node.interfaces.vendor,
-        &mut node.interfaces.bios,
-        &mut node.interfaces.raid,
-        &mut node.interfaces.rescue,
+        Slot::Power,
+        Slot::Deploy,
+        Slot::Vendor,
+        Slot::Bios,
+        Slot::Raid,
+        Slot::Rescue,
     ] {
-        *slot = "fake".into();
+        slot.set(&mut node.interfaces, "fake".into());
     }
     node.power_state = Some(PowerState::Off);
     node.provision_state = ProvisionState::Manageable;

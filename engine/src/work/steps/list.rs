@@ -3,6 +3,7 @@
 
 use super::catalog::{ALL, interface_of, is_agent_defined, progress_keys, resolve};
 use super::step::RamdiskRole;
+use baton_model::hardware::AGENT;
 use baton_model::json::Json;
 use baton_model::machine::Flow;
 use baton_model::node::record::NodeRecord;
@@ -84,7 +85,7 @@ pub(crate) fn automated(
 /// callers).
 fn runs_by_default(node: &NodeRecord, offer: &Value) -> bool {
     let interface = string_field(offer, "interface");
-    let is_agents = interface == "deploy" || interface_of(node, interface) == "agent";
+    let is_agents = interface == "deploy" || interface_of(node, interface) == AGENT;
     is_agents && priority(offer) > 0
 }
 

@@ -3,6 +3,7 @@
 use super::list::deploy;
 use super::*;
 use baton_model::command::NodeChange;
+use baton_model::hardware::Slot;
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::machine::Flow;
 use baton_model::node::provision::{ProvisionState, Verb};
@@ -18,13 +19,13 @@ fn node() -> NodeRecord {
         WallMs(0),
     );
     for slot in [
-        &mut node.interfaces.power,
-        &mut node.interfaces.deploy,
-        &mut node.interfaces.vendor,
-        &mut node.interfaces.bios,
-        &mut node.interfaces.raid,
+        Slot::Power,
+        Slot::Deploy,
+        Slot::Vendor,
+        Slot::Bios,
+        Slot::Raid,
     ] {
-        *slot = "fake".into();
+        slot.set(&mut node.interfaces, "fake".into());
     }
     node
 }

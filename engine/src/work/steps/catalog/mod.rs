@@ -15,7 +15,7 @@ pub(crate) mod raid;
 mod speed_select;
 
 use super::step::{AnyStep, RamdiskRole, StepRequest};
-use baton_model::hardware::{self, PowerDriver};
+use baton_model::hardware::{self, DeployInterface, FAKE, IPMITOOL, PowerDriver, REDFISH, Slot};
 use baton_model::level;
 use baton_model::machine::Flow::{self, Clean, Deploy, Service};
 use baton_model::machine::Job;
@@ -28,6 +28,8 @@ use fixed_jobs::FixedJobs;
 use serde_json::Value;
 
 const ANY_FLOW: &[Flow] = &Flow::ALL;
+const DIRECT: &str = DeployInterface::Direct.as_str();
+const RAMDISK: &str = DeployInterface::Ramdisk.as_str();
 
 /// The steps of the hardware interfaces. Names and priorities are Ironic's.
 #[rustfmt::skip]
@@ -38,13 +40,13 @@ pub(super) static ALL: &[StepDefinition] = &[
     deploy_row("deploy.prepare_instance_boot", 60, RamdiskRole::AgentCommands, &deploy::FinishDisk),
     deploy_row("deploy.tear_down_agent", 40, RamdiskRole::ShutDown, &deploy::TearDownAgent),
     deploy_row("deploy.boot_instance", 20, RamdiskRole::Unused, &power::BootInstance),
-    row("deploy.deploy", "ramdisk", &[Deploy], &deploy::BootLive).priority(100).ramdisk(RamdiskRole::Replace),
+    row("deploy.deploy", RAMDISK, &[Deploy], &deploy::BootLive).priority(100).ramdisk(RamdiskRole::Replace),
 
-    row("bios.apply_configuration", "redfish", ANY_FLOW, &ChangeBios::Apply).not_abortable(),
-    row("bios.factory_reset", "redfish", ANY_FLOW, &ChangeBios::FactoryReset).not_abortable(),
-    row("management.configure_intel_speedselect", "ipmitool", &[Deploy], &speed_select::SpeedSelect),
-    row("management.clear_event_log", "redfish", &[Clean], &clear_log::ClearLog).level(2).only_on_request(),
-    row("management.clear_event_log", "ipmitool", &[Clean], &clear_log::ClearLog).level(2).only_on_request(),
+    row("bios.apply_configuration", REDFISH, ANY_FLOW, &ChangeBios::Apply).not_abortable(),
+    row("bios.factory_reset", REDFISH, ANY_FLOW, &ChangeBios::FactoryReset).not_abortable(),
+    row("management.configure_intel_speedselect", IPMITOOL, &[Deploy], &speed_select::SpeedSelect),
+    row("management.clear_event_log", REDFISH, &[Clean], &clear_log::ClearLog).level(2).only_on_request(),
+    row("management.clear_event_log", IPMITOOL, &[Clean], &clear_log::ClearLog).level(2).only_on_request(),
 
     // Firmware updates are not allowed in a deployment: Nova switches the machine off as soon as a
     // deployment fails, when the BMC may still be writing.
@@ -60,15 +62,15 @@ pub(super) static ALL: &[StepDefinition] = &[
     job_row("management.clear_job_queue", &[Clean], &FixedJobs(&[Job::ClearJobQueue])),
     job_row("management.known_good_state", &[Clean], &FixedJobs(&[Job::RestartBmc, Job::ClearJobQueue])),
 
-    row("deploy.deploy", "fake", &[Deploy], &fake::Instant).priority(100),
-    row("vendor.log_passthrough", "fake", &[Clean], &fake::Instant).priority(1),
-    row("vendor.trigger_servicewait", "fake", &[Service], &fake::AwaitCallback),
-    row("bios.apply_configuration", "fake", ANY_FLOW, &fake::Instant),
-    row("bios.factory_reset", "fake", ANY_FLOW, &fake::Instant),
-    row("bios.cache_bios_settings", "fake", ANY_FLOW, &fake::Instant),
-    row("firmware.update", "fake", &[Clean, Service], &fake::Instant),
-    row("raid.create_configuration", "fake", ANY_FLOW, &fake::Instant),
-    row("raid.delete_configuration", "fake", ANY_FLOW, &fake::Instant),
+    row("deploy.deploy", FAKE, &[Deploy], &fake::Instant).priority(100),
+    row("vendor.log_passthrough", FAKE, &[Clean], &fake::Instant).priority(1),
+    row("vendor.trigger_servicewait", FAKE, &[Service], &fake::AwaitCallback),
+    row("bios.apply_configuration", FAKE, ANY_FLOW, &fake::Instant),
+    row("bios.factory_reset", FAKE, ANY_FLOW, &fake::Instant),
+    row("bios.cache_bios_settings", FAKE, ANY_FLOW, &fake::Instant),
+    row("firmware.update", FAKE, &[Clean, Service], &fake::Instant),
+    row("raid.create_configuration", FAKE, ANY_FLOW, &fake::Instant),
+    row("raid.delete_configuration", FAKE, ANY_FLOW, &fake::Instant),
 ];
 
 /// The steps that every node has, whatever interface the request names.
@@ -142,7 +144,7 @@ const fn deploy_row(
     role: RamdiskRole,
     step: &'static dyn AnyStep,
 ) -> StepDefinition {
-    let row = row(name, "direct", &[Deploy], step);
+    let row = row(name, DIRECT, &[Deploy], step);
     row.priority(priority).ramdisk(role)
 }
 
@@ -152,7 +154,7 @@ const fn job_row(
     flows: &'static [Flow],
     step: &'static dyn AnyStep,
 ) -> StepDefinition {
-    let row = row(name, "redfish", flows, step);
+    let row = row(name, REDFISH, flows, step);
     row.level(2).not_abortable().only_on_request()
 }
 
@@ -245,34 +247,34 @@ pub(super) fn is_agent_defined(node: &NodeRecord, flow: Flow, step: &Value) -> b
     resolve(node, flow, step).is_some_and(|row| std::ptr::eq(row, &AGENT_DEFINED))
 }
 
+/// Returns the slot that the `interface` of a step names, if that slot can have steps.
+fn slot_named(kind: &str) -> Option<Slot> {
+    use Slot::{Bios, Deploy, Firmware, Management, Power, Raid, Vendor};
+    let slots = [Bios, Deploy, Firmware, Management, Power, Raid, Vendor];
+    slots.into_iter().find(|slot| slot.as_str() == kind)
+}
+
 /// Returns the implementation that the node uses for an interface.
 pub(super) fn interface_of<'a>(node: &'a NodeRecord, kind: &str) -> &'a str {
-    let interfaces = &node.interfaces;
-    match kind {
-        "bios" => &interfaces.bios,
+    match slot_named(kind) {
         // Like `ramdisk`, a boot from a volume writes to no local disk.
-        "deploy" if boots_from_volume(node) => "ramdisk",
+        Some(Slot::Deploy) if boots_from_volume(node) => RAMDISK,
         // Only whole-disk images are supported, so `autodetect` always means `direct`.
-        "deploy" if &*interfaces.deploy == "autodetect" => "direct",
-        "deploy" => &interfaces.deploy,
-        "firmware" => &interfaces.firmware,
-        "management" => &interfaces.management,
-        "power" => &interfaces.power,
-        "raid" => &interfaces.raid,
-        "vendor" => &interfaces.vendor,
-        _ => "",
+        Some(Slot::Deploy) if node.interfaces.deploy == DeployInterface::Autodetect => DIRECT,
+        Some(slot) => slot.implementation(&node.interfaces),
+        None => "",
     }
 }
 
 /// Whether the deploy agent cleans and services the node, and deploys it if necessary.
 pub(in crate::work) fn uses_agent(node: &NodeRecord) -> bool {
-    matches!(interface_of(node, "deploy"), "direct" | "ramdisk")
+    matches!(interface_of(node, "deploy"), DIRECT | RAMDISK)
 }
 
 /// Returns the injected error if the fake interface that has this step is configured to fail.
 pub(in crate::work) fn fake_failure(node: &NodeRecord, step: &Value) -> Option<String> {
-    let implementation = interface_of(node, string_field(step, "interface"));
-    hardware::fake::failure(node, implementation, &name(step)).filter(|_| built_in(step).is_none())
+    let slot = slot_named(string_field(step, "interface"))?;
+    hardware::fake::failure(node, slot, &name(step)).filter(|_| built_in(step).is_none())
 }
 
 /// Refuses a Redfish step for a node whose BMC is reached over another protocol.
@@ -289,4 +291,18 @@ fn require_power_off(request: StepRequest<'_>) -> Result<(), String> {
         return Ok(());
     }
     Err("may have to switch the machine off, and disable_power_off is set.".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_row_names_an_interface_of_its_slot() {
+        for row in ALL {
+            let slot = slot_named(row.name_parts().0).expect(row.name);
+            let known = hardware::known_interface(slot, row.implementation);
+            assert!(known.is_some(), "{} of {}", row.name, row.implementation);
+        }
+    }
 }

@@ -3,7 +3,7 @@
 use crate::relatives::Relatives;
 use crate::work::steps::step::{Outcome, Step, StepRequest, StepResult, StepRun, perform};
 use crate::work::{Action, NodeView, agent, plan};
-use baton_model::hardware::{PowerDriver, fake};
+use baton_model::hardware::{PowerDriver, Slot, fake};
 use baton_model::machine::CallResponse;
 use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::steps::{Progress, named_children};
@@ -42,7 +42,7 @@ impl Step for Switch {
 
     fn begin(&self, run: StepRun<'_>) -> StepResult {
         let node = run.view.node;
-        match fake::failure(node, &node.interfaces.power, "power") {
+        match fake::failure(node, Slot::Power, "power") {
             Some(error) => Err(error),
             None => perform(actions(run.view, self.0)?),
         }
