@@ -177,12 +177,12 @@ pub enum CallError {
     #[error(transparent)]
     Bmc(#[from] BmcError),
     /// An open circuit breaker has rejected the call, so nothing was sent.
-    #[error("{words}")]
+    #[error("{message}")]
     BreakerOpen {
         /// The error of the last call that was sent.
         last: BmcError,
         /// The last error as text, with the time of the next attempt.
-        words: Box<str>,
+        message: Box<str>,
     },
     /// The deploy agent, or a service that is called for the deployment, has failed.
     #[error(transparent)]

@@ -121,7 +121,7 @@ impl Attempt<'_> {
         );
         Err(CallError::BreakerOpen {
             last,
-            words: message.into(),
+            message: message.into(),
         })
     }
 
@@ -148,10 +148,7 @@ impl Attempt<'_> {
                 retry_in,
             };
             let message = refusal.to_string().into();
-            CallError::BreakerOpen {
-                last,
-                words: message,
-            }
+            CallError::BreakerOpen { last, message }
         })
     }
 

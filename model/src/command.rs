@@ -488,7 +488,7 @@ pub struct EventDone {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum EventOutcome {
     /// Nova was notified.
-    Told(Delivery),
+    Delivered(Delivery),
     /// Nova rejected the event permanently, with this status code. The event becomes a dead letter
     /// if the instance is still on the node.
     Rejected(u16),

@@ -286,7 +286,7 @@ fn call_error(failure: Failure) -> CallError {
         Failure::Refused(refusal) => match refusal.last_error() {
             Some(last) => CallError::BreakerOpen {
                 last: last.clone(),
-                words: refusal.to_string().into(),
+                message: refusal.to_string().into(),
             },
             None => CallError::QueueFull(refusal.to_string().into()),
         },

@@ -196,7 +196,7 @@ async fn every_change_is_sent_once_and_marked_done() {
         assert_eq!((stats.accepted, stats.depth), (3, 0));
         let state = bench.cluster.state.read();
         let status = state.event_of(Uuid::from_u128(2)).unwrap().status;
-        assert!(matches!(status, EventStatus::Told { .. }));
+        assert!(matches!(status, EventStatus::Delivered { .. }));
     };
     LocalSet::new().run_until(test).await;
 }

@@ -20,8 +20,8 @@ const EVENTS_MAX: usize = 1000;
 fn event(event: &OutboxEvent, now: WallMs) -> Value {
     let (status, at, reason) = match event.status {
         EventStatus::Waiting => ("waiting", None, None),
-        EventStatus::Told { at, how } => ("told", Some(at), Some(how.as_str().to_owned())),
-        EventStatus::Dead { at, why } => ("dead", Some(at), Some(why.to_string())),
+        EventStatus::Delivered { at, how } => ("told", Some(at), Some(how.as_str().to_owned())),
+        EventStatus::Dead { at, reason } => ("dead", Some(at), Some(reason.to_string())),
     };
     json!({
         "instance": event.instance,

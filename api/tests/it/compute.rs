@@ -100,7 +100,7 @@ async fn the_compute_service_sees_no_change_before_it_hears_of_it() {
         Command::EventsDone(vec![EventDone {
             instance: event.instance,
             seq: event.seq,
-            outcome: EventOutcome::Told(Delivery::Accepted),
+            outcome: EventOutcome::Delivered(Delivery::Accepted),
             in_doubt: false,
         }])
     };

@@ -75,7 +75,7 @@ fn task(resource: &Value) -> Option<Task> {
     Some(Task {
         state,
         wants_restart: Extensions::all(|oem| &oem.wants_restart).any(|known| id == Some(known)),
-        words: parts
+        message: parts
             .into_iter()
             .flatten()
             .collect::<Vec<_>>()
@@ -319,10 +319,10 @@ impl Conversation<'_> {
                     _ => return Err(self.garbled(&without_addresses(&self.error_text(&response)))),
                 },
                 wants_restart: false,
-                words: self.error_text(&response),
+                message: self.error_text(&response),
             },
         };
-        found.words = self.clean(&without_addresses(&found.words));
+        found.message = self.clean(&without_addresses(&found.message));
         Ok(found)
     }
 }

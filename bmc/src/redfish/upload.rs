@@ -50,7 +50,7 @@ fn task(state: TaskState, text: &str) -> Task {
     Task {
         state,
         wants_restart: false,
-        words: text.into(),
+        message: text.into(),
     }
 }
 

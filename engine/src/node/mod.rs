@@ -278,7 +278,7 @@ impl NodeCore {
                 rtt,
             } => {
                 if let Ok(CallResponse::Task(task)) = &result {
-                    let message = format!("task of the BMC: {}", task.words);
+                    let message = format!("task of the BMC: {}", task.message);
                     self.timeline.observe(context.wall, message.into());
                 }
                 self.on_response(context, ticket, result, rtt, &mut out);

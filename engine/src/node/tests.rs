@@ -1198,7 +1198,7 @@ impl World {
         self.commit(Command::EventsDone(vec![EventDone {
             instance: INSTANCE,
             seq: event.seq,
-            outcome: EventOutcome::Told(Delivery::Accepted),
+            outcome: EventOutcome::Delivered(Delivery::Accepted),
             in_doubt: false,
         }]));
         Some((event.state, event.cause))

@@ -631,7 +631,7 @@ impl Outbox {
         };
         pending.stage = match self.settings.read_back {
             Some(delay) if is_taken => Stage::Check(now + delay),
-            None if is_taken => Stage::Finished(EventOutcome::Told(Delivery::Accepted)),
+            None if is_taken => Stage::Finished(EventOutcome::Delivered(Delivery::Accepted)),
             Some(_) | None if pending.attempts.saturating_add(1) >= tries_max => {
                 self.stats.rejected += 1;
                 Stage::Finished(EventOutcome::Rejected(code))
@@ -711,7 +711,7 @@ impl Outbox {
         answer: Option<&ServerPower>,
         jitter: u64,
     ) -> Stage {
-        let delivered = |how| Stage::Finished(EventOutcome::Told(how));
+        let delivered = |how| Stage::Finished(EventOutcome::Delivered(how));
         match answer {
             Some(ServerPower::Gone) => delivered(Delivery::Accepted),
             Some(ServerPower::Known { state, .. }) if *state == Some(pending.update.state) => {

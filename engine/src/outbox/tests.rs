@@ -144,7 +144,7 @@ fn each_item_of_an_answer_is_treated_by_its_code() {
         .iter()
         .map(|done| (done.seq, done.outcome))
         .collect();
-    let accepted = EventOutcome::Told(Delivery::Accepted);
+    let accepted = EventOutcome::Delivered(Delivery::Accepted);
     assert_eq!(done, [(1, accepted), (2, EventOutcome::Rejected(400))]);
 
     // Events with 404 or 422 are retried a few times, and those with another failure for ever; each
@@ -428,7 +428,7 @@ fn a_read_back_repeats_what_was_dropped_and_gives_up_in_the_end() {
                 now = outbox.wake_at(now).expect("something is due");
             }
         }
-        assert_eq!(outbox.done()[0].outcome, EventOutcome::Told(delivery));
+        assert_eq!(outbox.done()[0].outcome, EventOutcome::Delivered(delivery));
         assert_eq!(requests, sent);
         assert!(now >= after(5050), "the service gets a moment");
     }

@@ -12,7 +12,9 @@ use baton_model::command::{LimitedWork, NodeChange};
 use baton_model::hardware::{DeployInterface, Slot};
 use baton_model::json::Json;
 use baton_model::level;
-use baton_model::machine::{AgentCall, AgentSteps, CallResponse, Flow, Network, ProvisionCall};
+use baton_model::machine::{
+    AgentCall, AgentSteps, BmcCommand, CallResponse, Flow, Network, ProvisionCall,
+};
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerCause, PowerState};
@@ -374,9 +376,10 @@ impl WorkKind for FlowWork {
         if let Some((step, role, run)) = running {
             return self.follow(view, role, step.finish(run, last_response));
         }
-        if Progress::of(node, self.flow).running().is_some() {
+        if let Some(step) = Progress::of(node, self.flow).running() {
             // The node's interfaces were changed while the step ran.
-            return self.next(view, Vec::new(), RamdiskRole::Unused, false);
+            let done = StepRun::new(view, self.flow, step.clone()).done(Vec::new());
+            return self.follow(view, RamdiskRole::Unused, done);
         }
         // No step is running, so the finished actions were those of `end_ramdisk`.
         let state = match self.flow {
@@ -387,9 +390,11 @@ impl WorkKind for FlowWork {
     }
 
     fn on_command_failure(&self, view: NodeView<'_>, failure: CommandFailure<'_>) -> Remedy {
-        let running = self.running(view);
-        if failure.is_in_doubt() && running.is_some_and(|(step, ..)| step.verifies(failure.command))
-        {
+        let is_verified = matches!(failure.command, BmcCommand::Job(_))
+            || self
+                .running(view)
+                .is_some_and(|(step, ..)| step.verifies(failure.command));
+        if is_verified && failure.is_in_doubt() {
             return Remedy::Continue;
         }
         failure

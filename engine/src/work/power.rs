@@ -284,12 +284,12 @@ impl WorkKind for Power {
         }
     }
 
-    fn on_response(&self, view: NodeView<'_>, heard: ActionResponse<'_>) -> Result<Next, Box<str>> {
-        let seen = heard.power();
+    fn on_response(&self, view: NodeView<'_>, read: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        let seen = read.power();
         if let Some(write) = self.interrupted(view) {
             return Ok(self.after_interruption(view, write, seen));
         }
-        if let Some(fault) = self.new_fault(view, heard.response) {
+        if let Some(fault) = self.new_fault(view, read.response) {
             return Ok(Next::Done(vec![NodeChange::Correct(fault)]));
         }
         let target = self.request.target();
@@ -299,7 +299,7 @@ impl WorkKind for Power {
         let previous = view.node.unfenced.as_ref();
         let leads_to = previous.and_then(|write| write.command.leads_to());
         let leads_elsewhere = leads_to.is_some_and(|to| PowerState::from_reading(to) != seen);
-        if leads_elsewhere && heard.waited < LATE_EFFECT {
+        if leads_elsewhere && read.waited < LATE_EFFECT {
             return Err(
                 "a command of the former conductor may still change the power state".into(),
             );

@@ -92,9 +92,9 @@ impl WorkKind for TearDown {
         }
     }
 
-    fn on_response(&self, view: NodeView<'_>, heard: ActionResponse<'_>) -> Result<Next, Box<str>> {
+    fn on_response(&self, view: NodeView<'_>, read: ActionResponse<'_>) -> Result<Next, Box<str>> {
         let mut actions = Vec::new();
-        if heard.power() != Some(PowerState::Off) {
+        if read.power() != Some(PowerState::Off) {
             actions = agent::stop(view);
         }
         // Reset the firmware settings now: during cleaning, the settings of the instance are no

@@ -46,8 +46,8 @@ impl WorkKind for Verify {
         }
     }
 
-    fn on_response(&self, view: NodeView<'_>, heard: ActionResponse<'_>) -> Result<Next, Box<str>> {
-        match heard.response {
+    fn on_response(&self, view: NodeView<'_>, read: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        match read.response {
             CallResponse::Power(read)
                 if matches!(
                     read.power,
@@ -56,7 +56,7 @@ impl WorkKind for Verify {
             {
                 Err("the machine is still changing its power state".into())
             }
-            _ => Ok(done(view, heard.power())),
+            _ => Ok(done(view, read.power())),
         }
     }
 

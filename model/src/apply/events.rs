@@ -31,8 +31,11 @@ impl Entry<'_> {
                 // will send.
                 event.sender = self.state.owner_session(record).unwrap_or(event.sender);
                 if self.state.outbox_len() >= WAITING_MAX {
-                    let why = DeadReason::NoRoom;
-                    event.status = EventStatus::Dead { at: self.at, why };
+                    let reason = DeadReason::NoRoom;
+                    event.status = EventStatus::Dead {
+                        at: self.at,
+                        reason,
+                    };
                 }
             }
         }
@@ -54,10 +57,10 @@ impl Entry<'_> {
             }
             let at = self.at;
             let status = match done.outcome {
-                EventOutcome::Told(how) => EventStatus::Told { at, how },
+                EventOutcome::Delivered(how) => EventStatus::Delivered { at, how },
                 EventOutcome::Rejected(code) => EventStatus::Dead {
                     at,
-                    why: DeadReason::Code(code),
+                    reason: DeadReason::Code(code),
                 },
             };
             self.put_event(OutboxEvent {

@@ -305,7 +305,7 @@ fn a_power_change_of_an_instance_puts_its_event_in_the_same_entry_and_the_newest
     log.run(Command::EventsDone(vec![EventDone {
         instance,
         seq: first,
-        outcome: EventOutcome::Told(Delivery::Accepted),
+        outcome: EventOutcome::Delivered(Delivery::Accepted),
         in_doubt: false,
     }]));
     assert!(
@@ -315,7 +315,7 @@ fn a_power_change_of_an_instance_puts_its_event_in_the_same_entry_and_the_newest
     log.run(Command::EventsDone(vec![EventDone {
         instance,
         seq: second.seq,
-        outcome: EventOutcome::Told(Delivery::Accepted),
+        outcome: EventOutcome::Delivered(Delivery::Accepted),
         in_doubt: false,
     }]));
     assert!(log.state.outbox_of(instance).is_none());

@@ -90,7 +90,7 @@ pub struct Task {
     /// Its last message asks for a restart.
     pub wants_restart: bool,
     /// The BMC's message.
-    pub words: Box<str>,
+    pub message: Box<str>,
 }
 
 /// The state of a job.

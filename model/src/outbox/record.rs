@@ -55,7 +55,7 @@ pub enum EventStatus {
     /// Not delivered yet.
     Waiting,
     /// Delivered to Nova.
-    Told {
+    Delivered {
         /// When the delivery was recorded in the log.
         at: WallMs,
         /// Whether a read-back confirmed the delivery.
@@ -66,7 +66,7 @@ pub enum EventStatus {
         /// When it was given up.
         at: WallMs,
         /// The reason why it was given up.
-        why: DeadReason,
+        reason: DeadReason,
     },
 }
 

@@ -60,7 +60,7 @@ proptest! {
         after in "['\").\n]?[a-z ]{0,12}",
     ) {
         let message = format!("{before}http://h/node/{token}/firmware/a.bin{after}");
-        let text = task(&json!({"TaskState": "Exception", "Messages": [{"Message": message}]})).unwrap().words;
+        let text = task(&json!({"TaskState": "Exception", "Messages": [{"Message": message}]})).unwrap().message;
         let shown = without_addresses(&text);
         prop_assert!(shown.starts_with("Exception") && !shown.contains(&token), "{}", shown);
     }

@@ -99,7 +99,7 @@ impl Jobs {
         Task {
             state,
             wants_restart: false,
-            words: format!("{state:?}").into(),
+            message: format!("{state:?}").into(),
         }
     }
 

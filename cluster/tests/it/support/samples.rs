@@ -311,7 +311,7 @@ fn commands() -> Vec<Command> {
         Command::EventsDone(vec![EventDone {
             instance: OTHER,
             seq: 77,
-            outcome: EventOutcome::Told(Delivery::Confirmed),
+            outcome: EventOutcome::Delivered(Delivery::Confirmed),
             in_doubt: false,
         }]),
         Command::LockBreak(BreakLock {
@@ -467,7 +467,7 @@ pub(crate) fn records() -> Vec<(&'static str, Stored)> {
         before: None,
         status: EventStatus::Dead {
             at: AT,
-            why: DeadReason::Code(404),
+            reason: DeadReason::Code(404),
         },
     };
     let replied = Replied {

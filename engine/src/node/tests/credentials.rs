@@ -16,7 +16,7 @@ fn refused() -> BmcError {
 fn breaker_open() -> Result<PowerReading, CallError> {
     Err(CallError::BreakerOpen {
         last: refused(),
-        words: "BMC 10.0.0.1:623 refused user `admin`; baton asks no more".into(),
+        message: "BMC 10.0.0.1:623 refused user `admin`; baton asks no more".into(),
     })
 }
 

@@ -35,7 +35,7 @@ impl World {
         self.task = Some(Task {
             state,
             wants_restart,
-            words: "its words".into(),
+            message: "its words".into(),
         });
     }
 

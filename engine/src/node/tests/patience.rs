@@ -26,10 +26,7 @@ fn breaker_open() -> CallError {
         panic!("it is the BMC's")
     };
     let message = format!("{last} (3 failures in a row)").into();
-    CallError::BreakerOpen {
-        last,
-        words: message,
-    }
+    CallError::BreakerOpen { last, message }
 }
 
 fn declined(operation: &'static str) -> CallError {

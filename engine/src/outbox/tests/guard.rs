@@ -34,7 +34,7 @@ fn the_compute_service_may_not_undo_what_it_has_not_heard_of() {
     // After the delivery, Nova gets a moment to record it. Then it may request any state.
     let delivered = OutboxEvent {
         in_doubt: false,
-        status: EventStatus::Told {
+        status: EventStatus::Delivered {
             at: WallMs(0),
             how: Delivery::Accepted,
         },

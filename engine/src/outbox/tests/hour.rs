@@ -484,7 +484,7 @@ impl World {
             done.extend(state.outbox().take(1).map(|event| EventDone {
                 instance: event.instance,
                 seq: event.seq,
-                outcome: EventOutcome::Told(Delivery::Accepted),
+                outcome: EventOutcome::Delivered(Delivery::Accepted),
                 in_doubt: false,
             }));
         }

@@ -337,10 +337,8 @@ impl Work {
     /// committed.
     pub(crate) fn response_effect(&self) -> Option<Effect> {
         let response = self.outcome.clone();
-        self.caller.map(|asker| Effect::Respond {
-            caller: asker,
-            response,
-        })
+        self.caller
+            .map(|caller| Effect::Respond { caller, response })
     }
 
     /// Describes what the work is waiting for, for operators.
@@ -367,13 +365,8 @@ impl Work {
                 return format!("the response of the BMC to `{}`", call.operation()).into();
             }
             WorkState::OpeningSession { .. } => "the response of the BMC to a power state read",
-            WorkState::Sending {
-                pending: errand, ..
-            }
-            | WorkState::Sent {
-                pending: errand, ..
-            } => {
-                return format!("the BMC to accept `{}`", errand.command).into();
+            WorkState::Sending { pending, .. } | WorkState::Sent { pending, .. } => {
+                return format!("the BMC to accept `{}`", pending.command).into();
             }
             WorkState::FinalPowerRead { .. } => {
                 "the response of the BMC to a last power state read"

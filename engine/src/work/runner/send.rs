@@ -199,7 +199,7 @@ impl Work {
         let had_no_effect = error.had_no_effect();
         if error.is_transient() && (had_no_effect || pending.command.is_repeatable()) {
             let min_delay = kind.min_retry_delay(ctx.view(self.taken_over), refusal);
-            let pause = min_delay.and_then(|wish| Some(wish.max(self.retry_delay(error, ctx)?)));
+            let pause = min_delay.and_then(|delay| Some(delay.max(self.retry_delay(error, ctx)?)));
             if let Some(pause) = pause {
                 if !had_no_effect {
                     // A BMC that has restarted has lost the session, and ignores packets in it.

@@ -1,6 +1,6 @@
 //! What an abort, a failure or a takeover means for the running step.
 
-use super::catalog::{is_agent_defined, resolve};
+use super::catalog::{is_agent_defined, resolve, rows_named};
 use baton_model::command::NodeChange;
 use baton_model::json::Json;
 use baton_model::machine::Flow;
@@ -54,7 +54,8 @@ fn is_abortable(node: &NodeRecord, flow: Flow, step: &Value) -> bool {
         // begun, so it can be aborted.
         return step["abortable"] == true || !has_agent_listed(node, flow);
     }
-    resolve(node, flow, step).is_none_or(|definition| definition.abortable)
+    let row = rows_named(step).find(|row| row.is_offered_by(node));
+    row.is_none_or(|row| row.abortable)
 }
 
 /// Returns the reason why a new owner cannot resume the flow; `None` if it can.

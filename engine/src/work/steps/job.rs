@@ -101,7 +101,7 @@ impl JobRun<'_> {
 
     /// Handles the state of the job's task. An error is the reason to poll again.
     pub(super) fn on_task(mut self, task: &Task) -> Result<Next, String> {
-        let message = &task.words;
+        let message = &task.message;
         match task.state {
             TaskState::Waiting | TaskState::Done if self.awaits_restart() => self.power_off(0),
             TaskState::Waiting | TaskState::Running | TaskState::Uploaded => {

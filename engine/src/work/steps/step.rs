@@ -61,9 +61,9 @@ pub(super) trait Step: Sync {
     fn can_resume(&self) -> bool;
 
     /// Whether a later read of the step shows if this command took effect, so that the step can
-    /// continue after the response was lost.
-    fn verifies(&self, command: &BmcCommand) -> bool {
-        matches!(command, BmcCommand::Job(_))
+    /// continue after the response was lost. A BMC job is always verified in this way.
+    fn verifies(&self, _command: &BmcCommand) -> bool {
+        false
     }
 }
 
@@ -179,7 +179,7 @@ impl<P> StepRun<'_, P> {
     }
 
     /// Ends the step with these results.
-    pub(super) fn done(self, changes: Vec<NodeChange>) -> StepResult {
+    pub(in crate::work) fn done(self, changes: Vec<NodeChange>) -> StepResult {
         Ok(Outcome::Done {
             changes,
             has_stopped_agent: self.step["reboot_requested"] == true,

@@ -72,7 +72,7 @@ fn a_newer_event_keeps_the_sender_that_may_have_the_older_one_under_way() {
         (PowerState::Off, ONE)
     );
     claim(&mut log, next);
-    done(&mut log, EventOutcome::Told(Delivery::Accepted));
+    done(&mut log, EventOutcome::Delivered(Delivery::Accepted));
     log.act(node, next, vec![power(PowerState::On)]);
     assert_eq!(event(&log).sender, next, "nothing is under way any more");
 }
@@ -90,7 +90,7 @@ fn a_newer_event_waits_for_the_sender_although_another_one_has_told_the_older() 
     let delivered = EventDone {
         instance: INSTANCE,
         seq: event(&log).seq,
-        outcome: EventOutcome::Told(Delivery::Accepted),
+        outcome: EventOutcome::Delivered(Delivery::Accepted),
         in_doubt: false,
     };
     log.run_by(ConductorId(2), Command::EventsDone(vec![delivered]));
@@ -143,8 +143,8 @@ fn the_record_of_an_event_goes_with_its_instance_once_nothing_waits() {
     );
 
     let (mut log, node) = with_event();
-    done(&mut log, EventOutcome::Told(Delivery::Confirmed));
-    assert!(matches!(event(&log).status, EventStatus::Told { .. }));
+    done(&mut log, EventOutcome::Delivered(Delivery::Confirmed));
+    assert!(matches!(event(&log).status, EventStatus::Delivered { .. }));
     log.act(node, ONE, vec![NodeChange::ForgetInstance]);
     assert_eq!(log.state.event_of(INSTANCE), None);
 
@@ -176,7 +176,7 @@ fn an_event_beyond_the_limit_is_a_dead_letter_at_once() {
     assert!(matches!(
         status,
         EventStatus::Dead {
-            why: DeadReason::NoRoom,
+            reason: DeadReason::NoRoom,
             ..
         }
     ));
@@ -240,7 +240,7 @@ fn the_compute_service_believes_in_the_former_state_until_it_hears_of_the_change
     // it.
     log.act(node, ONE, vec![power(PowerState::On)]);
     assert_eq!(believes(&log), None);
-    done(&mut log, EventOutcome::Told(Delivery::Confirmed));
+    done(&mut log, EventOutcome::Delivered(Delivery::Confirmed));
     log.run(Command::RaiseLevel(2));
 
     log.act(node, ONE, vec![power(PowerState::Off)]);
@@ -250,7 +250,7 @@ fn the_compute_service_believes_in_the_former_state_until_it_hears_of_the_change
     assert_eq!(believes(&log), Some(PowerState::On));
     log.act(node, ONE, vec![power(PowerState::Off)]);
     assert_eq!(believes(&log), Some(PowerState::On));
-    done(&mut log, EventOutcome::Told(Delivery::Confirmed));
+    done(&mut log, EventOutcome::Delivered(Delivery::Confirmed));
     assert_eq!(believes(&log), None);
 
     // A change that Nova requested itself is not hidden from it.

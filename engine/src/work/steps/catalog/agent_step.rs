@@ -25,11 +25,14 @@ impl Step for AgentStep {
 
     fn begin(&self, run: StepRun<'_>) -> StepResult {
         let ramdisk = Ramdisk::of(run.view.node).ok_or("the deploy agent is not running")?;
+        let version = ramdisk
+            .listed(run.flow)
+            .ok_or("the deploy agent has not listed its steps")?;
         let call = AgentCall::RunStep {
             flow: run.flow,
             number: ramdisk.steps_run(),
             step: run.step.as_object().map_or(Json::EMPTY, Json::from_map),
-            version: ramdisk.listed(run.flow).cloned().unwrap_or_default(),
+            version: version.clone(),
         };
         call_agent(run.view, call)
     }

@@ -146,7 +146,7 @@ fn on_task(mut run: JobRun<'_>, update: &Update, task: &Task) -> Result<Next, St
     let is_before_restart = !run.progress.current.was_restarted;
     // Firmware other than the BMC's own becomes active when the machine starts.
     let needs_restart = is_before_restart && update.component.as_deref() != Some("bmc");
-    let message = &task.words;
+    let message = &task.message;
     match task.state {
         TaskState::Waiting if needs_restart && task.wants_restart => run.power_off(0),
         TaskState::Done if needs_restart || run.awaits_restart() => {
