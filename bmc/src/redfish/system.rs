@@ -80,13 +80,9 @@ impl Conversation<'_> {
         }
         let Some(action) = &self.link.reset else {
             let path = self.link.system.as_ref().map(Uri::path).unwrap_or_default();
-            return Err(BmcError::Unsupported {
-                bmc: self.name(),
-                operation: self.scope.operation,
-                reason: self.clean(&format!(
-                    "The action #ComputerSystem.Reset is missing from the resource {path}"
-                )),
-            });
+            return Err(self.unsupported(&format!(
+                "The action #ComputerSystem.Reset is missing from the resource {path}"
+            )));
         };
         let mut action = ResetAction::clone(action);
         if action.allowed.is_none()

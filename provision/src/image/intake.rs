@@ -201,7 +201,7 @@ impl ImageImport {
         }
     }
 
-    fn refused(&self, reason: &str) -> ImageError {
+    pub(super) fn refused(&self, reason: &str) -> ImageError {
         ImageError::Refused {
             image: self.image.clone(),
             reason: reason.into(),

@@ -457,14 +457,10 @@ impl Images {
             .filter(|length| *length > self.rules.bytes_max)
         {
             let max = self.rules.bytes_max >> 20;
-            return Err(ImageError::Refused {
-                image: intake.image.clone(),
-                reason: format!(
-                    "{} MiB large, and at most {max} are allowed (`image_size_max`)",
-                    length >> 20
-                )
-                .into(),
-            });
+            return Err(intake.refused(&format!(
+                "{} MiB large, and at most {max} are allowed (`image_size_max`)",
+                length >> 20
+            )));
         }
         download
             .read_blocking(move |source| intake.run(source))

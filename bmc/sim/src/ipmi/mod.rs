@@ -144,7 +144,7 @@ impl IpmiService {
         };
         let reply = commands::outside(core, &request);
         let response = request.respond(reply.code, reply.data());
-        packet::encode_v15(exchange.out, AuthType::None, 0, 0, |_| [0; 16], &response);
+        packet::encode_v15(exchange.out, &response);
     }
 
     fn outside_v20(&self, core: &Core, packet: &Packet20<'_>, exchange: &mut Exchange<'_>) {

@@ -11,7 +11,7 @@ use baton_bmc::ipmi::wire::code::{CompletionCode, RmcpStatus};
 use baton_bmc::ipmi::wire::command::{AuthCapabilities, ChassisStatus, Command, ControlAction};
 use baton_bmc::ipmi::wire::crypto::{self, SuiteParameters, TrafficKeys};
 use baton_bmc::ipmi::wire::message::{CONSOLE_ADDRESS, Request, Response};
-use baton_bmc::ipmi::wire::packet::{self, AuthType, Packet, Packet20, PayloadType};
+use baton_bmc::ipmi::wire::packet::{self, Packet, Packet20, PayloadType};
 use baton_bmc::ipmi::wire::rakp::{OpenRequest, OpenResponse, Rakp1, Rakp2, Rakp3, Rakp4};
 use baton_model::driver::ipmi::{CipherSuite, Privilege};
 use baton_model::env::Mono;
@@ -624,7 +624,7 @@ fn discovery_needs_no_session() {
         data: data.as_bytes(),
     };
     let mut datagram = Vec::new();
-    packet::encode_v15(&mut datagram, AuthType::None, 0, 0, |_| [0; 16], &request);
+    packet::encode_v15(&mut datagram, &request);
     let reply = send(&mut bmc, AT, &datagram).unwrap();
     let Ok(Packet::V15(packet)) = packet::decode(&reply) else {
         panic!("not IPMI 1.5 format");

@@ -10,8 +10,6 @@ pub struct CompletionCode(pub u8);
 impl CompletionCode {
     /// Command completed normally.
     pub const OK: Self = Self(0x00);
-    /// Activate Session, Get Session Challenge: invalid user name (§22.16, §22.17 use 81h, 82h).
-    pub const INVALID_USER: Self = Self(0x81);
     /// Close Session: invalid session id in request (§22.19).
     pub const INVALID_SESSION_ID: Self = Self(0x87);
     /// Node busy.

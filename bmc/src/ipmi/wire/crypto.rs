@@ -1,6 +1,5 @@
 //! Cryptography of RMCP+ sessions for cipher suites 3 and 17: key exchange codes, session keys,
-//! sealing and opening of packets (§13.28 to §13.32), and the authentication codes of IPMI 1.5
-//! (§22.17.1).
+//! sealing and opening of packets (§13.28 to §13.32).
 
 use super::packet::{Packet20, PayloadType, RMCP_HEADER, begin_v20, patch_length};
 use super::rakp::Algorithms;
@@ -8,7 +7,6 @@ use super::{Encode, KEY_MAX, WireError};
 use aes::Aes128;
 use aes::cipher::{Array, BlockModeDecrypt, BlockModeEncrypt, InnerIvInit, KeyInit};
 use hmac::{Hmac, Mac};
-use md5::{Digest, Md5};
 use sha1::Sha1;
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
@@ -392,28 +390,4 @@ fn strip_pad(clear: &mut Vec<u8>) -> Result<(), WireError> {
     }
     clear.truncate(keep);
     Ok(())
-}
-
-/// Pads a password or user name with zeros to the 16 bytes of IPMI 1.5.
-#[must_use]
-pub fn fixed16(bytes: &[u8]) -> [u8; 16] {
-    let mut fixed = [0; 16];
-    for (to, from) in fixed.iter_mut().zip(bytes) {
-        *to = *from;
-    }
-    fixed
-}
-
-/// The multi-session authentication code with MD5: `MD5(password, session id, message, sequence,
-/// password)` (§22.17.1, table 22-22).
-#[must_use]
-pub fn md5_code(password: &[u8], session: u32, sequence: u32, message: &[u8]) -> [u8; 16] {
-    let password = Zeroizing::new(fixed16(password));
-    let mut hash = Md5::new();
-    hash.update(*password);
-    hash.update(session.to_le_bytes());
-    hash.update(message);
-    hash.update(sequence.to_le_bytes());
-    hash.update(*password);
-    hash.finalize().into()
 }

@@ -281,38 +281,17 @@ pub(super) fn patch_length(out: &mut [u8], length_at: usize, length: usize) {
     }
 }
 
-/// Appends an IPMI 1.5 packet. `code` receives the encoded IPMI message and returns the
-/// authentication code; it is not called for [`AuthType::None`].
-pub fn encode_v15<B: Encode + ?Sized>(
-    out: &mut Vec<u8>,
-    auth: AuthType,
-    sequence: u32,
-    session: u32,
-    code: impl FnOnce(&[u8]) -> [u8; 16],
-    body: &B,
-) {
+/// Appends an IPMI 1.5 packet outside of any session, and so without an authentication code.
+pub fn encode_v15<B: Encode + ?Sized>(out: &mut Vec<u8>, body: &B) {
     out.extend_from_slice(&RMCP_HEADER);
-    out.push(auth.number());
-    out.extend_from_slice(&sequence.to_le_bytes());
-    out.extend_from_slice(&session.to_le_bytes());
-    let code_at = out.len();
-    if auth != AuthType::None {
-        out.extend_from_slice(&[0; 16]);
-    }
+    out.push(AuthType::None.number());
+    // The sequence number and the session id.
+    out.extend_from_slice(&[0; 8]);
+    let length_at = out.len();
     out.push(0);
-    let start = out.len();
     body.encode(out);
-    let message = out.get(start..).unwrap_or_default();
-    let length = u8::try_from(message.len()).unwrap_or(u8::MAX);
-    let code = (auth != AuthType::None).then(|| code(message));
-    if let Some(field) = out.get_mut(start.saturating_sub(1)) {
-        *field = length;
-    }
-    if let (Some(code), Some(field)) = (
-        code,
-        out.get_mut(code_at..)
-            .and_then(|rest| rest.first_chunk_mut::<16>()),
-    ) {
-        *field = code;
+    let length = out.len().saturating_sub(length_at).saturating_sub(1);
+    if let Some(field) = out.get_mut(length_at) {
+        *field = u8::try_from(length).unwrap_or(u8::MAX);
     }
 }

@@ -7,10 +7,9 @@
 
 use super::code::{CompletionCode, RmcpStatus};
 use super::command::{
-    AuthCapabilities, ChassisStatus, Command, ControlAction, DeviceId, SessionActivated,
-    SessionChallenge, decode_privilege,
+    AuthCapabilities, ChassisStatus, Command, ControlAction, DeviceId, decode_privilege,
 };
-use super::crypto::{CipherSuite, Exchange, SuiteParameters, fixed16, md5_code};
+use super::crypto::{CipherSuite, Exchange, SuiteParameters};
 use super::message::{CONSOLE_ADDRESS, NetFn, Request, Response};
 use super::packet::{AuthType, Packet, PayloadType, decode, encode_setup, encode_v15};
 use super::rakp::{
@@ -232,7 +231,7 @@ fn commands_survive_the_wire() {
         },
         Command::GetSessionChallenge {
             auth: AuthType::Md5,
-            username: fixed16(b"admin"),
+            username: *b"admin\0\0\0\0\0\0\0\0\0\0\0",
         },
         Command::ActivateSession {
             auth: AuthType::Md5,
@@ -320,41 +319,23 @@ fn responses_survive_the_wire() {
         Ok(capabilities)
     );
     assert!(capabilities.offers(AuthType::Md5) && !capabilities.offers(AuthType::Md2));
-    let challenge = SessionChallenge {
-        session: 5,
-        challenge: [6; 16],
-    };
-    assert_eq!(SessionChallenge::decode(&challenge.encode()), Ok(challenge));
-    let activated = SessionActivated {
-        auth: AuthType::Md5,
-        session: 5,
-        first_sequence: 6,
-        privilege: Privilege::User,
-    };
-    assert_eq!(SessionActivated::decode(&activated.encode()), Ok(activated));
     assert_eq!(decode_privilege(&[4]), Ok(Privilege::Administrator));
 }
 
 #[test]
 fn old_sessions_carry_their_code() {
     let body: &[u8] = b"message";
-    let mut out = Vec::new();
-    encode_v15(
-        &mut out,
-        AuthType::Md5,
-        5,
-        6,
-        |message| md5_code(PASSWORD, 6, 5, message),
-        body,
-    );
+    // The RMCP header, MD5, sequence number 5 and session id 6.
+    let header: &[u8] = &[6, 0, 0xFF, 7, 2, 5, 0, 0, 0, 6, 0, 0, 0];
+    let mut out = [header, &[0xAB; 16], &[7], body].concat();
     let Packet::V15(packet) = decode(&out).unwrap() else {
         panic!("not IPMI 1.5");
     };
     assert_eq!(packet.payload, body);
-    assert_eq!(packet.code, Some(md5_code(PASSWORD, 6, 5, body)));
+    assert_eq!(packet.code, Some([0xAB; 16]));
     assert_eq!((packet.sequence, packet.session), (5, 6));
     out.clear();
-    encode_v15(&mut out, AuthType::None, 0, 0, |_| [0; 16], body);
+    encode_v15(&mut out, body);
     let Packet::V15(packet) = decode(&out).unwrap() else {
         panic!("not IPMI 1.5");
     };
@@ -446,8 +427,6 @@ fn exercise(bytes: &[u8]) {
         discard(Command::decode(NetFn(netfn), number, bytes));
     }
     discard(AuthCapabilities::decode(bytes));
-    discard(SessionChallenge::decode(bytes));
-    discard(SessionActivated::decode(bytes));
     discard(ChassisStatus::decode(bytes));
     discard(DeviceId::decode(bytes));
     discard(decode_privilege(bytes));
