@@ -1,10 +1,11 @@
-//! `scripts/bench api`: one kind of request after another at the public API, from several
-//! connections at once.
+//! The load generator of `scripts/bench api`. Each run sends many requests of one kind to the
+//! public API, over several concurrent connections.
 //!
-//! Usage: `api_load KIND COUNT CONNECTIONS PORT[,PORT…] NODES [FIRST]`, where KIND is `show`,
-//! `list`, `detail`, `patch`, `create` or `walk`. Nodes are named `sim-00000` and up, as
-//! `baton dev` enrolls them; FIRST numbers what `create` makes. Prints one line of JSON: seconds,
-//! requests, and p50, p99 and maximum latency in milliseconds.
+//! Usage: `api_load KIND COUNT CONNECTIONS PORT[,PORT…] NODES
+//! [FIRST]`, where KIND is `show`, `list`, `detail`, `patch`, `create` or `walk`. The existing nodes must be named `sim-00000` and up, which is how `baton
+//! dev` enrolls them. FIRST is the number in the name of the first node that `create` makes.
+//!
+//! Prints one line of JSON: seconds, requests, and p50, p99 and maximum latency in milliseconds.
 
 use anyhow::{Context as _, bail};
 use http_body_util::{BodyExt as _, Full};
@@ -20,7 +21,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-/// One page of a list, which is also Ironic's default `max_limit`.
+/// Number of nodes in one page of a list. It is also Ironic's default `max_limit`.
 const PAGE: usize = 1000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -21,15 +21,17 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
-/// `EX_CONFIG` of `sysexits.h`: starting again does not help (`RestartPreventExitStatus=78` in a
-/// systemd unit).
+/// `EX_CONFIG` of `sysexits.h`: the exit code for errors that a restart does not fix. A systemd
+/// unit can prevent the restart with `RestartPreventExitStatus=78`.
 pub(crate) const EXIT_CONFIG: u8 = 78;
 
-/// `EX_IOERR`: the store could not be opened and was left unchanged. The service manager may retry.
+/// `EX_IOERR`: the Raft storage on disk could not be opened and was left unchanged. It is safe for
+/// the service manager to retry.
 pub(crate) const EXIT_STORE: u8 = 74;
 
-/// What `--version` prints after the name. Scripts read the number as the second word, and
-/// `scripts/package` refuses a program "without SSH".
+/// What `--version` prints after the program name. Scripts depend on the format: they read the
+/// version number as the second word of the output, and `scripts/package` refuses a build whose
+/// output contains "without SSH".
 static VERSION: LazyLock<String> = LazyLock::new(|| {
     let missing = if baton_bmc::HAS_SSH {
         ""

@@ -1,4 +1,4 @@
-//! The real implementations of the clock and randomness ports that are passed to every crate.
+//! The real implementations of the traits `Clock` and `Entropy`, which are passed to every crate.
 
 use baton_model::env::{Clock, Entropy, Env, Mono};
 use baton_model::ids::WallMs;
@@ -7,7 +7,8 @@ use rand::rngs::StdRng;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The process's clocks. The monotonic one is tokio's, so that it follows paused time in tests.
+/// The process's clocks. The monotonic clock is tokio's, so that it stops when a test pauses
+/// tokio's time.
 struct RealClock {
     start: tokio::time::Instant,
 }
@@ -40,7 +41,7 @@ impl Entropy for RealEntropy {
     }
 }
 
-/// The environment of this process, seeded by the system.
+/// Returns the real clock and a random number generator that is seeded by the operating system.
 pub(crate) fn env() -> Env {
     Env {
         clock: Arc::new(RealClock {

@@ -19,8 +19,9 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// How long a joining conductor retries its request for an ID, in addition to two session periods.
-/// By then, a dead member with the same host name is known to be down.
+/// How long a joining conductor retries its request for an ID, in addition to twice the session TTL
+/// (the time after which a silent conductor counts as down). The extra time ensures that the
+/// cluster has noticed the death of an earlier member with the same host name.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `baton cluster`

@@ -1,4 +1,4 @@
-//! The contract for scripts: the accepted command lines and the exit codes.
+//! Tests that what scripts rely on stays stable: the accepted command lines and the exit codes.
 
 #[path = "../tests/contract/kept.rs"]
 mod kept;

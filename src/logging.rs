@@ -41,11 +41,12 @@ pub(crate) fn start(config: &Config) -> anyhow::Result<LogLevel> {
     Ok(LogLevel(handle))
 }
 
-/// Parses a log filter, and quiets openraft unless the filter names it. openraft logs every action
-/// at `info`, and each unanswered vote at `warn`, which happens at every start, so only its errors
-/// are shown. The target `openraft::raft` is off, because it logs each refused request as an error,
-/// for example at a member that is not the leader or was stopped. The caller reports such errors
-/// itself.
+/// Parses a log filter, and reduces the output of openraft unless the filter names that crate.
+///
+/// openraft logs every action at `info`, and each unanswered vote request at `warn`, which happens
+/// at every start. So only its errors are shown. The target `openraft::raft` is off entirely,
+/// because it logs each refused request as an error, for example at a member that is not the leader
+/// or was stopped. The baton code that made the request reports such errors itself.
 fn parse(filter: &str) -> anyhow::Result<Targets> {
     let quiet = if filter.contains("openraft") {
         ""
@@ -56,7 +57,7 @@ fn parse(filter: &str) -> anyhow::Result<Targets> {
     let targets = filter
         .replace("baton_compute", "baton_openstack")
         .replace("baton_deploy", "baton_provision");
-    // The SSH library logs packets, with passwords and keys in them.
+    // `russh` is always off, because this SSH library logs packets that contain passwords and keys.
     format!("{targets}{quiet},russh=off")
         .parse()
         .with_context(|| format!("`log.level` is not a log filter: `{filter}`"))

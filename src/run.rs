@@ -13,8 +13,8 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// The watchdog interval if the service manager has set none. It is long, because the notifications
-/// then have no effect.
+/// The watchdog interval if the service manager has set none. Watchdog notifications then have no
+/// effect, so the interval is long.
 const WATCHDOG_FALLBACK: Duration = Duration::from_secs(24 * 3600);
 
 /// Runs one conductor until SIGTERM or Ctrl-C.

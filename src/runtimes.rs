@@ -1,9 +1,12 @@
 //! The thread pools of a conductor's process, separated so that they cannot block each other.
 //!
-//! Calls to BMCs have their own threads. A takeover of ten thousand Redfish BMCs causes seconds of
-//! TLS handshakes, and heartbeats and API calls must not queue behind them; the kernel shares the
-//! cores between the pools. BMCs get threads for half of the cores, because fewer threads mean
-//! fewer hand-offs between them, which are the main cost of an uncontended read.
+//! Calls to BMCs have their own threads. When a conductor takes over ten thousand Redfish BMCs from
+//! another conductor, the TLS handshakes take seconds, and Raft heartbeats and API calls must not
+//! queue behind them. With separate pools, the kernel shares the cores between both kinds of work.
+//!
+//! The pool for BMCs has only half as many threads as there are cores. Fewer threads mean fewer
+//! hand-offs of tasks between threads, and without contention these hand-offs are the main cost of
+//! reading a BMC.
 
 use anyhow::Context as _;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -40,8 +43,9 @@ impl Runtimes {
     }
 }
 
-/// Returns the number of threads for node actors. Reading a hundred thousand machines once a minute
-/// takes a few hundredths of a core; additional threads are for bursts of user requests.
+/// Returns the number of threads for the actors that manage the nodes: a quarter of the cores.
+/// Polling a hundred thousand machines once a minute takes only a few percent of one core, so the
+/// additional threads are for bursts of user requests.
 pub(crate) fn node_threads() -> usize {
     (cores() / 4).max(1)
 }

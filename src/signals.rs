@@ -3,7 +3,8 @@
 use anyhow::Context as _;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Catches Ctrl-C and SIGTERM from its creation on. Before that, they end the process immediately.
+/// Catches Ctrl-C and SIGTERM. Until this value is created, these signals end the process
+/// immediately.
 pub(crate) struct StopSignal {
     interrupt: Signal,
     terminate: Signal,

@@ -1,4 +1,5 @@
-//! Wiring: connects the crates through the ports of `model`, in the order in which they can start.
+//! Wiring: connects the crates through the traits in `model::port`, and starts them in dependency
+//! order.
 
 use crate::clocks;
 use crate::runtimes::{Runtimes, node_threads};
@@ -147,8 +148,8 @@ impl Process {
         })
     }
 
-    /// Applies reloaded options. `tests/it/live.rs` uses the same three conversions to check that
-    /// they cover every reloadable option.
+    /// Applies reloaded options. `tests/it/live.rs` uses the same three `from(config)` conversions
+    /// to check that together they cover every reloadable option.
     pub(crate) fn reload(&self, config: &Config) {
         self.conductor.reload(Settings::from(config));
         self.listeners.set_options(ApiOptions::from(config));
@@ -166,9 +167,9 @@ impl Process {
         Ok(())
     }
 
-    /// Stops gracefully: hands the nodes over, stops accepting requests, ends the sessions and
-    /// closes the log. `drain_timeout` limits the wait for work that no other conductor could
-    /// finish.
+    /// Stops gracefully: hands the nodes over to other conductors, stops accepting requests, ends
+    /// the sessions and closes the Raft log. `drain_timeout` limits the wait for running operations
+    /// that no other conductor could finish.
     pub(crate) async fn stop(self, drain_timeout: Duration) {
         self.end_work(drain_timeout).await.shutdown().await;
     }
@@ -207,8 +208,8 @@ async fn start_bmc(config: &Config, env: &Env, runtime: &Handle) -> anyhow::Resu
     .await
 }
 
-/// Returns the client of the compute service, or `None` if none is configured. That needs no
-/// warning, because baton also runs standalone.
+/// Returns the client of the compute service, or `None` if none is configured. A missing compute
+/// service causes no warning, because baton also runs standalone.
 fn compute_client(config: &Config, env: &Env) -> anyhow::Result<Option<Arc<dyn Compute>>> {
     let Some(options) = ComputeOptions::from_section(&config.nova)? else {
         return Ok(None);

@@ -1,8 +1,8 @@
-//! The change feed: collects the keys of the records that applied log entries have changed, until
-//! an actor takes them.
+//! The change feed: collects the ids of the records that applied Raft log entries have changed,
+//! until an actor takes the ids.
 //!
-//! Each key is stored once, so the size is bounded by the number of records, however far the reader
-//! lags.
+//! Each id is stored only once, so the size of the feed is bounded by the number of records,
+//! however far the reader lags.
 
 use baton_model::ids::{LogIndex, NodeId};
 use baton_model::port::cluster::ChangeSink;
@@ -14,8 +14,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-/// Minimum time between two notifications. At thousands of changes per second, each batch has some
-/// dozens.
+/// Minimum time between two notifications of the reader. At thousands of changes per second, each
+/// notification then covers a few dozen changes.
 const PACE: Duration = Duration::from_millis(10);
 
 /// The changes since the last `take`.
@@ -23,9 +23,11 @@ const PACE: Duration = Duration::from_millis(10);
 pub(crate) struct Touched {
     /// Nodes that were created, changed or deleted.
     pub(crate) nodes: BTreeSet<NodeId>,
-    /// Instances whose power event was added, changed or removed.
+    /// Nova instances whose power event (a pending `power-update` for Nova) was added, changed or
+    /// removed.
     pub(crate) instances: BTreeSet<Uuid>,
-    /// Whether the owner of any node may have changed.
+    /// Whether any node may now be assigned to a different conductor, so that all nodes must be
+    /// checked.
     pub(crate) everything: bool,
     /// Whether the whole state was replaced, so that any record may have changed.
     pub(crate) replaced: bool,

@@ -1,10 +1,11 @@
-//! A test hook that pauses a conductor between the last lease check and the sending of a power
-//! command. It exists only with the feature `testkit`, so it is not in released binaries.
+//! A test hook that holds a power command back after the conductor has checked its lease (its
+//! time-limited right to manage nodes) for the last time, and before the command is sent. The hook
+//! exists only with the feature `testkit`, so it is not in released binaries.
 //!
-//! While the file named by `BATON_HOLD_WRITES` exists, power commands are held back from the BMC
-//! client. A held command is logged in `<file>.reached`, and is sent once the file is removed. A
-//! test can thus suspend the process at exactly this point, let its nodes be taken over, and resume
-//! it. The result of the command is appended to `<file>.ended`.
+//! While the file named by `BATON_HOLD_WRITES` exists, power commands are not passed to the BMC
+//! client. A held command is logged in `<file>.reached`, and is sent when the file is removed. A
+//! test can thus suspend the process at exactly this point, let other conductors take over its
+//! nodes, and resume the process. The result of the command is appended to `<file>.ended`.
 
 use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;

@@ -1,9 +1,9 @@
-//! Mailboxes, timers and supervision. This crate carries out the decisions that `baton-model`
-//! makes.
+//! The actors of a conductor, with their mailboxes, timers and supervision. This crate carries out
+//! the decisions that `baton-model` makes.
 //!
-//! One conductor actor per process supervises one node actor per owned node. The sync pool actor
-//! schedules the calls to BMCs, and the notifier actor sends power events to Nova.
-//! [`Conductor::start`] connects them.
+//! One conductor actor per process supervises one node actor for each node that the conductor
+//! manages. The sync pool actor schedules all calls to BMCs, and the notifier actor tells Nova
+//! about power changes. [`Conductor::start`] connects the actors.
 
 pub mod conductor;
 mod console;

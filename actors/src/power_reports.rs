@@ -1,5 +1,6 @@
-//! Power reports: how fresh the power states of the nodes are, on this conductor and on all others.
-//! Also logs when nodes become stale.
+//! Power reports: how recently the power states of the nodes were confirmed by their BMCs, on this
+//! conductor and on all others. Also logs when power states become stale, that is, older than
+//! `stale_after`.
 
 use crate::shared::Shared;
 use crate::sync_pool::GetStats;
@@ -15,7 +16,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// Timeout for the report of another conductor, which only reads its own memory.
+/// Timeout for fetching the report of another conductor. That conductor only has to read its own
+/// memory.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Interval for checking freshness in order to log it; a twelfth of the default power sync

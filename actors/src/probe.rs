@@ -17,7 +17,7 @@ use baton_model::port::peer::Forwarded;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Timeout of the BMC call, including queueing; the same as for a power sync read.
+/// Timeout of the BMC call, including queueing; the same as for a periodic read of the power state.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Timeout of the request to the other conductor: the BMC call plus a margin for the network.
@@ -58,8 +58,8 @@ pub(crate) async fn request_probe(
     })
 }
 
-/// Probes the BMC, subject to the limits of this conductor's sync pool. Returns `None` if no call
-/// is allowed.
+/// Probes the BMC, subject to the limits of this conductor's sync pool (the scheduler of BMC
+/// calls). Returns `None` if calling the BMC is not allowed.
 pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Option<ProbeResult> {
     let (job, target) = {
         let state = shared.state.read();
@@ -106,8 +106,9 @@ pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Optio
         Err(Failure::Refused(PoolRefusal::Silent { .. })) => ProbeResult::Failed,
         Err(Failure::Refused(_) | Failure::Lost { .. }) => ProbeResult::Unknown,
     };
-    // Remove the BMC from the pool, unless the node has moved here meanwhile: a BMC has few
-    // sessions, and the pool would keep counting it as unresponsive.
+    // Remove the BMC from the sync pool, unless the node has moved here meanwhile. Otherwise the
+    // probe would keep one of the BMC's few sessions open, and after a failed probe the pool would
+    // keep counting the BMC as unresponsive.
     let is_ours = {
         let state = shared.state.read();
         state.node(node).and_then(|record| state.owner(record)) == Some(shared.lease.me())

@@ -1,8 +1,9 @@
-//! The router: accepts a request for a node on any conductor and forwards it to the node's owner.
+//! The router: accepts a request for a node on any conductor and forwards it to the node's owner,
+//! the conductor that manages the node.
 //!
 //! The owner is looked up in the replicated state. A conductor that no longer owns the node
-//! responds with `NotOwner`, and the request is sent to the new owner. While ownership is moving,
-//! the router retries for as long as a takeover takes.
+//! responds with `NotOwner`, and the request is sent to the new owner. While the node is moving to
+//! another conductor, the router retries for as long as such a takeover takes.
 
 use crate::conductor::Registry;
 use crate::node::effects::{READ_TIMEOUT, WALK_TIMEOUT};
@@ -25,8 +26,8 @@ const OWNER_SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval for looking up the owner again.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// The time that a conductor gets to respond, in addition to the wait for the node's lock. It
-/// includes a second for the commit.
+/// The time that a conductor gets to respond, in addition to the wait for the node's lock. The
+/// margin includes a second for committing a Raft log entry.
 const RESPONSE_MARGIN: Duration = Duration::from_secs(5);
 
 /// How long a BMC may be busy before it accepts a synchronous command
@@ -91,15 +92,17 @@ impl Router {
     }
 
     /// Returns the conductor that must handle the request, and the node revision on which that
-    /// choice is based. This is the owner, or, for a request about running work, the lock holder,
-    /// which may be a previous owner.
+    /// choice is based. That conductor is normally the owner. A request that concerns running work
+    /// (such as a deployment) goes to the conductor that holds the node's lock instead, which may
+    /// be a previous owner.
     fn route(&self, request: &Forwarded) -> Result<(Option<ConductorId>, Revision), Refused> {
         let state = self.state.read();
         let record = state.node(request.node);
         let record = record.ok_or_else(|| Refused::no_such_node(request.node))?;
         let concerns_work = match &request.request {
             NodeRequest::Heartbeat(_) | NodeRequest::Seen(_) | NodeRequest::Inspect => true,
-            // Work that is waiting releases its lock for these requests.
+            // Work that is waiting for the machine gives up its lock for the following requests, so
+            // they must go to the conductor that runs the work.
             NodeRequest::Provision { .. } => record.waits_with_lock(),
             NodeRequest::Power { .. }
             | NodeRequest::PacedPower(_)
@@ -123,8 +126,8 @@ impl Router {
         let result = tokio::select! {
             biased;
             answered = self.peers.forward(owner, request.clone(), limit) => answered,
-            // The owner may be suspended or partitioned; once the node has moved, retry at the new
-            // owner.
+            // The owner may be suspended or partitioned and never respond. As soon as the node has
+            // moved, stop waiting and retry at the new owner.
             () = self.moved_from(owner, request) => return Err(NodeError::NotOwner(None)),
         };
         match result {

@@ -1,4 +1,5 @@
-//! The state that all actors of one conductor share: ports, options, session and lease.
+//! The state that all actors of one conductor share: ports (the traits through which the actors
+//! reach other components), options, session and lease.
 
 use crate::console::Consoles;
 use crate::sync_pool::SyncPoolActor;
@@ -24,11 +25,13 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 use tokio::sync::mpsc::{self, Receiver, Sender};
 
-/// Capacity of the channel of finished work. Further reports are dropped while it is full.
+/// Capacity of the channel that reports finished work, such as a power action or a deployment.
+/// Further reports are dropped while the channel is full.
 const ENDED_MAX: usize = 1000;
 
-/// The lease of this conductor: its current session, and the deadline until which it may act. Each
-/// node core checks it, and it is checked again just before a call is sent.
+/// The lease of this conductor: its current session (its right to manage nodes, renewed at the Raft
+/// leader), and the deadline until which it is allowed to act. The state machine of each node
+/// checks the lease, and the lease is checked again just before a call is sent to a BMC.
 pub struct Lease {
     env: Env,
     state: StateView,
@@ -140,9 +143,9 @@ pub struct Shared {
     pub lease: Arc<Lease>,
     /// The name of this conductor.
     pub host: Box<str>,
-    /// The sync pool.
+    /// The actor that schedules all calls to BMCs.
     pub pool: Addr<SyncPoolActor>,
-    /// How addresses are grouped into blocks.
+    /// The prefix lengths by which BMC addresses are grouped into blocks (subnets).
     pub prefix: BlockPrefix,
     settings: RwLock<Arc<NodeSettings>>,
     freshness: Mutex<Freshness>,
@@ -150,7 +153,7 @@ pub struct Shared {
     sensors: Mutex<BTreeMap<NodeId, SensorDigest>>,
     sensor_counts: Mutex<SensorCounts>,
     pub(crate) sensor_sink: OnceLock<Arc<dyn SensorSink>>,
-    /// The number of power corrections that power sync has made.
+    /// How often power sync has switched a machine back to its recorded power state.
     pub(crate) corrected: AtomicU64,
     gateway: OnceLock<Arc<dyn NodeGateway>>,
     provisioner: OnceLock<Arc<dyn Provisioner>>,
@@ -201,8 +204,8 @@ impl Shared {
         }
     }
 
-    /// Sets the gateway for requests to other nodes. It depends on the actors, so it is set after
-    /// them. Only the first call has an effect.
+    /// Sets the gateway for requests to other nodes. The gateway depends on the actors, so it
+    /// cannot be passed to `new`. Only the first call has an effect.
     pub fn set_gateway(&self, gateway: Arc<dyn NodeGateway>) {
         drop(self.gateway.set(gateway));
     }
@@ -251,8 +254,8 @@ impl Shared {
             .clone()
     }
 
-    /// Locks the freshness data of this conductor's nodes. Hold the lock for about a microsecond
-    /// only.
+    /// Locks the data on how recently the power states of this conductor's nodes were confirmed.
+    /// Hold the lock for about a microsecond only.
     pub fn freshness(&self) -> MutexGuard<'_, Freshness> {
         self.freshness
             .lock()

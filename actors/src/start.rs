@@ -1,9 +1,9 @@
-//! Assembles a conductor: its actors, the router that finds the owner of a node, and the power
-//! reports. The binary and the simulation both use this code, and differ only in the ports and
-//! settings that they pass.
+//! Assembles a conductor: its actors, the router that finds the conductor of a node, and the
+//! reports on the freshness of power states. The binary and the simulation both use this code, and
+//! differ only in the ports (implementations of the I/O traits) and settings that they pass.
 //!
-//! The cluster member, which sends its changes to the [`Feeds`], is started before the conductor;
-//! the listeners are started after it.
+//! The Raft member, which sends the changes of the replicated state to the [`Feeds`], is started
+//! before the conductor; the HTTP listeners are started after the conductor.
 
 use crate::conductor::{ConductorActor, Drain, Placement, Profile, Registry, Reloaded, Stop};
 use crate::console::{Consoles, Copies};
@@ -45,8 +45,9 @@ use tokio::sync::mpsc::Receiver;
 /// Timeout for closing the BMC sessions at shutdown.
 const LOGOUT_BUDGET: Duration = Duration::from_secs(3);
 
-/// How long a drain waits for power events in flight to be delivered or handed over. After that,
-/// the new owner waits for their timeout.
+/// How long a drain (the handover of all nodes at shutdown) waits for the power events being sent
+/// to Nova to be delivered or handed over. If they are not, the conductor that takes over must wait
+/// until the requests have timed out.
 const EVENTS_WITHIN: Duration = Duration::from_secs(5);
 
 /// Interval for checking whether the notifier is idle.
@@ -78,7 +79,7 @@ pub struct Parts {
     pub feeds: Feeds,
     /// Proposes changes of the replicated state.
     pub proposer: Arc<dyn Proposer>,
-    /// Keeps this conductor's session alive.
+    /// Renews this conductor's session, its right to manage nodes, at the Raft leader.
     pub sessions: Arc<dyn Sessions>,
     /// Sends requests to other conductors.
     pub peers: Arc<dyn Peers>,
@@ -92,9 +93,9 @@ pub struct Parts {
     pub bmc: Arc<dyn Machines>,
     /// The Nova client. Without it, power events are tracked but not sent.
     pub compute: Option<Arc<dyn Compute>>,
-    /// How long a session lasts.
+    /// How long a conductor session lasts without a renewal.
     pub periods: SessionPeriods,
-    /// How BMC addresses are grouped into blocks.
+    /// The prefix lengths by which BMC addresses are grouped into blocks (subnets).
     pub prefix: BlockPrefix,
     /// How long a power request from Nova may be refused because it contradicts a power change that
     /// Nova has not received yet.
@@ -112,9 +113,9 @@ pub struct Parts {
 /// The settings that can be reloaded while a conductor runs.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The settings of the node cores.
+    /// The settings of the state machines that manage the nodes.
     pub nodes: NodeSettings,
-    /// The rate and concurrency limits of the sync pool.
+    /// The rate and concurrency limits of the sync pool, which schedules all calls to BMCs.
     pub pool: PoolSettings,
     /// The settings for sending power events.
     pub outbox: OutboxSettings,
@@ -279,7 +280,7 @@ impl Conductor {
         }
     }
 
-    /// Returns the gateway that routes node requests to their owners.
+    /// Returns the gateway that routes each node request to the conductor that manages the node.
     #[must_use]
     pub fn nodes(&self) -> Arc<dyn NodeGateway> {
         self.router.clone()
@@ -345,9 +346,9 @@ impl Conductor {
         }
     }
 
-    /// Hands over all nodes and the pending power events. `grace_period` limits the wait for work
-    /// that no other conductor could finish. Node requests are still accepted, and forwarded to the
-    /// new owners.
+    /// Hands all nodes and the pending power events over to other conductors. `grace_period` limits
+    /// the wait for work that no other conductor could finish. Node requests are still accepted,
+    /// and forwarded to the conductors that took over.
     pub fn drain(&self, grace_period: Duration) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if let Err(error) = self.actor.send(Drain { grace_period }).await {
@@ -377,8 +378,8 @@ impl Conductor {
     }
 }
 
-/// Handles requests from other conductors. The cluster member owns this handler, so it uses weak
-/// references to avoid a cycle.
+/// Handles requests from other conductors. The Raft member owns this handler, and the actors refer
+/// to the member, so the handler uses weak references to avoid a cycle.
 struct PeerRequestHandler {
     nodes: Arc<Registry>,
     shared: Weak<Shared>,

@@ -1,5 +1,5 @@
-//! Fake ports for tests: a cluster that commits immediately, an environment on tokio's clock, and
-//! BMCs that the test controls.
+//! Fake implementations of the I/O traits (the ports) for tests: a cluster that commits
+//! immediately, an environment on tokio's clock, and BMCs that the test controls.
 
 use baton_model::apply::apply;
 use baton_model::command::{Command, Proposal, ProposalId, Reply, Session};
@@ -129,7 +129,8 @@ impl TestCluster {
         })
     }
 
-    /// Returns the vital tasks that have ended. A real process would have exited for each.
+    /// Returns the vital tasks (those that must run as long as the process) that have ended. A real
+    /// process would have exited for each.
     #[must_use]
     pub fn ended(&self) -> Vec<String> {
         self.ended
@@ -257,11 +258,11 @@ pub struct TestMachine {
     /// The number of refused logins.
     pub refused: u64,
     in_a_row: u64,
-    /// The most logins that it refused in a row.
+    /// The highest number of logins that the BMC refused in a row.
     pub most_in_a_row: u64,
     /// The power commands that were carried out.
     pub acted: Vec<PowerAction>,
-    /// Power commands that came in a session that had ended, and had no effect.
+    /// Power commands that had no effect, because they were sent in a BMC session that had ended.
     pub fenced_off: Vec<PowerAction>,
     /// The number of power reads.
     pub reads: u64,
@@ -289,8 +290,8 @@ impl Default for TestMachine {
     }
 }
 
-/// BMCs by address; an unknown address is a machine that is on. Sessions are enforced: a command in
-/// one that has ended does nothing.
+/// Fake BMCs, by address. The first use of an address creates a machine that is powered on. BMC
+/// sessions are enforced: a command sent in a session that has ended does nothing.
 #[derive(Default)]
 pub struct TestBmc {
     machines: Arc<Mutex<BTreeMap<Box<str>, TestMachine>>>,

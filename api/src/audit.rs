@@ -23,9 +23,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// The file is rotated at this size. A line has about 400 bytes, so 64 MiB are 160,000 calls.
 const FILE_BYTES_MAX: u64 = 64 << 20;
-/// Files that are kept besides the current one: half a gigabyte.
+/// Number of rotated files that are kept besides the current one. At 64 MiB each, they take half a
+/// gigabyte.
 const OLD_FILES_MAX: u32 = 8;
-/// Characters of a body that are kept. A config drive has millions.
+/// Number of characters of a request body that are logged. A body with a config drive has millions.
 const BODY_CHARS_MAX: usize = 2000;
 /// The field with console input, which may be a password.
 pub(crate) const KEYSTROKES: &str = "keystrokes";

@@ -110,7 +110,8 @@ impl Default for ApiOptions {
 
 impl From<&Config> for ApiOptions {
     fn from(config: &Config) -> Self {
-        // Every option of the section is named, so that a new one without effect does not compile.
+        // The pattern names every option of `[api]`, so that a new option causes a compile error
+        // until it is handled here.
         let ApiSection {
             public_endpoint,
             enable_proxy_headers_parsing,

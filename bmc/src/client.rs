@@ -1,5 +1,6 @@
-//! [`BmcClient`]: the production implementation of the [`Machines`] port. It passes each call to
-//! the client for the protocol of the node's BMC, and makes no decisions.
+//! [`BmcClient`]: the production implementation of the [`Machines`] trait, through which the rest
+//! of baton calls BMCs. It passes each call to the IPMI or Redfish client, depending on the node's
+//! BMC, and makes no decisions.
 
 #[cfg(not(feature = "ssh"))]
 use crate::console::no_ssh as ssh;
@@ -26,7 +27,7 @@ pub struct BmcClient {
 }
 
 impl BmcClient {
-    /// A client with no connection and no session yet.
+    /// Creates a client that has no connection or BMC session yet.
     #[must_use]
     pub fn new(redfish: RedfishConfig, ipmi: Arc<IpmiClient>) -> Self {
         Self {
@@ -78,8 +79,9 @@ impl Machines for BmcClient {
         match target {
             ConsoleTarget::Ipmi(target) => Box::pin(self.ipmi.console(target, terminal)),
             ConsoleTarget::Graphical(bmc, _) => Box::pin(async {
-                // Failed logins are counted per target. The VNC part is left out, so that a wrong
-                // VNC password does not block the Redfish login.
+                // `Logins` counts failed logins per `ConsoleTarget`. The VNC settings are removed
+                // from the target here, so that a wrong VNC password does not block the Redfish
+                // login.
                 let target = ConsoleTarget::Graphical(bmc.clone(), None);
                 viewer::find(&self.redfish, bmc, self.logins.of(&target), terminal).await;
             }),

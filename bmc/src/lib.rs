@@ -1,11 +1,11 @@
 //! BMC protocols: native IPMI 2.0 RMCP+ and Redfish. Their simulator is a separate crate, in
 //! `bmc/sim`.
 //!
-//! This crate contains the wire formats, sessions, connections and vendor data. It implements
-//! `model::port::machine` as [`client::BmcClient`]. It makes no decisions about nodes: when to
-//! call, how often to retry, and what a response means for a node record are decided elsewhere.
-//! Every call ends within its budget, every cache is bounded, and any data from a BMC results in a
-//! value or a typed error.
+//! This crate contains the wire formats, BMC sessions, connections and vendor quirks.
+//! [`client::BmcClient`] implements the trait `Machines` of `model::port::machine`. The crate makes
+//! no decisions about nodes: when to call, how often to retry, and what a response means for a node
+//! record are decided elsewhere. Every call ends within its time limit (`budget`), every cache is
+//! bounded, and any data from a BMC results in a value or a typed error.
 
 pub mod client;
 mod console;

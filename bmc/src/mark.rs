@@ -1,5 +1,6 @@
-//! The hash ("mark") that identifies an entry or a state of an event log. It is stored in node
-//! records, so it must not change between versions of baton.
+//! The hash ("mark") that identifies an entry of a BMC's event log, or the state of the whole log.
+//! Marks are stored in node records, so the hash function must not change between versions of
+//! baton.
 
 use sha2::{Digest as _, Sha256};
 

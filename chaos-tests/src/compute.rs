@@ -33,7 +33,8 @@ const SLOW_MS: (u64, u64) = (200, 1900);
 pub struct ReceivedEvent {
     /// The time of arrival, in simulated milliseconds.
     pub at: u64,
-    /// The sequence number of the event in the sender's outbox.
+    /// The sequence number of the event in the sender's outbox (the queue of events that Nova has
+    /// not received yet).
     pub seq: u64,
     /// The reported power state.
     pub state: PowerState,

@@ -1,5 +1,5 @@
-//! The oracle records the committed entries in order, from the first member that applies each
-//! entry.
+//! The oracle records the committed Raft log entries in order, as reported by the first member that
+//! applies each entry.
 //!
 //! It also cross-checks the members: when another member, or the same one after a restart, applies
 //! an entry of the same index, both must have changed the same records to the same values.
@@ -259,7 +259,7 @@ impl Observer {
     /// Starts reporting changes. The entries that a start replays before this call were already
     /// reported by the previous process.
     pub fn attach(&self, state: StateView) {
-        // Attached once, right after the start.
+        // `attach` is called only once, right after the start, so `set` cannot fail.
         self.state.set(state).ok();
     }
 }

@@ -18,7 +18,8 @@ pub enum FaultMix {
 pub enum BadDay {
     /// Technicians switch the machines off; some are overheated.
     SwitchedOff,
-    /// Technicians switch the machines off after the operator has held all corrections.
+    /// Technicians switch the machines off after the operator has suspended all corrections by
+    /// power sync.
     PlannedWork,
     /// The rack loses its power for some seconds.
     ShortOutage,

@@ -15,11 +15,11 @@ pub const SESSIONS: SessionPeriods = SessionPeriods {
     ttl: Duration::from_millis(500),
 };
 
-/// Entries between two snapshots. A run writes a few hundred, so members that were down have to
-/// install snapshots.
+/// The number of Raft log entries between two snapshots. A run writes a few hundred entries, so
+/// members that were down have to install snapshots.
 pub const SNAPSHOT_EVERY: u64 = 60;
 
-/// Entries kept behind a snapshot.
+/// The number of Raft log entries that are kept although a snapshot covers them.
 pub const LOGS_KEPT: u64 = 20;
 
 /// Between two reads of a machine.
@@ -28,7 +28,8 @@ pub const SYNC_INTERVAL: Duration = Duration::from_secs(3);
 /// How long a request to the compute service may take.
 pub const COMPUTE_LIMIT: Duration = Duration::from_secs(2);
 
-/// The limit of each waiting state: several boots, each with a takeover in it.
+/// The timeout of each waiting provision state: enough for several boots, even if another conductor
+/// takes over during each.
 const CALLBACK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// With fast track, an agent is used again if it has called within this time.
@@ -55,8 +56,9 @@ pub fn conductor(name: &str, host: Host, plant: Plant, fast_track: bool) -> Sett
     }
 }
 
-/// A previous notifier's request to the compute service may still arrive until its timeout and its
-/// lease have expired.
+/// Returns the settings for sending power events to the compute service. A new sender waits for
+/// `handover_wait`, because a request of the previous sender can still arrive until that sender's
+/// lease and the request's timeout have expired.
 fn outbox() -> OutboxSettings {
     OutboxSettings {
         backoff_max: Duration::from_secs(2),
@@ -82,7 +84,8 @@ fn nodes(plant: Plant, fast_track: bool) -> NodeSettings {
     }
 }
 
-/// Two seconds between power commands keep a reboot open long enough for a takeover in it.
+/// Returns the settings for calls to BMCs. With two seconds between power commands, a reboot lasts
+/// long enough for another conductor to take over in the middle of it.
 fn pool() -> PoolSettings {
     PoolSettings {
         write_interval: Duration::from_secs(2),

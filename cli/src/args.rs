@@ -53,7 +53,7 @@ pub struct ReportArgs {
 
 /// Returns the node names that start with `current`, for shell completion.
 pub(super) fn names(current: &OsStr) -> Vec<CompletionCandidate> {
-    /// The longest acceptable delay after the Tab key.
+    /// The longest time that the user has to wait for completions after pressing the Tab key.
     const COMPLETION_TIMEOUT: Duration = Duration::from_secs(2);
     let query = async |start: &str| {
         let admin = AdminArgs {

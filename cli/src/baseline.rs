@@ -1,4 +1,8 @@
-//! `baton baseline`: shows where machines differ from a runbook, and runs it on those that do.
+//! `baton baseline`: shows where machines differ from a baseline, and runs the baseline on the
+//! machines that differ.
+//!
+//! A baseline is a runbook that is marked with `baseline=true` in its `extra`. Its steps give the
+//! wanted BIOS settings and firmware versions.
 
 use super::batch::BatchLimits;
 use super::nodes::Node;
@@ -12,8 +16,8 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Timeout of one provision action. It is long because erasing disks takes many hours, and
-/// conductors end work that hangs.
+/// Timeout of one provision action. The timeout is long because erasing disks takes many hours. It
+/// need not be short, because the conductor itself ends an operation that hangs.
 const LIMIT: Duration = Duration::from_secs(24 * 3600);
 
 /// Number of BMCs that are read concurrently, the same as the default of `baton power --at-once`.
@@ -152,7 +156,8 @@ impl AdminClient {
         let path = format!("/v1/nodes/{}", node.name);
         self.request(Method::PUT, &format!("{path}/states/provision"), Some(body))
             .await?;
-        // A failed node keeps its `target_provision_state`.
+        // A node whose action has failed keeps its `target_provision_state`, so a failed state also
+        // counts as finished.
         let is_finished = |now: &Value| {
             now["reservation"].is_null()
                 && (now["target_provision_state"].is_null()

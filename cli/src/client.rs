@@ -129,14 +129,14 @@ impl Client {
             let response = self.http.exchange(request).await?;
             Ok::<_, Box<dyn Error + Send + Sync>>((response.status, response.json()?))
         };
-        // Without the query, which may hold a signature.
+        // The error message omits the query of the URL, because the query can contain a signature.
         let place = path.split('?').next().unwrap_or_default();
         let what = format!("{method} {}{place} got no response", self.base);
         exchange.await.map_err(ClientError::because(what))
     }
 
-    /// Sends a `POST` whose response has a JSON document in each line, and passes them to `on_line`
-    /// as they arrive. Returns the status, and the body of an error response.
+    /// Sends a `POST` whose response has one JSON document per line, and passes each document to
+    /// `on_line` as it arrives. Returns the HTTP status and, for an error response, the body.
     ///
     /// # Errors
     /// The response pauses for too long, breaks off, or is not JSON.

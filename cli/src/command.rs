@@ -97,7 +97,8 @@ pub enum FleetCommand {
         #[command(flatten)]
         args: PowerArgs,
     },
-    /// Show, hold, resume or accept the corrections of power sync.
+    /// Show, hold, resume or accept power corrections, with which power sync switches machines back
+    /// to their expected power state.
     #[command(args_conflicts_with_subcommands = true)]
     Corrections {
         /// The conductor and the output format.

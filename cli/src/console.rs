@@ -13,7 +13,8 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 
-/// Delay before a failed read is retried: about the duration of a takeover.
+/// Delay before a failed read is retried. It is about the time that another conductor needs to take
+/// over the node from a failed conductor.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Delay between two reads, so that continuous output causes at most about 30 requests a second.
 const READ_INTERVAL: Duration = Duration::from_millis(30);
@@ -82,8 +83,9 @@ fn notice(text: &str) {
     drop(write!(io::stderr(), "\r\n[baton: {text}]\r\n"));
 }
 
-/// Reads standard input in a thread. Returns one channel for the keys and one for the escape key,
-/// so that the user can detach while no conductor responds.
+/// Reads standard input in a thread. Returns one channel for the keystrokes and a second one for
+/// the escape key. The second channel lets the user detach even while keystrokes are queued because
+/// no conductor responds.
 fn keyboard(escape: u8) -> (mpsc::Receiver<u8>, oneshot::Receiver<()>) {
     let ((press, keys), (leave, left)) = (mpsc::channel(KEYS_WAITING_MAX), oneshot::channel());
     // A read of tokio's stdin cannot be cancelled, and would keep the program from ending.

@@ -1,5 +1,9 @@
-//! `baton corrections`: lists the machines that power sync does not correct, and resumes or accepts
-//! them.
+//! `baton corrections`: shows and controls power corrections. In a correction, power sync switches
+//! a machine back to its expected power state.
+//!
+//! An operator can suspend all corrections; this is called a hold. For a machine that power sync
+//! has left uncorrected, the operator either resumes the correction or accepts the present power
+//! state.
 
 use super::args::{AdminArgs, ReportArgs};
 use super::screen::confirm;
@@ -23,16 +27,16 @@ pub enum CorrectionsCommand {
         /// Reason, which `baton status` and the dashboard show.
         #[arg(long)]
         reason: String,
-        /// End the hold after this time, such as `30m`, `4h` or `2d`. Its end starts no machine.
-        /// Default: at the next `baton corrections resume`.
+        /// End the hold after this time, such as `30m`, `4h` or `2d`. No machine is powered on when
+        /// the hold expires. Default: the hold lasts until the next `baton corrections resume`.
         #[arg(long = "for", value_name = "DURATION")]
         duration: Option<String>,
     },
-    /// Switch the waiting machines to their expected power state; starts are paced for each rack.
-    /// Without a selector, also end the hold.
+    /// Switch the machines that wait for a decision to their expected power state. Power-ons are
+    /// rate-limited per rack. Without a selector, also end the hold.
     Resume(DecisionArgs),
-    /// Keep the power state that the waiting machines have now. Machines that differ from a
-    /// restored backup need a selector.
+    /// Keep the present power state of the machines that wait for a decision. Machines whose power
+    /// state differs from the one in a restored backup are included only if you give a selector.
     Accept(DecisionArgs),
 }
 

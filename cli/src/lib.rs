@@ -48,8 +48,8 @@ const LEAVE_LIMIT: Duration = Duration::from_secs(90);
 /// Advice that is appended to the error for a 401 response.
 const NEEDS_LOGIN: &str = " Run `baton` on the host of this conductor, with its configuration and as the same user, or set `[admin] token`.";
 
-/// How long polling tolerates failed requests. Work continues while the polled conductor restarts,
-/// and a restart takes less than this.
+/// How long `poll_until` tolerates failed requests. An operation on a node continues while the
+/// polled conductor restarts, and a restart takes less than this time.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -91,8 +91,8 @@ impl AdminClient {
         };
         let mut client = match signers.as_slice() {
             [_, ..] => {
-                // The local listener is verified against the host name, for which its certificate
-                // is issued.
+                // The local admin endpoint is contacted by IP address, but its certificate is
+                // issued for the host name. So verify the certificate against the host name.
                 let name = other.is_none().then(|| {
                     let host = config.host();
                     let what =
@@ -209,8 +209,9 @@ impl AdminClient {
         let deadline = Instant::now() + limit;
         let mut last_success = Instant::now();
         while Instant::now() < deadline {
-            // The record reflects a request as soon as it is accepted, so the first poll cannot see
-            // the earlier state.
+            // The first poll needs no delay. The node's record shows a requested action as soon as
+            // the API has accepted the request, so a poll cannot see the state from before the
+            // request.
             match self.get(path).await {
                 Ok(shown) if is_done(&shown) => return Ok(shown),
                 Ok(_) => last_success = Instant::now(),

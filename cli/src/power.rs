@@ -1,5 +1,8 @@
-//! `baton power`: requests a bulk action from a conductor after a confirmation, and prints the
-//! results.
+//! `baton power`: asks the user for confirmation, requests a bulk action from a conductor, and
+//! prints the results.
+//!
+//! A bulk action is one request that switches all selected machines. Before it, the conductor
+//! returns a preview, which lists the machines that the action would affect.
 
 mod legacy;
 
@@ -178,8 +181,10 @@ impl AdminClient {
         if !args.review(&preview, print, warn)? {
             return Ok(());
         }
-        // Send the digest only if a person confirmed the list, so that exactly those machines are
-        // switched. An emergency must not fail because the list changed.
+        // The digest identifies the list of machines in the preview. Sending it ensures that
+        // exactly those machines are switched, so it is sent only if a person confirmed the list.
+        // It is not sent for an emergency power-off, which must not fail because the list has
+        // changed.
         let is_confirmed = !args.yes && !args.emergency && std::io::stdin().is_terminal();
         let body = json!({
             "select": args.selector(),

@@ -24,8 +24,8 @@ pub enum RackCommand {
         #[arg(required = true, value_name = "SELECTOR")]
         select: Vec<String>,
     },
-    /// Remove the assignment. The rack of the selected nodes is then the address block of their
-    /// BMCs.
+    /// Remove the rack assignment of the selected nodes. Each node is then grouped by the IP
+    /// address block of its BMC instead.
     Unset {
         /// The conductor.
         #[command(flatten)]

@@ -10,13 +10,13 @@ use tokio::time::Instant;
 /// the output.
 const READING_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Number of the newest log entries that are shown regardless of severity. It is small, so that the
-/// output fits on one screen.
+/// Number of the newest entries of the BMC's event log that are shown regardless of severity. The
+/// number is small, so that the output fits on one screen.
 const NEWEST_MAX: usize = 5;
 
 impl AdminClient {
-    /// Fetches the sensor readings of a node. Returns null on failure, as with a conductor of a
-    /// version without sensors.
+    /// Fetches the sensor readings of a node. Returns JSON null on failure, for example if the
+    /// conductor runs an older version that cannot read sensors.
     pub(super) async fn sensors(&self, node: &str) -> Value {
         let path = format!("/admin/v1/nodes/{node}/sensors");
         let deadline = Instant::now() + READING_TIMEOUT;

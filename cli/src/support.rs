@@ -26,8 +26,8 @@ const REPORTS: &[&str] = &[
     "/admin/v1/compute/dead",
 ];
 
-/// Maximum number of nodes whose details are included. More nodes with the same problems would show
-/// the same causes.
+/// Maximum number of nodes whose details are included. Further nodes would add little, because
+/// nodes with the same problem usually have the same cause.
 const NODES_MAX: usize = 50;
 
 /// Maximum number of nodes per problem whose details are included.

@@ -37,8 +37,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
-/// Maximum of entries in one `AppendEntries` request. 64 concurrent writers need 64; the higher
-/// limit is for a follower that catches up.
+/// Maximum of entries in one `AppendEntries` request. Even 64 concurrent writers produce only 64
+/// entries at a time; the limit is higher so that a lagging follower catches up quickly.
 const MESSAGE_ENTRIES_MAX: u64 = 1024;
 
 fn millis(duration: Duration) -> u64 {
@@ -63,8 +63,8 @@ fn raft_config(
         max_payload_entries: MESSAGE_ENTRIES_MAX,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(compaction.snapshot_every),
         max_in_snapshot_log_to_keep: compaction.keep,
-        // A member further behind than this gets a snapshot; the log reaches back that far only
-        // under load.
+        // A member that lags by more entries than this gets a snapshot. The log is normally
+        // compacted before it grows that long, except under load.
         replication_lag_threshold: compaction.snapshot_every + compaction.keep,
         install_snapshot_timeout: millis(INSTALL_LIMIT),
         // Reconnect to a restarted peer within half a second.
@@ -79,8 +79,9 @@ fn raft_config(
         })
 }
 
-/// Returns a function that gives, for a peer, the minimum that its data must contain according to
-/// this member.
+/// Returns a function that gives the minimum that this member expects of a peer: the feature level
+/// (version of the data format) of the cluster, the peer's last known start count, and the last log
+/// index that the peer acknowledged.
 fn peer_requirements(
     raft: Raft,
     view: StateView,
@@ -160,8 +161,8 @@ pub(crate) async fn assemble(
         tasks: tasks.clone(),
         stop: stop.clone(),
     });
-    // Keeps the ids of snapshot transfers distinct from those of earlier processes of this
-    // conductor.
+    // The start count goes in the upper 32 bits, so that the ids of snapshot transfers differ from
+    // those that earlier processes of this conductor used.
     let first_transfer = identity.starts.0 << 32;
     let lease = Arc::new(LeaderLease::new(timing.election_max, env.clone()));
     let peers = Peers::new(dialer.clone(), first_transfer, lease.clone());
@@ -266,8 +267,8 @@ impl Cluster {
         let core = |attempt: &'static str, detail: String| ClusterError::Core { attempt, detail };
         if !founders.is_empty() {
             match raft.initialize(founders).await {
-                // `NotAllowed`: an earlier process has initialized the log, or another founder was
-                // faster.
+                // `NotAllowed` means that the log is already initialized, by an earlier process or
+                // by another founding member that was faster.
                 Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
                 Err(error) => return Err(core("write the first membership", error.to_string())),
             }

@@ -33,8 +33,8 @@ use std::io::Read;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Bytes of records in one part, unless a single record is larger: a part takes about a millisecond
-/// to make.
+/// Bytes of records in one `Part` frame, unless a single record is larger. Encoding this many bytes
+/// takes about a millisecond.
 const PART_BYTES: usize = 256 << 10;
 
 /// A frame of a backup.
@@ -52,7 +52,8 @@ pub enum BackupRec {
         /// The host that took it.
         host: String,
     },
-    /// Records, each a frame of [`Schema::STATE_RECORD`], encrypted if there are keys.
+    /// Records, each a frame of [`Schema::STATE_RECORD`], encrypted if encryption keys are
+    /// configured.
     Part(Vec<Blob>),
     /// The last frame.
     End {
@@ -78,8 +79,8 @@ pub struct Backup {
     ended: bool,
 }
 
-/// The associated data for encrypting records in a backup. In the store, the key of each record has
-/// this role.
+/// The associated data (AAD) for encrypting records in a backup. The store uses each record's
+/// storage key as the AAD instead.
 const BACKUP_AAD: &[u8] = b"backup";
 
 impl Backup {
@@ -90,7 +91,8 @@ impl Backup {
             at_ms: env.clock.wall().0,
             host,
         };
-        // Replies to old proposals mean nothing in another cluster.
+        // Leave out the stored replies. They serve to deduplicate retried proposals, and the
+        // proposals of this cluster are never retried in a restored cluster.
         let image = snapshot.snapshot.0;
         let places: Vec<_> = image
             .all_stored()
@@ -254,8 +256,9 @@ fn read(mut from: impl Read, keys: &Keys, rules: &dyn WorkRules) -> Result<Conte
     if from.read(&mut rest).map_err(BackupError::Read)? != 0 {
         return damaged("something follows its end");
     }
-    // The conductors and drains of the old cluster do not apply to the new cluster, and its pending
-    // power events are out of date.
+    // Drop the records of the old cluster's conductors and of which ones were drained, because the
+    // new cluster has other conductors. Also drop the power events not yet sent to Nova, which are
+    // out of date.
     let records = records.into_iter().filter_map(|record| match record {
         Stored::Conductor(..) | Stored::Drained(_) | Stored::Outbox(_) => None,
         Stored::Node(mut node) => {

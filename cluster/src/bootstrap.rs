@@ -1,8 +1,9 @@
-//! Bootstraps a new cluster. The founders (the conductors listed as initial members) create it only
-//! after all have exchanged the random number stored in their data directories ([`Founder::seat`]);
-//! the cluster id is derived from these numbers. A founder that loses its disk gets a new number
-//! and no longer counts as a founder. It can neither create the cluster again nor vote twice, and
-//! joins under a new id.
+//! Bootstraps a new cluster. The founders are the conductors listed as initial members. Each stores
+//! a random number in its data directory ([`Founder::seat`]). They create the cluster only after
+//! all have exchanged these numbers, and derive the cluster id from them.
+//!
+//! A founder that loses its disk gets a new number and no longer counts as a founder. So that
+//! conductor can neither create the cluster again nor vote twice; it joins under a new id.
 
 use crate::codec::peer::{
     Founder, FounderInfo, Hello, HelloResponse, Process, Purpose, Refusal, Request, Response,
@@ -114,7 +115,7 @@ pub(crate) async fn agree(
         stop: stop.clone(),
         refused: Mutex::default(),
     };
-    // The server keeps the listener; it gives it back when it is stopped.
+    // The server owns the listener while it runs, and returns the listener when it is stopped.
     let serving = tasks.spawn(server.run(listener));
     let mut rounds = 0_u32;
     let verdict = loop {

@@ -49,7 +49,8 @@ pub enum ClusterError {
         /// The data directory, which may hold the only copy of these entries.
         dir: PathBuf,
     },
-    /// The storage has no identity, and the options give no way to found or join a cluster.
+    /// The storage has no identity (cluster id and conductor id), and the options give no way to
+    /// found or join a cluster.
     #[error(
         "this conductor is not a member of a cluster; create one with `baton cluster init`, or join one with `baton \
          cluster join`"
@@ -92,7 +93,7 @@ pub enum ClusterError {
         /// The address of the other process.
         address: String,
     },
-    /// The storage has an identity already.
+    /// The storage already belongs to a member of a cluster.
     #[error(
         "the data directory {} is not empty: it belongs to conductor {conductor} of cluster {cluster}. Use an empty one",
         dir.display()

@@ -1,6 +1,7 @@
 //! Decides which peer connections this member accepts, from the `Hello` that identifies the caller.
-//! A non-member may only join. Of two processes of one conductor, only the established process is
-//! accepted.
+//! A non-member is only allowed to connect in order to join. If two processes claim to be the same
+//! conductor, for example after a data directory was copied, only the established process (the one
+//! that this member already knows) is accepted.
 
 use crate::codec::peer::{Hello, HelloResponse, Purpose, Refusal, Request, Response};
 use crate::join::JoinClient;
@@ -96,7 +97,8 @@ impl PeerService {
         if let Err(reason) = self.check_member(hello) {
             return refuse(reason);
         }
-        // A host that called from another cluster earlier has now joined this cluster.
+        // If this host called from another cluster earlier, it has now joined this cluster, so stop
+        // listing it as a foreign caller.
         self.foreign_caller
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -104,8 +106,9 @@ impl PeerService {
         match self.processes.greet(hello.from, hello.process) {
             Handshake::Accepted => None,
             Handshake::Refused(denied) => {
-                // If the established process is still running, restarting the caller does not help,
-                // so prefer `Twin`.
+                // If the established process is still running, restarting the caller does not help.
+                // In that case respond with `Twin` (exit and do not restart) instead of the
+                // original refusal.
                 let found = self.probe_address(hello.from).await;
                 let judged = found.judge(hello.from, hello.process.nonce, Duration::ZERO);
                 let twin = judged.err().filter(|one| one.refusal == Refusal::Twin);
@@ -133,8 +136,8 @@ impl PeerService {
         found
     }
 
-    /// Whether this member may decide which process of conductor `id` is the legitimate process: it
-    /// is the leader, or `id` is its leader.
+    /// Whether this member has the authority to decide which process of conductor `id` is the
+    /// legitimate one. It has if it is the leader, or if `id` is the leader that it follows.
     fn is_authoritative_for(&self, id: RaftId) -> bool {
         self.raft.get().is_some_and(|raft| {
             let metrics = raft.metrics();

@@ -1,19 +1,20 @@
-//! The identity of this conductor as stored in its data directory, and the lock that keeps a second
-//! process out of that directory.
+//! The identity of this conductor (its cluster id, conductor id and host name) as stored in its
+//! data directory, and the lock that keeps a second process out of that directory.
 //!
 //! The directory contains:
 //!
 //! - `LOCK`: locked while a process runs
-//! - `member.json`: cluster id, conductor id, host name, start count, and the anchor of the store
+//! - `member.json`: the identity, the start count, and the anchor, a number that the store must
+//!   also contain
 //! - `seat.json`: the random number generated for this directory before a cluster was founded
 //! - `peers.json`: the cluster id and the last known member addresses; survives a damaged store
 //! - `store/`: the Raft log and the replicated state
 //! - `damaged-…/`: an unusable store, with its identity
 //!
 //! Invariant: a conductor never votes if its store is missing, damaged, outdated or belongs to
-//! another identity, because its stored vote may be lost and it could vote twice. Store and
-//! identity are moved aside once the other members can rebuild the conductor, which then joins as a
-//! new member.
+//! another identity, because its stored vote may be lost and it could vote twice. When the other
+//! members are able to supply the data again, store and identity are moved aside, and the conductor
+//! joins as a new member.
 
 use crate::codec::peer::Founder;
 use crate::kv::sled::sync_dir;
@@ -41,7 +42,8 @@ const PRIVATE: u32 = 0o700;
 const LOCK_FILE: &str = "LOCK";
 const IDENTITY_FILE: &str = "member.json";
 const STORE_DIR: &str = "store";
-/// The copy of the store from before a start that was killed; see [`crate::kv::safety_copy`].
+/// The copy of the store that is made before the store is opened. It remains if that start is
+/// killed; see [`crate::kv::safety_copy`].
 const COPY_DIR: &str = "store.before";
 const SEAT_FILE: &str = "seat.json";
 const PEERS_FILE: &str = "peers.json";
@@ -67,8 +69,8 @@ pub struct Identity {
     /// A number that is also written into the store. A mismatch shows that the store was emptied or
     /// replaced.
     pub anchor: u64,
-    /// The founders of the cluster, if this conductor was one of them and they bootstrapped it
-    /// together.
+    /// The initial members of the cluster, if this conductor was one of them and they created the
+    /// cluster together.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub founders: BTreeMap<RaftId, Founder>,
     /// Set once this member must no longer participate in Raft.
@@ -80,8 +82,8 @@ pub struct Identity {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Retired {
-    /// The data is a copy that is older than what this conductor has acknowledged to its peers. The
-    /// peers rebuild it.
+    /// The data was restored from an old copy, and lacks what this conductor has already
+    /// acknowledged to its peers. The conductor gets the current data from the peers.
     Outdated,
     /// The leader's log lacks entries that this member had applied. They may exist nowhere else, so
     /// an operator must decide.
@@ -152,7 +154,7 @@ pub enum IdentityError {
 #[derive(Debug)]
 pub struct DataDir {
     dir: PathBuf,
-    /// Closing it releases the lock, even when the process is killed.
+    /// The open lock file. Closing the file releases the lock, even when the process is killed.
     _lock: File,
 }
 
@@ -347,7 +349,8 @@ impl DataDir {
         // After damage, the peer addresses are needed to rejoin. A conductor that has left does not
         // need them.
         let also = (prefix == LEFT).then_some(PEERS_FILE);
-        // The copy first: a new member must never start with it.
+        // Move the safety copy first. If the process died midway and left the copy behind, a new
+        // member would restore the old store from it.
         for name in [COPY_DIR, IDENTITY_FILE, STORE_DIR, SEAT_FILE]
             .into_iter()
             .chain(also)

@@ -1,9 +1,9 @@
 //! The keys for encryption at rest, of the store and of backups.
 //!
 //! The records contain BMC passwords and tokens of deploy agents. Each value is encrypted as a
-//! whole with XChaCha20-Poly1305 and a random nonce. Its storage key is the associated data, so
-//! that values cannot be swapped. The first key encrypts and all keys decrypt, so keys can be
-//! rotated without downtime.
+//! whole with XChaCha20-Poly1305 and a random nonce. The value's storage key (its name in the
+//! key-value store) is the associated data, so that values cannot be swapped. The first encryption
+//! key encrypts, and any of the keys can decrypt, so keys can be rotated without downtime.
 
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{Key, XChaCha20Poly1305, XNonce};
@@ -14,12 +14,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The prefix of every encrypted value. It differs from the magic of a plain frame.
+/// The prefix of every encrypted value. It differs from the magic bytes with which unencrypted
+/// values start.
 const MAGIC: [u8; 4] = *b"\0bk1";
 const ID_LEN: usize = 4;
 const NONCE_LEN: usize = 24;
 const KEY_LEN: usize = 32;
-/// Spare capacity for the chunk count that the store appends.
+/// Spare capacity, so that the store can append its two-byte count of chunks to the value without
+/// reallocating.
 const SPARE: usize = 2;
 
 /// Why keys or a value cannot be used.
@@ -115,8 +117,8 @@ impl Keys {
             let key = key.and_then(|key| <[u8; KEY_LEN]>::try_from(key).ok());
             let key = key.ok_or(KeyError::NoKey { line: number + 1 })?;
             let cipher = XChaCha20Poly1305::new(&Key::from(key));
-            // The key id is the start of a fixed ciphertext. Its nonce is used for nothing else, so
-            // the id reveals nothing about the key.
+            // The key id is the first bytes of the ciphertext of a fixed text. The all-zero nonce
+            // is used for nothing else, so the id reveals nothing about the key.
             let mark = cipher.encrypt(&XNonce::from([0; NONCE_LEN]), &b"id"[..]);
             let mut id = [0; ID_LEN];
             id.copy_from_slice(&mark.map_err(|_| KeyError::Changed)?[..ID_LEN]);
@@ -128,8 +130,8 @@ impl Keys {
         Ok(Self(keys.into()))
     }
 
-    /// Encrypts `value` with the associated data `aad`, which is its storage key. Without keys,
-    /// returns it unchanged.
+    /// Encrypts `value` with the associated data `aad`, which is the value's storage key. Without
+    /// encryption keys, returns the value unchanged.
     pub(crate) fn seal(&self, aad: &[u8], value: Vec<u8>) -> Result<Vec<u8>, KeyError> {
         let Some(key) = self.0.first() else {
             return Ok(value);

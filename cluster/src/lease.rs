@@ -1,10 +1,12 @@
 //! The leader lease from the voters' side: for one election timeout after a message from the
 //! leader, a voter votes for no other candidate.
 //!
-//! A new leader relies on this: its quorum had no contact with the previous leader for a whole
-//! lease period, so the previous leader cannot have confirmed its leadership during that time (see
-//! `crate::sessions`). Two kinds of voter cannot guarantee this: a voter in a leadership transfer,
-//! for which openraft votes immediately, and a voter that has just restarted and does not know when
+//! A new leader relies on this. The quorum that elected it had no contact with the previous leader
+//! for a whole lease period. So the previous leader cannot have confirmed its leadership during
+//! that time (see `crate::sessions`).
+//!
+//! Two kinds of voter cannot give this guarantee; they *waive* the lease. In a leadership transfer,
+//! openraft lets a voter vote immediately. And a voter that has just restarted does not know when
 //! its previous process last heard from a leader. Each vote response therefore states whether the
 //! voter kept the lease.
 
@@ -21,8 +23,8 @@ pub(crate) struct LeaderLease {
 }
 
 impl LeaderLease {
-    /// Creates the lease for a starting process. It begins as waived, because the promises of the
-    /// previous process are unknown.
+    /// Creates the lease for a starting process. The lease begins as waived, because this process
+    /// does not know when the previous process last heard from a leader.
     pub(crate) fn new(period: Duration, env: Env) -> Self {
         let waived = AtomicU64::new(env.clock.now().0);
         Self {

@@ -1,10 +1,11 @@
-//! Detects whether one cluster was restored from a backup of another. The first half of the cluster
-//! id is incremented with each restore, so every member can check this without further stored data.
+//! Detects whether one cluster was restored from a backup of another. Each restore adds one to the
+//! first 64 bits of the cluster id, so every member can check this by comparing two ids, without
+//! further stored data.
 
 use uuid::Uuid;
 
-/// The maximum of consecutive restores that is recognised. Two unrelated ids are this close with a
-/// probability of about 1 in 10^16.
+/// The maximum of consecutive restores that is recognised. The first 64 bits of two unrelated ids
+/// differ by 1 to 1000 with a probability of about 1 in 10^16.
 const GENERATIONS_MAX: u64 = 1000;
 
 /// Returns the id for a cluster that is restored from a backup of `previous`.

@@ -101,7 +101,8 @@ impl Cluster {
     }
 
     /// Leaves the cluster permanently, shuts down, and moves the data aside. Returns the new path
-    /// of the data. The conductor must have ended its session.
+    /// of the data. The conductor must already have ended its session, that is, handed its nodes
+    /// over.
     ///
     /// # Errors
     /// [`ClusterError`] if the removal was not confirmed in time; the member is shut down

@@ -19,23 +19,25 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The highest id that a founding member may have. Later members get this value plus a log index,
-/// so that no id is reused.
+/// The highest id that a founding member (one of the initial members) can have. The id of a later
+/// member is this value plus a Raft log index, so that no id is reused.
 pub const FOUNDING_ID_MAX: u64 = 16;
 
 /// Timeout of a proposal or read barrier: enough for an election and the commit.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a new member retries joining. The session of a previous process with the same host name
-/// expires within seconds.
+/// How long a new member retries joining. An earlier member with the same host name blocks the join
+/// until its conductor session has expired, which takes only seconds.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Where log, state and identity are kept.
+/// Where the Raft log, the replicated state and the identity (cluster id and conductor id) are
+/// kept.
 #[derive(Clone)]
 pub enum Storage {
     /// In a directory, by sled.
     Directory(PathBuf),
-    /// In memory, for simulation: no thread, no file, and the faults that the simulation injects.
+    /// In memory, for simulation. This uses no thread and no file, and lets the simulation inject
+    /// faults.
     Memory(MemDisk),
 }
 
@@ -51,22 +53,22 @@ impl Storage {
 /// The first members of a new cluster, as listed in the configuration of each of them.
 #[derive(Clone, Debug)]
 pub struct FirstMembers {
-    /// This conductor, from 1 to [`FOUNDING_ID_MAX`].
+    /// The id of this conductor, from 1 to [`FOUNDING_ID_MAX`].
     pub conductor: ConductorId,
-    /// All of them, this one included: id and `host:port`.
+    /// The id and `host:port` of each of the first members, including this conductor.
     pub addresses: BTreeMap<ConductorId, String>,
 }
 
 /// How a conductor without an identity founds or joins a cluster.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// The founders, if this conductor is one of them. If the cluster already exists without it, it
-    /// joins through the other founders.
+    /// The founding members, if this conductor is one of them. If the cluster already exists
+    /// without this conductor, the conductor joins through the other founders.
     pub first: Option<FirstMembers>,
     /// The addresses of members through which to join.
     pub via: Vec<String>,
-    /// How long to retry joining. A dead member with the same host name blocks the join until its
-    /// session has expired.
+    /// How long to retry joining. A dead member with the same host name blocks the join until the
+    /// leader has ended its conductor session for lack of renewals.
     pub join_timeout: Duration,
 }
 
@@ -109,8 +111,8 @@ impl Default for Timing {
 /// The settings for snapshots and log compaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Compaction {
-    /// The number of entries between snapshots. Each purge stalls the log: for 390 ms with 20,000
-    /// entries, for 30 ms with 2000.
+    /// The number of log entries between snapshots. After each snapshot the log is purged, which
+    /// stalls it: for 390 ms if 20,000 entries are removed, for 30 ms if 2000 are.
     pub snapshot_every: u64,
     /// The number of entries kept after a snapshot includes them, so that a briefly absent member
     /// needs no snapshot.
@@ -157,13 +159,14 @@ pub struct Options {
     pub timing: Timing,
     /// Snapshots and log compaction.
     pub compaction: Compaction,
-    /// How long a conductor's session lasts after a renewal; the same on every member.
+    /// How long a conductor's session (its right to manage nodes) lasts after a renewal; the same
+    /// on every member.
     pub sessions: SessionPeriods,
     /// How long a proposal or a read barrier is tried before it fails.
     pub request_timeout: Duration,
     /// A voter that is unreachable for this long is replaced by a learner. `None`, for tests,
-    /// disables the maintenance of the membership, including the removal of the records of
-    /// non-members.
+    /// disables all automatic maintenance of the membership, including the removal of the records
+    /// of conductors that are no longer members.
     pub voter_lost_after: Option<Duration>,
 }
 
@@ -173,7 +176,8 @@ impl Options {
     /// # Errors
     /// [`SetupError`]
     pub fn from_config(config: &Config) -> Result<Self, SetupError> {
-        // Every option of the section is named, so that a new one without effect does not compile.
+        // The pattern names every option of the section, so that adding an option without using it
+        // here is a compile error.
         let ClusterSection {
             data_dir,
             listen,

@@ -49,13 +49,14 @@ pub(crate) struct PeerService {
     /// The cluster id and host name of the last caller from another cluster, and the time of its
     /// call.
     pub(crate) foreign_caller: Mutex<Option<(Uuid, String, Instant)>>,
-    /// Serializes membership changes, so that each admission sees the id of the previous admission.
+    /// Serializes membership changes, so that each admission of a new member sees the member that
+    /// the previous admission added.
     changing: tokio::sync::Mutex<()>,
 }
 
-/// Detects a leader whose log conflicts with entries that this member has applied, and so may have
-/// acknowledged to a client. openraft trusts any leader and would treat the conflicting entries as
-/// the applied ones.
+/// Detects a leader whose log conflicts with entries that this member has already applied. Such
+/// entries may have been acknowledged to a client. openraft does not detect this: it trusts any
+/// leader, and would assume that the leader's entries are the ones that this member has applied.
 pub(crate) struct AppliedGuard {
     /// The last entry applied when this process started.
     pub(crate) before: Option<LogId>,
@@ -63,8 +64,8 @@ pub(crate) struct AppliedGuard {
 }
 
 impl AppliedGuard {
-    /// Retires this member if the leader has different entries at indexes that this member has
-    /// applied.
+    /// If the leader has different entries at indexes that this member has applied, retires this
+    /// member: it exits and no longer takes part in Raft, even after a restart.
     fn check(&self, raft: &Raft, theirs: impl IntoIterator<Item = LogId>) -> Result<(), String> {
         let applied = raft.metrics().borrow_watched().last_applied;
         let Some(applied) = applied.max(self.before) else {
@@ -196,9 +197,10 @@ impl PeerService {
                 .map_or_else(failed, |voted| {
                     Response::Vote(VoteResult::new(voted, self.lease.kept()))
                 }),
-            // In openraft, a transfer to another member only makes this voter drop the leader
-            // lease. That is unnecessary, because the candidate's vote requests are marked as a
-            // leadership transfer.
+            // A leadership transfer to another member is not passed to openraft. Its only effect
+            // there would be that this voter drops the leader lease and so can vote at once. That
+            // is unnecessary, because the candidate's vote requests are marked as a leadership
+            // transfer, which has the same effect.
             Request::Transfer(transfer) if transfer.to != self.local.id => {
                 Response::Transfer(TransferResult::Accepted)
             }

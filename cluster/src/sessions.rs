@@ -1,7 +1,9 @@
-//! The leader's tracking of conductor sessions: records renewals and detects expired sessions.
+//! The Raft leader's tracking of conductor sessions: records renewals and detects expired sessions.
+//! A session is a conductor's right to manage nodes, and expires unless the conductor keeps
+//! renewing it. Each session has a unique number, its incarnation.
 //!
-//! The leader grants a renewal only after a quorum has confirmed its leadership. So a deposed
-//! leader that has not noticed it renews nothing, and the new leader can calculate how long
+//! The leader grants a renewal only after a quorum has confirmed its leadership. So a leader that
+//! was deposed without noticing cannot renew any session, and the new leader can calculate how long
 //! existing sessions may still be valid (`model::session`).
 
 use crate::codec::peer::{LeaderError, Response};
@@ -18,9 +20,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Maximum of sessions that one process may start; their incarnation numbers share the upper bits.
-/// At two attempts a second, this lasts for nine hours in which the cluster refuses all of them;
-/// then the process must be restarted.
+/// Maximum of sessions that one process can start. An incarnation number is the conductor's start
+/// count times this value, plus a counter. Each refused attempt to start a session uses up a
+/// number. At two attempts a second, the numbers last for nine hours of refusals; then the process
+/// must be restarted.
 const SESSIONS_PER_PROCESS: u64 = 1 << 16;
 
 /// Allocates this process's incarnation numbers and, on the leader, tracks the sessions of all
@@ -80,8 +83,8 @@ impl SessionBook {
     }
 
     /// Handles a renewal on the leader. The session is extended from the arrival of the request,
-    /// even if a slow disk or quorum delays the response. The holder counts its lease from the time
-    /// at which it sent the request.
+    /// even if a slow disk or quorum delays the response. That is safe, because the renewing
+    /// conductor counts its own deadline from an even earlier time: when it sent the request.
     pub(crate) async fn renew(&self, raft: &Raft, session: Session) -> Response {
         let arrived = self.env.clock.now();
         if let Some(leadership) = &mut *self.leadership() {
@@ -111,8 +114,8 @@ impl SessionBook {
                     Response::SessionOver
                 }
             }
-            // The session watch has not yet noticed that this member is the leader; a retry will
-            // succeed.
+            // The task that watches sessions has not yet noticed that this member is the leader, so
+            // there is no tracker for this term. A retry will succeed.
             Some(_) | None => Response::NotDone(LeaderError::NotLeader(None)),
         }
     }
@@ -143,9 +146,11 @@ impl SessionBook {
     pub(crate) fn start_leading(&self, term: u64, previous: Option<RaftId>) {
         let now = self.env.clock.now();
         let mut tracker = SessionTracker::new(self.periods);
-        // If the lease was kept, the voters that elected this member had no contact with the
-        // previous leader for a whole lease period. That leader could not confirm its leadership
-        // without at least one of them, so its own last renewal is at least that old.
+        // The previous leader's own session can expire early, which speeds up the takeover of its
+        // nodes. If the leader lease was kept, the voters that elected this member had no contact
+        // with the previous leader for a whole lease period. Renewing a session needs a quorum, and
+        // every quorum includes at least one of those voters. So the previous leader's last renewal
+        // is at least one lease period old.
         let previous = previous.filter(|_| self.lease.kept());
         for session in self.live() {
             if Some(session.conductor.0) == previous {

@@ -11,8 +11,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// An incomplete snapshot is dropped if no part arrives for this long, because it may take as much
-/// memory as the whole state. Its sender waits at most [`PART_LIMIT`] for a response, and then
-/// starts a new transfer.
+/// memory as the whole state. By then its sender has given up: the sender waits at most
+/// [`PART_LIMIT`] for a response, and then starts a new transfer.
 const STALLED_AFTER: Duration = PART_LIMIT.saturating_mul(3);
 
 /// The error for a part of an unknown snapshot transfer.

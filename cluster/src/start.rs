@@ -1,4 +1,5 @@
-//! Starts a member: with its existing identity, as a founder ([`agree`]), or by joining an existing
+//! Starts a member in one of three ways: with the identity (cluster id and conductor id) that it
+//! has stored, as one of the founders of a new cluster ([`agree`]), or by joining an existing
 //! cluster.
 
 use crate::assemble::assemble;
@@ -111,7 +112,9 @@ impl Joiner {
             }
             Err(unusable @ ClusterError::Unusable { .. }) => {
                 tracing::error!(error = %unusable, "requesting a new identity and current data from the other conductors");
-                // Only a majority without this member can grant an id. Until then nothing is moved.
+                // A new id must be committed by a majority, and this member cannot vote. So getting
+                // an id proves that the other members have the data. Until then the store is not
+                // moved.
                 let newcomer = match self.reserve_id(options.storage.path()).await {
                     Ok(newcomer) => newcomer,
                     Err(error) => {
@@ -153,7 +156,8 @@ impl Cluster {
                 known,
                 join_timeout: options.entry.join_timeout,
             };
-            // Check before listening, because otherwise the probe would reach this process itself.
+            // `check` probes this member's own address for another running process. Do that before
+            // listening, because otherwise the probe would reach this process itself.
             if let Some(identity) = &identity {
                 joiner.check(identity).await?;
             }

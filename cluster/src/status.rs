@@ -15,7 +15,8 @@ use std::time::Duration;
 /// A member without contact for this long, about twenty heartbeats, is not reported as the leader.
 const STALE: Duration = Duration::from_secs(2);
 
-/// How long a caller from another cluster is reported. Such a conductor retries every few seconds.
+/// How long the status shows that a conductor of another cluster has tried to connect. Such a
+/// conductor retries every few seconds.
 const INTRUDER_KEPT: Duration = Duration::from_secs(60);
 
 impl Cluster {
@@ -49,8 +50,9 @@ impl ClusterStatus for Cluster {
         };
         let here =
             |id: RaftId| id == metrics.id || since_contact(id).is_some_and(|ago| ago < STALE);
-        // openraft keeps reporting the last leader, even on that leader itself, after all contact
-        // is lost.
+        // After all contact is lost, openraft keeps reporting the last leader, even on that leader
+        // itself. So report another member as the leader only if it was heard recently, and this
+        // member only if it hears from a majority.
         let leads = |id: &RaftId| {
             let voters: Vec<RaftId> = membership.voter_ids().collect();
             let majority = voters.iter().filter(|voter| here(**voter)).count() * 2 > voters.len();

@@ -1,5 +1,6 @@
-//! Opens a member's storage: lock, identity and store. The order of the writes ensures that after a
-//! crash the storage either has no identity or is complete.
+//! Opens a member's storage: the directory lock, the identity (cluster id and conductor id) and the
+//! store with the Raft log and state. The order of the writes ensures that after a crash the
+//! storage either has no identity or is complete.
 
 use crate::codec::peer::Founder;
 use crate::error::ClusterError;
@@ -240,8 +241,9 @@ impl LockedStorage {
         self.identify(known, newcomer, host_name, env, opening, log, state)
     }
 
-    /// Reads the store. After a failure, restores the safety copy and tries once more, so that a
-    /// transient fault does no harm and damage is reported only if the same bytes fail twice.
+    /// Reads the store. Opening can modify the store, so a safety copy is made first. After a
+    /// failure, restores the copy and tries once more. A transient fault thus does no harm, and
+    /// damage is reported only if the same bytes fail twice.
     fn read(&self, known: Option<&Identity>) -> Result<Loaded, KvError> {
         let StorageBackend::Directory(data) = &self.backend else {
             return self.read_once(known);
@@ -342,8 +344,8 @@ impl LockedStorage {
         }
     }
 
-    /// Converts a storage error. A damaged store is not moved aside here, because that is only safe
-    /// once other members can rebuild it.
+    /// Converts a storage error. A damaged store is not moved aside here, because that is safe only
+    /// when the other members are known to be able to supply the data again.
     fn failed(&self, error: KvError) -> ClusterError {
         let dir = self.dir();
         match error {
@@ -428,8 +430,8 @@ impl Retirement {
         }
     }
 
-    /// Ends this process only. The data stays usable, because an operator may decide to keep this
-    /// cluster.
+    /// Ends this process without marking its data as unusable. This is for a cluster that was
+    /// replaced by a restored backup: an operator may still decide to keep the old cluster.
     pub(crate) fn stop(&self, reason: String) {
         self.fatal.expel(reason);
     }
@@ -437,8 +439,8 @@ impl Retirement {
     /// Durably marks the member as retired, and only then publishes the fatal error, after which
     /// the process may exit at any moment. `for_good` means that a restart does not help.
     pub(crate) fn retire(&self, retired: Retired, reason: String, for_good: bool) {
-        // The storage is gone if this member is shutting down; the next start is then refused
-        // again.
+        // If this member is shutting down, the storage is already closed and nothing is recorded.
+        // The peers then refuse the member again at its next start.
         let stored = self.vault.upgrade().map(|vault| vault.retire(retired));
         if let Some(Err(error)) = stored {
             tracing::error!(%error, "could not record that this conductor must not use its data again");

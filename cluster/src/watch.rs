@@ -1,9 +1,11 @@
-//! A watch channel whose waiters wake in the order in which they started to wait.
+//! A watch channel whose waiters wake in the order in which they started to wait. It replaces
+//! tokio's watch channel so that simulations are reproducible.
 //!
-//! tokio's watch channel spreads waiters over eight lists at random, and its generator cannot be
-//! seeded in a stable build. Two runs of a simulation would then wake a leader's replication tasks,
-//! or the proposers that wait for one entry, in different orders, and diverge. That channel would
-//! be the only unseeded randomness in a conductor's dependencies (ADR 11).
+//! tokio's channel spreads waiters over eight lists at random, and its random number generator
+//! cannot be seeded in a stable build. Two runs of a simulation would then wake a leader's
+//! replication tasks, or the proposers that wait for one log entry, in different orders, and
+//! diverge. tokio's channel would be the only unseeded randomness in a conductor's dependencies
+//! (ADR 11).
 
 use openraft_rt::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
 use openraft_rt::{OptionalSend, OptionalSync};
@@ -267,8 +269,8 @@ mod tests {
                 woken.lock().unwrap().push(number);
             }));
         }
-        // This task is polled again only after all spawned tasks, because there are fewer than the
-        // 61 of one scheduler round.
+        // One yield lets all spawned tasks run before this task continues, because tokio's
+        // scheduler polls up to 61 tasks per round, and there are fewer.
         tokio::task::yield_now().await;
         sender.send_replace(1);
         for task in tasks {

@@ -122,7 +122,8 @@ impl Config {
             && self.oslo_messaging_notifications.driver != NotificationDriver::Noop
     }
 
-    /// The topics that get sensor readings, if there is a broker.
+    /// The RabbitMQ topics to which sensor readings are sent if a broker is configured. Empty if
+    /// sending sensor data is disabled.
     #[must_use]
     pub fn sensor_topics(&self) -> &[String] {
         let section = &self.oslo_messaging_notifications;
@@ -141,9 +142,12 @@ impl Config {
             .filter(|_| self.wants_notifications() || !self.sensor_topics().is_empty())
     }
 
-    /// Returns warnings about a valid configuration: deprecated names, options without effect in
-    /// this version, passwords without encryption, cleaning that cannot work, and agent tokens that
-    /// projects can get.
+    /// Returns warnings about a configuration that is valid but has one of these weaknesses:
+    /// - It uses deprecated names, or options without effect in this version.
+    /// - API users send their passwords without encryption.
+    /// - Automated cleaning is enabled but cannot work.
+    /// - Anyone who reaches `deploy.listen` can get the token of a deploy agent.
+    /// - Nova would refuse power events because of the scope of baton's Keystone token.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let unencrypted = self.default.auth_strategy != AuthStrategy::NoAuth
@@ -172,7 +176,7 @@ impl Config {
         let is_refused = nova.auth_type.is_some()
             && any([&nova.system_scope, &nova.domain_id, &nova.domain_name])
             && !any([&nova.trust_id, &nova.project_id, &nova.project_name]);
-        // The scope of Nova's rule for external events is `project`
+        // Nova's policy rule for external events accepts only project-scoped tokens
         // (`nova/policies/server_external_events.py`).
         let is_refused = is_refused.then(|| {
             "Nova refuses power events with a token for the system or a domain (403), unless its own option `[oslo_policy] \

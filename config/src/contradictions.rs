@@ -10,8 +10,8 @@ type Key = (&'static str, &'static str);
 
 /// One rule. It is skipped if one of its options is invalid by itself.
 struct Contradiction {
-    /// The options that the rule reads. The error points to where the last configured option in
-    /// this list was set.
+    /// The options that the rule reads. The error is reported at the location (file line or
+    /// environment variable) of the last option in this list that is set explicitly.
     keys: &'static [Key],
     /// The error text, if the options contradict each other.
     find: fn(&Config) -> Option<String>,
@@ -410,8 +410,8 @@ pub(crate) fn find(config: &Config, invalid: &BTreeSet<Key>) -> Vec<Problem> {
     broken.chain(hardware(config, invalid)).collect()
 }
 
-/// Errors that `model` finds in the enabled hardware types and interfaces, and defaults that are
-/// not enabled.
+/// Checks the enabled hardware types and interfaces. Reports each `default_*_interface` that is not
+/// enabled; if there is none, reports the errors that the crate `model` finds.
 fn hardware(config: &Config, invalid: &BTreeSet<Key>) -> Vec<Problem> {
     let keys: Vec<Key> = config
         .specs()
@@ -445,8 +445,9 @@ fn hardware(config: &Config, invalid: &BTreeSet<Key>) -> Vec<Problem> {
     if problems.is_empty() {
         let mistakes = enabled.mistakes().into_iter();
         problems.extend(mistakes.map(|(option, mistake)| {
-            // An interface that is missing for a hardware type is reported at
-            // `enabled_hardware_types`, unless the list of interfaces is set explicitly.
+            // Choose the location of the error. `contradiction` uses the last listed option that is
+            // set explicitly. So the error points to `option` (such as a list of interfaces) if the
+            // operator has set it, and otherwise to `enabled_hardware_types`.
             let own = keys.iter().filter(|(_, key)| *key == option);
             let own: Vec<Key> = [("DEFAULT", "enabled_hardware_types")]
                 .iter()

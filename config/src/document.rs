@@ -1,8 +1,8 @@
-//! The documentation that is generated from the option table: `config/baton.sample.toml` and
-//! `docs/reference/configuration.md`.
+//! The documentation that is generated from the option table (the declarations in `sections/`):
+//! `config/baton.sample.toml` and `docs/reference/configuration.md`.
 //!
-//! `cargo run -p baton-xtask -- docs` writes both. A test of this crate fails if they do not match
-//! the table.
+//! `cargo run -p baton-xtask -- docs` writes both files. A test of this crate fails if the files do
+//! not match the table.
 
 use crate::config::Config;
 use crate::ironic;

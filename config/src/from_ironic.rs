@@ -76,7 +76,8 @@ fn convert(files: &[(String, String)]) -> Result<FromIronic, ConfigErrors> {
         push(&mut toml, format_args!("\n{mark}[{name}]\n"));
         for Row { assignment, note } in rows {
             if let Some(note) = note {
-                // Keep the comment on one line, whatever the input file contains.
+                // Replace newlines and other control characters from the input file, so that the
+                // TOML comment stays on one line.
                 let note = note.replace(char::is_control, " ");
                 push(&mut toml, format_args!("# {note}\n"));
             }
@@ -137,9 +138,10 @@ fn row(config: &mut Config, files: &Files, line: &Line, section: &str, key: &str
     }
 }
 
-/// Replaces vendor-specific hardware types and interfaces with the generic ones, which imported
-/// nodes get. Lists also keep the vendor names that baton supports, because clients enrol nodes
-/// with them.
+/// Replaces vendor-specific hardware types and interfaces in an option's value with the generic
+/// ones, because nodes that are imported from Ironic get the generic ones. A list also keeps the
+/// vendor-specific names that baton supports, because clients enrol nodes with those names. Returns
+/// the new value, and notes about the replacements.
 fn general(spec: &Spec, raw: Raw) -> (Raw, Vec<String>) {
     let slot = Slot::ALL.into_iter().find(|slot| {
         let name = slot.as_str();
@@ -168,7 +170,9 @@ fn general(spec: &Spec, raw: Raw) -> (Raw, Vec<String>) {
         own.into_iter().chain(found).map(Raw::from)
     };
     let raw = match raw {
-        // A default interface must also work with the generic hardware types.
+        // A single name is a `default_*_interface`. A default must also work with the generic
+        // hardware types, so a vendor-specific name is not kept here. Only `redfish-https` may keep
+        // its name.
         Raw::Text(name) => find(&name, name == "redfish-https")
             .next()
             .unwrap_or(Raw::Unset),

@@ -4,7 +4,8 @@
 
 const TABLE: &str = include_str!("../ironic-options.txt");
 
-/// The text of each group, and its options: `section.key`, or `[section]` for a whole section.
+/// Returns the groups of refused options. Each group has a text that says what to use instead, and
+/// the names of its options: `section.key`, or `[section]` for a whole section.
 pub fn refused() -> impl Iterator<Item = (&'static str, impl Iterator<Item = &'static str>)> {
     TABLE
         .split("\n\n")

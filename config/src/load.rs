@@ -62,8 +62,8 @@ impl Loading {
         let (in_file, problems) = file::parse(file, text);
         self.problems = problems;
         for mut source in [in_file, env.given().collect()] {
-            // If an option is set under both its old and its current name, the current name is
-            // sorted last and wins.
+            // Sort the options with old names first. If an option is set under both its old and its
+            // current name, the value under the current name is then applied last and wins.
             source.sort_by_key(|given| self.current_name(given).is_none());
             for given in source {
                 self.take(given);
@@ -93,7 +93,8 @@ impl Loading {
         } = given;
         let Some(section) = self.config.section_mut(&section_name) else {
             let in_file = matches!(place, ConfigLocation::Line { .. });
-            // One error for an unknown section of the file, at its first option.
+            // Report an unknown section of the file only once, at its first option. Unknown
+            // environment variables are each reported.
             if !in_file || self.unknown_sections.insert(section_name.clone()) {
                 let problem = self.unknown_section(&section_name, &key, place);
                 self.problems.push(problem);

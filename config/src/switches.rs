@@ -37,8 +37,8 @@ section! {
     insecure: bool = false;
     /// The media type of requests and responses, for a switch that differs from RFC 8040.
     content_type: String = "application/yang-data+json";
-    /// The switch has the untagged VLAN of a trunk in `access-vlan`, not in `native-vlan`, as SONiC
-    /// does.
+    /// Whether the switch expects the untagged VLAN of a trunk in the field `access-vlan`, as SONiC
+    /// does, instead of in `native-vlan`.
     trunk_uses_access_vlan: bool = false;
 }
 
@@ -64,7 +64,8 @@ pub fn read(path: &Path) -> Result<BTreeMap<String, SwitchSection>, String> {
 
 fn set(switch: &mut SwitchSection, line: &Line) -> Result<(), String> {
     match (&*line.key, &*line.value.to_ascii_lowercase()) {
-        // Accepted and ignored: Ironic needs these options for the same switch.
+        // Accept and ignore these settings. Ironic needs them for such a switch, so the same file
+        // works for Ironic and baton.
         ("driver_type", _) | ("device_type", "restconf_openconfig") | ("persist", "false") => {
             Ok(())
         }
@@ -75,7 +76,8 @@ fn set(switch: &mut SwitchSection, line: &Line) -> Result<(), String> {
         ("persist", _) => {
             Err("is not supported: RESTCONF has no request that saves a configuration".to_owned())
         }
-        // For other options, an empty value means "unset".
+        // An empty `allowed_vlans` means that no VLAN is allowed. It needs this special case
+        // because for other options, an empty value means "unset".
         ("allowed_vlans", "") => {
             switch.allowed_vlans = Some(Vlans::default());
             Ok(())

@@ -137,9 +137,10 @@ pub fn trusting(roots: RootCertStore) -> Trust {
     ClientConfig::builder().with_root_certificates(roots)
 }
 
-/// Accepts every certificate. It does not verify handshake signatures either: an attacker who may
-/// present any certificate can also sign with its key, and rustls cannot parse the certificates of
-/// some old BMCs.
+/// A verifier that accepts every certificate. It does not verify handshake signatures either, for
+/// two reasons. The check would add no security: an attacker can present a certificate of their own
+/// and sign with its key. And the check would have to parse the certificate, which rustls cannot do
+/// for some old BMCs.
 #[derive(Debug)]
 pub struct AnyCertificate;
 

@@ -1,4 +1,5 @@
-//! The configuration as the settings types of `model`: one function per type.
+//! Converts the configuration to the settings types of the crate `model`, with one function per
+//! type.
 //!
 //! Production and simulation use the same functions, so an option has the same meaning in both.
 
@@ -56,7 +57,8 @@ impl Config {
             && (nova.auth_url.is_some() || nova.endpoint_override.is_some())
     }
 
-    /// The settings of the node core.
+    /// Returns the settings of the node core, the state machine that decides what happens next with
+    /// a node.
     #[must_use]
     pub fn node_settings(&self) -> NodeSettings {
         let conductor = &self.conductor;
@@ -265,9 +267,12 @@ impl Config {
             .map_or(Duration::MAX, |interval| interval * intervals)
     }
 
-    /// Returns the settings for sending power events. Before a conductor sends an event that
-    /// another conductor may have sent, it waits for the timeout of a request and the duration of a
-    /// session, plus some time for a replica that is behind.
+    /// Returns the settings for sending power events to Nova.
+    ///
+    /// After a takeover, a request that the node's previous conductor sent can still be on its way
+    /// to Nova. So the new conductor waits for `handover_wait` before it sends such an event. That
+    /// time is the sum of the request timeout, the duration of a conductor's session (its lease on
+    /// its nodes), and 2 s for a Raft replica that is behind.
     #[must_use]
     pub fn outbox_settings(&self) -> OutboxSettings {
         let notifier = &self.notifier;
@@ -283,7 +288,8 @@ impl Config {
         }
     }
 
-    /// The duration of sessions.
+    /// Returns the duration of a conductor's session, which is its lease on the nodes that it
+    /// manages.
     #[must_use]
     pub const fn session_periods(&self) -> SessionPeriods {
         SessionPeriods {
@@ -291,7 +297,8 @@ impl Config {
         }
     }
 
-    /// Returns the settings of the sync pool. Settings without an option keep their defaults.
+    /// Returns the settings of the sync pool, which schedules all calls to BMCs. Settings without
+    /// an option keep their defaults.
     #[must_use]
     pub fn pool_settings(&self) -> PoolSettings {
         let pool = &self.sync_pool;
@@ -321,7 +328,8 @@ impl Config {
         .clamped()
     }
 
-    /// The size of an address block.
+    /// Returns the prefix lengths by which BMC addresses are grouped into blocks (usually racks),
+    /// each with its own limit of concurrent calls.
     #[must_use]
     pub const fn block_prefix(&self) -> BlockPrefix {
         BlockPrefix {
@@ -352,7 +360,8 @@ mod tests {
         let config = Config::default();
         assert_eq!(config.enabled(), Enabled::default());
         let mut settings = config.node_settings();
-        // Only the hook `cpu-capabilities` reads these, and no hook is enabled by default.
+        // Ignore `cpu_capabilities`, whose defaults differ. Only the hook `cpu-capabilities` reads
+        // the option, and that hook is not enabled by default.
         settings.inspection.cpu_capabilities.clear();
         assert_eq!(settings, NodeSettings::default());
         assert_eq!(config.block_prefix(), BlockPrefix::default());

@@ -8,8 +8,8 @@ use baton_model::node::record::NodeRecord;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// Number of recent boots kept per kind, small enough to adapt to a new ramdisk within a day of
-/// work.
+/// The number of recent boots that are kept per kind of machine. It is small, so that after a
+/// change of the ramdisk one day's deployments replace all older boot times.
 const BOOTS: usize = 16;
 /// Minimum number of boots for an estimate.
 const BOOTS_MIN: usize = 3;

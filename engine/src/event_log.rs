@@ -1,5 +1,9 @@
-//! Caches the newest entries of one BMC's event log in its conductor, and decides which of them
-//! raise an alarm.
+//! Caches the newest entries of one BMC's event log in the conductor's memory, and decides which of
+//! these entries raise an alarm.
+//!
+//! A *read* of the log consists of one or more calls to the BMC, each for one *source* (one part of
+//! the log). A *search* is a read that first finds out where the BMC keeps its log. A *mark* is a
+//! hash that identifies a log entry, or a response of the BMC.
 
 use super::interface::CallError;
 use baton_model::env::Mono;
@@ -12,21 +16,22 @@ use baton_model::machine::{
 /// Limit of calls per read: enough for 4,096 IPMI entries on a BMC that can only be read from the
 /// first entry on.
 const CALLS_MAX: u16 = 4097;
-/// After this many malformed responses in a row, the log is not read until the next search: it may
-/// be too large.
+/// After this many malformed responses in a row, the log is not read until the next search, because
+/// the cause may be that the log is too large.
 const GARBLED_MAX: u8 = 3;
-/// How long an entry counts as recent and its node needs attention: a day, so that each shift sees
-/// it.
+/// How long a critical entry counts as recent, so that its alarm stays open: a day, so that each
+/// shift of operators sees the alarm.
 const RECENT_MS: u64 = 24 * 3_600_000;
-/// Least time between two alarms of a node, each of which is a write and takes one of the 64 rows
-/// of its history.
+/// The minimum time between two alarms of a node. Each alarm is a write to the Raft log, and takes
+/// one of the 64 rows of the node's history.
 const ALARM_PAUSE_MS: u64 = 3_600_000;
 
 /// The cached entries, and the state of the read in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct EventLog {
     pub(super) report: LogReport,
-    /// The source that shows whether the log has changed; `None` if the BMC has no log.
+    /// The source that is polled to find out whether the log has changed; `None` if the BMC has no
+    /// log.
     watch: Option<LogSource>,
     /// When the log is searched for again.
     search_at: Mono,
@@ -34,7 +39,8 @@ pub(super) struct EventLog {
     read: LogPart,
     calls: u16,
     garbled: u8,
-    /// The last new critical entries, the oldest first, and when they were read.
+    /// The most recent critical entries that were new when they were read, each with the time of
+    /// that read. The oldest comes first.
     critical: Vec<(LogEntry, WallMs)>,
 }
 
@@ -93,7 +99,8 @@ impl EventLog {
                 if read.next.is_none() {
                     return self.end(wall, read);
                 }
-                // A search that finds the same log again keeps its mark.
+                // If a search finds the same log again, keep the mark of the previous response, so
+                // that an unchanged log is recognized as unchanged.
                 if let Some(LogSource::Head { path, is_short, .. }) = self.watch.clone()
                     && read.next
                         == Some(LogSource::Head {
@@ -128,8 +135,9 @@ impl EventLog {
             return counts;
         };
         let is_first = self.report.total.is_none();
-        // Entries before the first known one are old. A known mark at the end proves nothing:
-        // without a clock, events repeat exactly.
+        // Entries that precede the first cached entry are old. From there on, each entry is checked
+        // separately. A cached mark late in the list does not prove that the entries before it are
+        // old: on a BMC without a clock, a repeated event has the same mark.
         let old = read.entries.iter().position(|entry| self.has(entry.mark));
         for entry in read.entries.iter().skip(old.unwrap_or(0)) {
             if self.has(entry.mark) {
@@ -154,12 +162,14 @@ impl EventLog {
         self.report.entries.iter().any(|entry| entry.mark == mark)
     }
 
-    /// Whether the whole log is known, and this entry is not in it.
+    /// Whether the entry with this `mark` is gone from the BMC's log: the cache holds the whole
+    /// log, and the entry is not in it.
     fn has_lost(&self, mark: u64) -> bool {
         self.report.total == Some(self.report.entries.len() as u64) && !self.has(mark)
     }
 
-    /// Returns the alarm that has to replace the recorded one, if any.
+    /// Returns the alarm that has to replace `recorded`, the alarm in the node record: either a new
+    /// alarm, or `recorded` closed. Returns `None` if nothing changes.
     pub(super) fn alarm(&self, recorded: Option<&LogAlarm>, wall: WallMs) -> Option<LogAlarm> {
         let age = |at: WallMs| wall.0.abs_diff(at.0);
         let mut later = self

@@ -1,4 +1,10 @@
-//! The inputs and outputs of the node core: context, inputs, effects and log events.
+//! The inputs and outputs of the node core, the state machine that makes all decisions about one
+//! node: context, inputs, effects and log events.
+//!
+//! The *owner* of a node is the conductor that manages it. *Work* is anything that needs the node's
+//! lock, and an *intent* is that lock as it is stored in the node record. A *ticket* is a number
+//! that matches a response to the effect that asked for it. The *sync pool* schedules all calls to
+//! BMCs. In a *probe*, another conductor checks whether it can reach the node's BMC.
 
 use super::relatives::{Parent, Relatives};
 use crate::pool::Priority;
@@ -31,30 +37,33 @@ pub struct Context<'a> {
     pub now: Mono,
     /// The current wall-clock time, for timestamps.
     pub wall: WallMs,
-    /// The feature level of the cluster.
+    /// The feature level of the cluster: a version number that says which features all conductors
+    /// support.
     pub level: u32,
     /// When this conductor's right to act on the node expires. No command is sent to the BMC after
     /// that.
     pub lease_until: Mono,
-    /// Whether this conductor owns the node now. A lock holder that is no longer the owner finishes
-    /// its work and starts nothing new.
+    /// Whether this conductor owns the node now. A conductor that holds the node's lock but is no
+    /// longer the owner finishes its work and starts nothing new.
     pub is_owner: bool,
-    /// Whether another live conductor holds the node's open intent. That conductor finishes the
-    /// work, so the intent must not be claimed.
+    /// Whether another live conductor holds the node's lock. That conductor finishes the work, so
+    /// this conductor must not claim the lock.
     pub is_locked_by_other: bool,
-    /// Whether nodes without a power supply of their own have this one as their parent.
+    /// Whether this node is the parent of any node that has no power supply of its own.
     pub has_children: bool,
     /// Whether the node's parent or one of its children has a firmware update in progress.
     pub relative_flashes: bool,
     /// The node that this one takes its power from.
     pub parent: Option<Parent>,
-    /// The position of the node's queued power change in its queue.
+    /// If a power change of the node is queued, its position in the queue. Power-ons wait in one
+    /// queue per rack.
     pub turn: Option<QueueStatus>,
     /// How long similar machines usually take until the first heartbeat of their deploy agent, if
     /// known.
     pub usual_boot: Option<Duration>,
-    /// The objects that the current work reads: the [inputs](baton_model::inspection::report::inputs) of
-    /// an inspection, or the runbook of automated cleaning.
+    /// The objects that the current work reads: the
+    /// [inputs](baton_model::inspection::report::inputs) of an inspection, or the runbook of
+    /// automated cleaning.
     pub objects: &'a [Arc<Object>],
     /// The configuration options that affect nodes.
     pub settings: &'a NodeSettings,
@@ -65,7 +74,7 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// Returns the part of the context that `early_end` needs.
+    /// Returns the part of the context that `end_early` needs.
     pub(super) const fn environment(&self) -> Environment {
         Environment {
             level: self.level,
@@ -73,15 +82,17 @@ impl Context<'_> {
         }
     }
 
-    /// Whether the safeguards of power sync are active: they are configured, and the cluster's
-    /// feature level can store holds.
+    /// Whether the safeguards are active that limit how many machines power sync switches. They
+    /// must be configured, and the cluster's feature level must be high enough to store a *hold*: a
+    /// correction of the power state that waits for an operator's decision.
     pub(super) const fn has_safeguards(&self) -> bool {
         self.level >= corrections::LEVEL && self.settings.safeguards.limit.is_some()
     }
 
-    /// Whether power sync may read the machine but must not act on the result. That is the case
-    /// during a firmware update of the node, its parent or a child, and while its parent is off or
-    /// in maintenance: a child that is off or unreachable is expected then.
+    /// Whether power sync is allowed to read the machine but must not act on the result. That is
+    /// the case during a firmware update of the node, its parent or a child. It is also the case
+    /// while the node's parent is off or in maintenance, because the node is then expected to be
+    /// off or unreachable.
     pub(super) fn is_only_observed(&self, node: &NodeRecord) -> bool {
         /// The key in `driver_internal_info` that marks a running firmware update.
         const FIRMWARE_UPDATE: &str = "\"redfish_fw_updates\"";
@@ -105,7 +116,7 @@ pub type CallerId = u64;
 pub enum Input {
     /// The timer has fired, or the actor wants the core to check its schedule.
     Wake,
-    /// The record was changed by an applied entry.
+    /// The node record has changed, because a Raft log entry was applied.
     Record(Arc<NodeRecord>),
     /// The response to [`Effect::Call`].
     Response {
@@ -120,7 +131,7 @@ pub enum Input {
     Relatives {
         /// The effect's ticket.
         ticket: Ticket,
-        /// `Ok` once all nodes have reached the power state; otherwise a message that names the
+        /// `Ok` when all nodes have reached the power state; otherwise a message that names the
         /// failed node and the reason.
         result: Result<(), Box<str>>,
     },
@@ -129,14 +140,14 @@ pub enum Input {
     Proposed {
         /// The proposal's ticket.
         ticket: Ticket,
-        /// The reply of `apply`, or the error of the proposal.
+        /// The reply of the Raft state machine, or the error with which the proposal has failed.
         result: Result<Reply, ProposeError>,
     },
     /// The response to [`Effect::Probe`].
     Probed {
         /// The probe's ticket.
         ticket: Ticket,
-        /// `None` if there is no such conductor.
+        /// The result; `None` if no conductor matches the `Prober`.
         probed: Option<Probed>,
     },
     /// A request for this node.
@@ -153,7 +164,8 @@ pub enum Input {
 /// Selects the conductor that probes the BMC.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Prober {
-    /// The conductor at this index of [`others`](baton_model::ownership::others), modulo its length.
+    /// The conductor at this index of [`others`](baton_model::ownership::others), modulo its
+    /// length.
     Other(usize),
     /// The conductor with this name.
     Host(Box<str>),
@@ -239,7 +251,8 @@ impl CallError {
 /// An action that the actor performs for the core.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Make a call to the BMC or the deploy agent, under the current epoch.
+    /// Make a call to the BMC or the deploy agent, under the node's current epoch. The epoch is a
+    /// fencing token that increases when another conductor takes the node over.
     Call {
         /// Identifies the response.
         ticket: Ticket,
@@ -270,11 +283,12 @@ pub enum Effect {
         /// How long the power changes may take.
         limit: Duration,
     },
-    /// Propose changes of the record.
+    /// Propose changes of the node record to the Raft leader.
     Propose {
         /// Identifies the reply.
         ticket: Ticket,
-        /// The node's epoch as the core knows it. The proposal is refused if that is outdated.
+        /// The node's epoch as the core knows it. The proposal is refused if this epoch is
+        /// outdated.
         epoch: Epoch,
         /// If set, the proposal is refused unless the record still has this revision.
         expect: Option<Revision>,
@@ -364,7 +378,8 @@ pub enum LogEvent {
     },
     Moved {
         from: ProvisionState,
-        /// `None` if the transition was not proposed by this core, and no single verb explains it.
+        /// The verb that caused the transition; `None` if this core did not propose the transition,
+        /// and no single verb leads from `from` to `to`.
         event: Option<Verb>,
         to: ProvisionState,
     },
@@ -377,7 +392,7 @@ pub enum LogEvent {
     },
     LockRefused {
         purpose: &'static str,
-        /// The purpose of the lock that is in the way.
+        /// The purpose for which the lock is currently held.
         held_for: Option<&'static str>,
     },
     LockReleased {
@@ -417,6 +432,7 @@ pub enum LogEvent {
 pub(crate) struct Environment {
     /// The feature level of the cluster.
     pub(crate) level: u32,
-    /// The services that connect machines.
+    /// What the configuration provides, such as the services that connect machines to networks and
+    /// volumes.
     pub(crate) provided: Provided,
 }

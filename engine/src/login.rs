@@ -1,8 +1,12 @@
-//! Decides which password a call to a BMC uses, and whether the call may be made at all (ADR 41 and
+//! Decides which password a call to a BMC uses, and whether the call is allowed at all (ADR 41 and
 //! 42).
 //!
-//! The decisions depend on the replicated state, so all conductors and all nodes of a BMC share
-//! them.
+//! BMCs lock an account after a few refused logins, so each BMC has a limited budget of *refusals*.
+//! After the password in `driver_info` has changed, the node record keeps the *previous password*
+//! until the BMC accepts the new one.
+//!
+//! The decisions depend only on the replicated state, so they are the same on all conductors, and
+//! for all nodes that share a BMC.
 
 use crate::interface::CallError;
 use crate::pool::PoolRefusal;
@@ -17,12 +21,12 @@ use baton_model::state::ClusterState;
 use std::borrow::Cow;
 use std::time::Duration;
 
-/// How long a node waits for another node of its BMC to try a new password. That takes a second,
-/// unless the other node is not read at all.
+/// The longest time that a node waits for another node of the same BMC to try a new password. The
+/// attempt takes a second, but it never happens if nothing reads the other node's power state.
 const TURN_MAX: Duration = Duration::from_secs(30);
 
-/// Returns the record, with the previous password in `driver_info` if `previous` is set. Only for
-/// connections to the BMC.
+/// Returns the node record, with the previous password in `driver_info` if `previous` is set. Use
+/// the result only to connect to the BMC.
 #[must_use]
 pub fn with_password(node: &NodeRecord, previous: bool) -> Cow<'_, NodeRecord> {
     let mut used = Cow::Borrowed(node);
@@ -34,7 +38,8 @@ pub fn with_password(node: &NodeRecord, previous: bool) -> Cow<'_, NodeRecord> {
     used
 }
 
-/// How to reach the BMC of a node, with the previous password if `previous` says so.
+/// Returns the address and credentials of the node's BMC, with the previous password if `previous`
+/// is set.
 ///
 /// # Errors
 /// Those of [`bmc_target`].
@@ -66,7 +71,7 @@ fn refusals(node: &NodeRecord) -> &[WallMs] {
 /// A call that may begin with a login.
 #[derive(Clone, Copy, Debug)]
 pub struct Attempt<'a> {
-    /// The node that it is for.
+    /// The node that the call is made for.
     pub node: &'a NodeRecord,
     /// The call.
     pub call: &'a Call,
@@ -76,7 +81,7 @@ pub struct Attempt<'a> {
     pub target: &'a BmcTarget,
     /// The wall clock.
     pub now: WallMs,
-    /// `auth_breaker_open`
+    /// How long a refused login blocks further logins: the option `auth_breaker_open`.
     pub window: Duration,
 }
 
@@ -125,8 +130,9 @@ impl Attempt<'_> {
         })
     }
 
-    /// Returns an error if the BMC has refused these credentials to `other`, which may be the node
-    /// itself, and no repair has been reported since.
+    /// Returns an error if the BMC has recently refused a login of `other` with the credentials of
+    /// this attempt. `other` can be the attempt's own node. A refusal does not count if the
+    /// attempt's node has a newer reason to try again (`login_reason`), such as new credentials.
     fn refused_to(&self, other: &NodeRecord) -> Option<CallError> {
         let (refusal, logins) = (other.login_refused.as_ref()?, other.logins.as_ref()?);
         let retry_in = self
@@ -152,8 +158,9 @@ impl Attempt<'_> {
         })
     }
 
-    /// Whether `other` must try its login first. Nodes of one BMC can have different conductors,
-    /// and would otherwise all be refused before any refusal is recorded.
+    /// Whether this attempt has to wait until the node `other` has tried its login. Nodes of one
+    /// BMC can have different conductors. Without an order, all of them would log in and be refused
+    /// before the first refusal is recorded.
     fn waits_for(&self, other: &NodeRecord) -> bool {
         let (Some(mine), Some(theirs)) = (self.node.previous_password(), other.previous_password())
         else {

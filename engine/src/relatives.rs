@@ -1,8 +1,10 @@
 //! Machines that share a power supply. A child node (a DPU, a blade) without its own supply cannot
-//! be on while its parent is off. Before a user's request switches a child on, its parent is
-//! switched on; before a parent is switched off hard, its children are. Source: Ironic
-//! `conductor/utils.py:node_power_action`. Each relative is switched by its own owner, under its
-//! own lock. Power sync never switches a relative.
+//! be on while its parent is off. So before a user's request switches a child on, the parent is
+//! switched on. And before a parent is switched off hard, its children are switched off. Source:
+//! Ironic `conductor/utils.py:node_power_action`.
+//!
+//! Each *relative* (parent or child) is switched by the conductor that manages it, under its own
+//! lock. Power sync never switches a relative.
 
 use baton_model::driver::python::flag;
 use baton_model::ids::{NodeId, RequestId};
@@ -23,11 +25,11 @@ pub(crate) fn has_own_supply(node: &NodeRecord) -> bool {
 /// The node that another one takes its power from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Parent {
-    /// It is recorded off, or is being switched.
+    /// The parent is recorded as off, or is being switched.
     pub is_off: bool,
-    /// It is being switched on, or waits for its turn to be.
+    /// The parent is being switched on, or its power-on is queued.
     pub is_starting: bool,
-    /// It is in maintenance: somebody may be working on it.
+    /// The parent is in maintenance: somebody may be working on it.
     pub in_maintenance: bool,
 }
 
@@ -59,7 +61,7 @@ pub(super) fn parent_in_maintenance(parent: NodeId) -> Refused {
     Refused::new(409, text)
 }
 
-/// The children of a node that have no power when it has none.
+/// Returns the children of `parent` that have no power supply of their own.
 pub fn dependents(state: &ClusterState, parent: NodeId) -> impl Iterator<Item = NodeId> {
     let children = state.children_of(parent);
     children
@@ -70,10 +72,11 @@ pub fn dependents(state: &ClusterState, parent: NodeId) -> impl Iterator<Item = 
 /// Selects the relatives that are switched together with a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Relatives {
-    /// Those with the same power supply: the parent before a machine is on, the children before it
-    /// is off.
+    /// The relatives that share the node's power supply: its parent if the node is to be switched
+    /// on, and otherwise its children.
     SamePower,
-    /// All children, or only the listed ones, for a user's step.
+    /// All children, or only the listed ones. Used for a step that a user has requested on child
+    /// nodes.
     Children(Option<Vec<NodeId>>),
 }
 
@@ -130,7 +133,8 @@ pub fn relative_progress(
     {
         return RelativeProgress::Waiting;
     }
-    // A machine whose reboot failed is on too, so the power state alone does not show success.
+    // After a failed reboot the machine can still be on, so the power state alone does not show
+    // that a reboot has succeeded.
     let has_failed = request.is_reboot() && relative.last_error.is_some();
     if relative.power_state == Some(request.target()) && !has_failed {
         return RelativeProgress::Reached;

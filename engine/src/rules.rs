@@ -1,4 +1,5 @@
-//! Implements the port through which crates that do not depend on the engine use its decisions.
+//! Implements `WorkRules`, the trait through which other crates use the engine's decisions without
+//! depending on this crate.
 
 use crate::interface::Environment;
 use crate::node::check_request;

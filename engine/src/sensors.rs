@@ -1,8 +1,9 @@
-//! The sensor readings of one machine, cached in its conductor and refreshed in rounds, source by
-//! source.
+//! The sensor readings of one machine, cached in the conductor's memory. A *round* refreshes them
+//! with one call to the BMC per *source*. A source is one place at the BMC that has sensors or
+//! lists further sources.
 //!
-//! A *search* follows every source that the BMC lists. Later rounds read only the sources that had
-//! sensors, and continue the search at those that could not be read.
+//! A *search* is a round that reads every source that the BMC lists. Later rounds read only the
+//! sources that had sensors, and continue the search at the sources that could not be read.
 
 use super::interface::CallError;
 use baton_model::env::Mono;
@@ -11,14 +12,16 @@ use baton_model::machine::{
     BmcError, Health, Sensor, SensorDigest, SensorPart, SensorReport, SensorSource,
 };
 
-/// Sensors that are kept. A server with eight GPUs has some 200 of the kinds that are read.
+/// The maximum number of sensors that are kept. A server with eight GPUs has about 200 sensors of
+/// the kinds that baton reads.
 pub(super) const SENSORS_MAX: usize = 512;
-/// Sources of one round. Over IPMI, each sensor has two.
+/// The maximum number of sources in one round. Over IPMI, each sensor has two sources.
 pub(super) const SOURCES_MAX: usize = 2 * SENSORS_MAX;
-/// Reads whose peaks are kept: a day at Ironic's interval, in 6 KiB.
+/// The number of rounds whose peak readings are kept. At Ironic's default interval of 10 minutes,
+/// that is a day, and takes 6 KiB.
 pub(super) const HISTORY_MAX: usize = 144;
-/// After this many failed calls in a row, the BMC is at fault and not one source, so the round
-/// ends.
+/// After this many failed calls in a row, the fault is taken to lie with the whole BMC and not with
+/// a single source, so the round ends.
 const FAILURES_MAX: u8 = 3;
 /// After this many incomplete rounds in a row, missing sensors are considered gone.
 const INCOMPLETE_MAX: u8 = 3;
@@ -122,8 +125,8 @@ impl Readings {
             }
             Err(error) => {
                 round.failures += match &error {
-                    // The BMC did respond. A recorded Cisco C240 returns `null` for twenty drives
-                    // in a row.
+                    // The BMC did respond, so this does not count as a failure of the whole BMC. In
+                    // recorded responses of a Cisco C240, twenty drives in a row are `null`.
                     CallError::Bmc(BmcError::Garbled { .. } | BmcError::Declined { .. }) => 0,
                     CallError::Bmc(BmcError::Silent { .. } | BmcError::Busy { .. }) => 1,
                     _ => FAILURES_MAX,
@@ -193,8 +196,9 @@ impl Readings {
         self.digest
     }
 
-    /// Returns the worst health of all sensors. After an incomplete round it is at least
-    /// `recorded`, which a missed sensor may have caused.
+    /// Returns the worst health of all sensors. After an incomplete round the result is no better
+    /// than `recorded`, the health in the node record, because a sensor that the round missed may
+    /// be the cause of that health.
     pub(super) fn worst(&self, recorded: Option<Health>) -> Option<Health> {
         let seen = self
             .digest

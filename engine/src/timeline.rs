@@ -14,10 +14,11 @@ const ENTRIES_MAX: usize = 64;
 const SUMMARY_BYTES_MAX: usize = 1500;
 
 /// The number of activities that can be observed at the same time: the console, and two file
-/// downloads.
+/// downloads. `observe` looks for an entry to replace only among this many of the newest entries.
 const CONCURRENT_SUBJECTS: usize = 3;
 
-/// Timestamped messages, oldest first. They exist only in the memory of the node's owner.
+/// Timestamped messages, oldest first. They exist only in the memory of the conductor that manages
+/// the node.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeTimeline(VecDeque<(WallMs, Box<str>)>);
 

@@ -20,8 +20,8 @@ pub fn json_request(head: Builder, body: &Value) -> http::Result<Request<Full<By
         .body(Full::from(text))
 }
 
-/// The text of an error response of the admin endpoint or of the Bare Metal API, which may have it
-/// as JSON within a string.
+/// Returns the message in an error response of baton's admin API or of the Bare Metal API. In the
+/// latter, `error_message` can be a string that itself contains JSON.
 #[must_use]
 pub fn error_text(response: &Value) -> Option<String> {
     let text = |value: &Value| value.as_str().map(str::to_owned);

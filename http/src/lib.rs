@@ -1,8 +1,9 @@
 //! The HTTP transport of the JSON clients: a connection pool, TLS, a timeout and a size limit.
 //!
 //! Each caller chooses its limits and the certificates that it trusts, and decides about retries.
-//! The transport connects to any address, so it is not for URLs from node records: `bmc` and
-//! `provision` have clients that check those.
+//! The transport connects to any address without a check, so it must not be used for URLs from node
+//! records, which API users can set. The crates `bmc` and `provision` have their own clients, which
+//! check such URLs.
 
 mod json;
 
@@ -23,8 +24,8 @@ use std::error::Error;
 use std::time::Duration;
 use tokio::time::error::Elapsed;
 
-/// Idle connections are closed before servers and load balancers do it (Apache's default is 5 s,
-/// HAProxy's 10 s and more).
+/// How long an idle connection is kept. The client should close it before a server or load balancer
+/// does (Apache's default is 5 s, HAProxy's 10 s and more).
 const IDLE_MAX: Duration = Duration::from_secs(4);
 
 /// A request whose body is in memory.

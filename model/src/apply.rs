@@ -1,7 +1,17 @@
-//! `apply`: the one function that changes the replicated state.
+//! `apply`: the one function that changes the replicated state. Each conductor (baton process)
+//! calls it for every proposal in the Raft log.
 //!
-//! It is pure and total. A command is applied whole or refused whole, and a replayed proposal gets
-//! its first reply.
+//! It is deterministic, does no I/O and has a result for every input. A command is applied whole or
+//! refused whole. A proposal that is in the log twice, because it was retried, gets the same reply
+//! as the first time.
+//!
+//! Terms:
+//! - The *owner* of a node is the conductor that manages it.
+//! - A *session* is the right of a conductor to manage nodes. Its *incarnation* is its number.
+//! - An *intent* is the lock of a node, together with a description of the work that holds it.
+//! - The *epoch* of a node is a fencing number: changes proposed with an old epoch are refused.
+//! - `level()` is the cluster's feature level, which rises only when all conductors run a version
+//!   that supports it. Newer rules depend on it, so that all versions compute the same state.
 
 use crate::command::{
     ActOnNode, BreakLock, Command, DiscoveredNode, EditNode, Fence, NodeChange, Proposal, Refusal,
@@ -88,7 +98,8 @@ struct Entry<'a> {
     /// The conductor that proposed the entry.
     by: ConductorId,
     changes: Vec<Change>,
-    /// The number of objects that this entry has created so far, used for their serials.
+    /// The number of objects that this entry has created so far. It makes the serial number of each
+    /// new object unique; see `next_serial`.
     made: u64,
 }
 
@@ -162,7 +173,7 @@ impl Entry<'_> {
         record.serial = self.position.serial();
         record.created_at = self.at;
         record.revision = Revision(1);
-        // Simulates a rule of the next version.
+        // For upgrade tests: simulates a rule that a future version of baton adds.
         #[cfg(feature = "next-version")]
         if self.state.level() >= NEXT && record.kept.get("description").is_none() {
             let text = serde_json::Value::from("created by a rule of the next version");
@@ -203,7 +214,7 @@ impl Entry<'_> {
             | NodeEdit::Pin(_)
             | NodeEdit::Rack(_)
             | NodeEdit::TokenGiven => true,
-            // A console is needed most while a boot hangs.
+            // Allow enabling the console during work, because it is needed most while a boot hangs.
             NodeEdit::ConsoleEnabled(_) => level >= 2,
             _ => false,
         };
@@ -218,7 +229,9 @@ impl Entry<'_> {
         }
         let before = (record.instance_uuid, record.chassis_uuid);
         for change in edit.edits {
-            // Other versions refuse this edit too.
+            // From feature level 2 on, a node without a resource class can get one in every state,
+            // so the check is skipped. Below level 2 the check must run, because older versions run
+            // it and all conductors must get the same result.
             if level < 2 || !change.is_first_class(&record) {
                 change.check(&record).map_err(Refusal::Rule)?;
             }
@@ -373,7 +386,8 @@ impl Entry<'_> {
         if !self.state.is_live(fence.session) {
             return Err(Refusal::SessionOver);
         }
-        // A draining conductor owns nothing by the hash, yet finishes the intents that it holds.
+        // A draining conductor is no longer the owner of any node, but it must be able to finish
+        // the work for which it holds the lock.
         let holds = record.intent.as_ref().is_some_and(|intent| {
             intent.holder == fence.session.conductor
                 && intent.incarnation == fence.session.incarnation
@@ -440,7 +454,9 @@ impl Entry<'_> {
                 let before = std::mem::replace(&mut record.power_state, state);
                 let changed = before != state;
                 let is_unmet = |source: PowerSource| source.cause == PowerCause::Unmet;
-                // A running bulk start must see the power-off of a machine that was off already.
+                // Record a user's power-off even if the machine was off already. A bulk operation
+                // that is powering machines on must be able to see that the user wants this one
+                // off.
                 let is_stop = cause == PowerCause::User
                     && state == Some(PowerState::Off)
                     && self.state.level() >= 3;
@@ -452,7 +468,8 @@ impl Entry<'_> {
                     });
                 }
                 let reported = state.filter(|state| *state != PowerState::Error);
-                // An adoption changes nothing, but Nova has not been notified of the state yet.
+                // An adoption does not change the power state, but it needs an event because Nova
+                // has not been notified of the state yet.
                 let needs_event = changed || cause == PowerCause::Adoption;
                 if let (true, true, Some(reported), Some(instance)) =
                     (needs_event, notify, reported, record.instance_uuid)
@@ -542,8 +559,9 @@ impl Entry<'_> {
             NodeChange::ForgetRamdisk => ramdisk::leave(record),
             NodeChange::ClaimIntent(id) => match &mut record.intent {
                 Some(intent) if intent.id == id => {
-                    // The epoch increases even if the holder stays the same, which invalidates the
-                    // calls that its previous actor has queued in the sync pool.
+                    // The epoch increases even if the same conductor holds the lock again. That
+                    // invalidates the BMC calls that the node's previous actor left in the queue of
+                    // the sync pool (the scheduler of BMC calls).
                     record.epoch = record.epoch.next();
                     intent.holder = session.conductor;
                     intent.incarnation = session.incarnation;
@@ -593,7 +611,8 @@ impl Entry<'_> {
             NodeChange::Detour(detour) => record.detour = Some(detour),
             NodeChange::ReleaseIntent(intent) => {
                 if let Some(intent) = held_by(record, session, intent) {
-                    // No session has incarnation 0.
+                    // No session has incarnation 0, so the lock now looks like that of a failed
+                    // conductor, and the owner of the node takes it over.
                     intent.incarnation = Incarnation(0);
                 }
             }
@@ -611,8 +630,7 @@ impl Entry<'_> {
         Ok(())
     }
 
-    // ---
-    // Shared -----------------------------------------------------------------------------------
+    // --- Shared ---
 
     fn record(&self, node: NodeId) -> Result<NodeRecord, Refusal> {
         self.state
@@ -727,8 +745,9 @@ impl Entry<'_> {
     }
 }
 
-/// Whether the cause of a refused BMC login may have been repaired: in the record, or at the BMC
-/// before maintenance was ended.
+/// Whether the cause of a refused BMC login may have been repaired. Either the login data or the
+/// power interface has changed, or the node has left maintenance, during which an operator may have
+/// repaired the BMC.
 fn may_be_repaired(old: &NodeRecord, new: &NodeRecord) -> bool {
     old.driver_info != new.driver_info
         || old.interfaces.power != new.interfaces.power
@@ -744,8 +763,9 @@ fn held_by(record: &mut NodeRecord, session: Session, id: IntentId) -> Option<&m
     })
 }
 
-/// Ends the pending power request. If the machine has not reached the target state, it may do so
-/// later, and power sync then records that state instead of reverting it.
+/// Ends the pending power request. If the machine has not reached the target state, the request is
+/// marked as `Unmet`. The machine could still reach that state later. Power sync then records the
+/// new state instead of switching the machine back.
 fn end_power_request(record: &mut NodeRecord, conductor: ConductorId, at: WallMs) {
     let target = record.target_power_state.take();
     if target.is_some() && target != record.power_state {
@@ -763,9 +783,9 @@ pub fn illegal(record: &NodeRecord, verb: Verb) -> Refused {
     Refused::in_state(record.id, verb, record.provision_state)
 }
 
-/// Prepares a node from a backup for use in a new cluster. Events since the backup are unknown, so
-/// the node's work is not continued, and the machine's power state is read instead of being
-/// enforced.
+/// Prepares a node from a backup for use in a new cluster. What happened to the machine after the
+/// backup is unknown. So the node's work is not continued, and the recorded power state is cleared,
+/// which makes power sync read the state instead of enforcing the old one.
 pub fn leave_backup(node: &mut NodeRecord, rules: &dyn WorkRules) {
     let held = Held::after_restore(node).filter(|_| PowerDriver::of(node).has_bmc());
     node.held = held.map(Box::new);
@@ -816,8 +836,8 @@ pub(crate) fn move_to(
     record.target_provision_state = if to.is_stable() {
         None
     } else {
-        // Entering a state of the same work keeps an overridden target (manual cleaning stays
-        // manual).
+        // A move from one cleaning state to another keeps the target state, so that manual cleaning
+        // still ends in `manageable`.
         let kept = record
             .target_provision_state
             .filter(|_| is_clean(record.provision_state) && is_clean(to));

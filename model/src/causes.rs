@@ -2,8 +2,8 @@
 
 use std::error::Error;
 
-/// Returns an error and its causes on one line. hyper's own message, for example, is the same for
-/// many causes.
+/// Returns an error and its causes on one line. The outermost message is often not enough: hyper's,
+/// for example, is the same for many causes.
 #[must_use]
 pub fn with_causes(error: &(dyn Error + 'static)) -> String {
     let mut text = error.to_string();

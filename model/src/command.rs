@@ -1,8 +1,20 @@
-//! The commands of the Raft log and their replies.
+//! The commands of the Raft log and their replies. A conductor (one baton process) proposes a
+//! command, and the function `apply` executes it on every conductor.
 //!
 //! These types are persisted. They may only be extended as described in [`crate::level`]; nothing
-//! is edited, reordered or removed, and golden bytes in `cluster` enforce that. Every time, id and
-//! random value that `apply` needs is chosen before the proposal.
+//! is edited, reordered or removed. Tests in the crate `cluster` enforce that by comparing with
+//! stored encodings. Every time, id and random value that `apply` needs is chosen before the
+//! proposal.
+//!
+//! Terms:
+//! - The *owner* of a node is the conductor that manages it.
+//! - A *session* is the right of a conductor to manage nodes. Its *incarnation* is its number.
+//! - An *intent* is the lock of a node, together with a description of the work that holds it.
+//! - The *epoch* of a node is a fencing number: changes proposed with an old epoch are refused.
+//! - A *power event* tells Nova that a machine was switched. A *dead letter* is an event that could
+//!   not be delivered.
+//! - A *correction* switches a machine back to its recorded power state.
+//! - The *feature level* of the cluster says which commands all conductors understand.
 
 pub use crate::ids::Session;
 
@@ -81,7 +93,7 @@ pub enum Command {
     NodeCreate(Box<NodeRecord>),
     /// A user's edit of a node, applied atomically.
     NodeEdit(EditNode),
-    /// A user's deletion.
+    /// Deletes a node at the request of an API user.
     NodeDelete(DeleteNode),
     /// Changes made by the owner of a node, applied atomically.
     NodeAct(ActOnNode),
@@ -94,13 +106,13 @@ pub enum Command {
     /// An operator takes a conductor out of service, or puts it back. The order applies to the host
     /// name, and thus to all later sessions and to a replacement after a lost disk.
     DrainOrder(DrainOrder),
-    /// A conductor becomes the sender of its nodes' events, before it sends events that another
-    /// conductor may have sent already.
+    /// A conductor records itself as the sender of the power events of its nodes. It does so before
+    /// it sends events that another conductor could have sent already.
     EventsClaim(ClaimEvents),
-    /// An operator decides about dead letters.
+    /// An operator resends or deletes dead letters.
     DeadLetters(DecideDeadLetters),
-    /// A conductor hands events over to the current owners of their nodes. It has no requests for
-    /// them in flight.
+    /// A conductor hands power events over to the current owners of their nodes. It thereby states
+    /// that it has no requests to Nova in flight for these events.
     EventsRelease(ReleaseEvents),
     /// All members support this feature level, so its features may be used from now on.
     RaiseLevel(u32),
@@ -111,7 +123,8 @@ pub enum Command {
     /// waiting for them.
     #[serde(serialize_with = "Since::<2>::variant")]
     NodeReport((NodeId, Json)),
-    /// An operator holds, resumes or drops power corrections.
+    /// An operator suspends or resumes power corrections, or accepts the actual power state of
+    /// machines.
     #[serde(serialize_with = "Since::<3>::variant")]
     Corrections(CorrectionsCommand),
     /// Simulates a command of the next version.
@@ -157,7 +170,7 @@ pub struct ConductorUp {
     pub session: Session,
     /// Host name; unique in the cluster, shown as `reservation` and in `/v1/conductors`.
     pub host: Box<str>,
-    /// The one group it serves, lower case.
+    /// The one conductor group that it serves, in lower case.
     pub group: Box<str>,
     /// The rack of the conductor.
     pub rack: Box<str>,
@@ -213,7 +226,8 @@ pub struct EditNode {
 }
 
 impl EditNode {
-    /// Whether the edits have to wait for the lock of their node, in a cluster of this level.
+    /// Whether the edits have to wait for the lock of their node. `level` is the cluster's feature
+    /// level.
     #[must_use]
     pub fn needs_lock(&self, node: &NodeRecord, level: u32) -> bool {
         // In maintenance, an operator can always remove the instance from a node (Ironic
@@ -287,8 +301,8 @@ pub enum NodeChange {
     },
     /// Set or clear `last_error`.
     LastError(Option<Box<str>>),
-    /// Automatic maintenance with its fault. A node already in maintenance keeps its reason and
-    /// gets no fault.
+    /// Put the node into maintenance because of a fault. A node that is already in maintenance
+    /// keeps its reason and gets no fault.
     EnterMaintenance {
         /// The fault.
         fault: Fault,
@@ -306,12 +320,13 @@ pub enum NodeChange {
     RaidConfig(Json),
     /// Clear what belongs to the instance, after a tear-down.
     ForgetInstance,
-    /// Take over the intent that a previous owner left open. Increases the epoch, which invalidates
-    /// the previous holder's pending calls, and records the BMC session that its write may still
-    /// use.
+    /// Take over the lock that a previous owner still holds. This increases the epoch, which
+    /// invalidates the previous holder's queued BMC calls. If that holder had announced a BMC
+    /// write, the write could still be in flight, so it is stored with its BMC session in
+    /// `unfenced`.
     ClaimIntent(IntentId),
-    /// Announce the next BMC write of the intent that the proposer holds. Refused until a previous
-    /// holder's BMC session is known to have ended.
+    /// Record the BMC write (a command that changes the machine) that the lock holder is about to
+    /// send. Refused until the BMC session of a previous holder's write is known to have ended.
     AnnounceWrite {
         /// The intent.
         intent: IntentId,
@@ -320,18 +335,18 @@ pub enum NodeChange {
     },
     /// The BMC accepted the announced write of this intent.
     WriteAccepted(IntentId),
-    /// The BMC session that a previous holder's write might have used has ended, or can do no harm
-    /// any more.
+    /// Clear `unfenced`: a previous lock holder's BMC write can no longer take effect, because its
+    /// BMC session has ended or can do no harm any more.
     Fenced,
     /// Record the API request that caused these changes, so that a retry of it is not executed
     /// again.
     Asked {
         /// The request.
         id: RequestId,
-        /// Whether the ids of earlier requests are dropped, because nobody retries them any more.
+        /// If true, the ids of earlier requests are dropped, because nobody retries them any more.
         alone: bool,
     },
-    /// Set the running step of a flow; an empty object means none.
+    /// Set the running clean, deploy or service step; an empty object means none.
     Step {
         /// Which of `clean_step`, `deploy_step` and `service_step`.
         flow: Flow,
@@ -373,44 +388,51 @@ pub enum NodeChange {
     /// [`Self::RequireLevel`] for level 2, in the encoding of that level.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
     RequireLevel2,
-    /// Record a critical entry of the event log, or that it needs no more attention.
+    /// Record a critical entry of the BMC's event log, or that this entry needs no more attention.
     #[serde(serialize_with = "Since::<2>::variant")]
     LogAlarm(Box<LogAlarm>),
     /// Change or delete ports, after [`Self::Ports`].
     #[serde(serialize_with = "Since::<2>::variant")]
     PortEdits(Vec<PortEdit>),
-    /// The BIOS settings have this registry. Its body may be left out if it is stored already.
+    /// Set the attribute registry that describes the node's BIOS settings. The body of the registry
+    /// can be left out if the cluster has stored it already.
     #[serde(serialize_with = "Since::<2>::variant")]
     BiosRegistry(BiosRegistry),
     /// Replace the clean-up that remains after interrupted work.
     #[serde(serialize_with = "Since::<3>::variant")]
     Unfinished(Unfinished),
-    /// Queue a correction of the power state, unless the cluster holds it.
+    /// Queue a correction of the power state. If corrections are not allowed now, the node is held
+    /// instead; see `Hold`.
     #[serde(serialize_with = "Since::<3>::variant")]
     Correct(Correction),
-    /// Set or replace the hold of the node.
+    /// Mark the node as held: its power state is not corrected until an operator decides. Replaces
+    /// an existing hold.
     #[serde(serialize_with = "Since::<3>::variant")]
     Hold(Box<Held>),
-    /// Queue a power change in place of the queued one, or cancel that.
+    /// Queue a power change, replacing any that is queued. `None` cancels the queued change.
     #[serde(serialize_with = "Since::<3>::variant")]
     Queue(Option<Queued>),
     /// The BMC has accepted or refused a password.
     #[serde(serialize_with = "Since::<3>::variant")]
     Logins(Box<LoginReport>),
-    /// Replace the conductors that cannot reach the BMC. That may give the node another owner.
+    /// Replace the list of conductors that cannot reach the node's BMC. That can give the node
+    /// another owner.
     #[serde(serialize_with = "Since::<3>::variant")]
     Detour(Box<Detour>),
-    /// Leave this intent to the owner of the node, which claims it as if the proposer had failed.
+    /// Give up this lock without ending its work. The owner of the node then takes it over with
+    /// `ClaimIntent`, as if the proposer had failed.
     #[serde(serialize_with = "Since::<3>::variant")]
     ReleaseIntent(IntentId),
-    /// Changes nothing, but the cluster refuses the entry below this feature level. It guards data
-    /// that is stored as JSON, such as a step that an older conductor could not take over.
+    /// Changes nothing, but the cluster refuses the log entry while its feature level is below this
+    /// one. It is added to entries whose new content is inside JSON, where the encoding does not
+    /// reveal it, such as a step that an older conductor could not take over.
     #[serde(serialize_with = "crate::level::require")]
     RequireLevel(u32),
 }
 
 impl NodeChange {
-    /// Returns the change that makes its entry need this feature level; `None` for the first level.
+    /// Returns the change that makes a log entry require this feature level. Returns `None` for
+    /// level 1, which every cluster has.
     #[must_use]
     pub const fn require_level(level: u32) -> Option<Self> {
         match level {
@@ -476,11 +498,11 @@ impl LimitedWork {
 pub struct EventDone {
     /// The instance.
     pub instance: Uuid,
-    /// The event's number; a newer event of the instance stays.
+    /// The `seq` of the event. If the instance has a newer event by now, that event is not changed.
     pub seq: u64,
     /// The outcome of the delivery.
     pub outcome: EventOutcome,
-    /// An older request about the instance may still reach the compute service.
+    /// Whether an older request about the instance could still reach Nova.
     pub in_doubt: bool,
 }
 
@@ -541,9 +563,10 @@ pub struct BreakLock {
     pub intent: IntentId,
     /// Kept in `last_error`.
     pub reason: Box<str>,
-    /// The changes that end the work, and the revision for which the proposer has decided them; see
-    /// [`break_lock`](crate::port::work::WorkRules::break_lock). Without them, `apply` fails a working
-    /// state.
+    /// The changes that end the interrupted work, and the revision of the node on which the
+    /// proposer based them; see [`break_lock`](crate::port::work::WorkRules::break_lock). If
+    /// `None`, `apply` itself moves a node in a working state, such as `deploying`, to the matching
+    /// failed state.
     #[serde(default, with = "Since::<3>")]
     pub outcome: Option<(Revision, Vec<NodeChange>)>,
 }
@@ -559,7 +582,8 @@ impl BreakLock {
 /// The result of one command.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Reply {
-    /// Applied. The record's new revision, where one record was changed.
+    /// The command was applied. `revision` and `epoch` are 0 if the command did not concern a
+    /// record that has them.
     Done {
         /// The index of the log entry.
         index: LogIndex,

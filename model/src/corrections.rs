@@ -1,20 +1,27 @@
-//! The cluster's brake on power corrections, and the operator's hold.
+//! The cluster-wide limits on power corrections.
 //!
-//! A correction switches a machine back to its recorded power state. Each one is decided by
-//! `apply`, which sees those of all conductors in one order.
+//! A *correction* switches a machine back to its recorded power state. Two things stop corrections.
+//! The *brake* engages automatically when too many machines were corrected within a time window. A
+//! *hold* is an operator's order to correct nothing. A node whose correction was stopped is *held*
+//! until an operator decides about it.
+//!
+//! Each correction is decided when its Raft log entry is applied (`apply`), so the corrections of
+//! all conductors are counted in one order.
 
 use crate::ids::{NodeId, WallMs};
 use crate::node::power::PowerState;
 use serde::{Deserialize, Serialize};
 
-/// The feature level that adds the brake and the hold. Below it, each machine is corrected
-/// independently and at once.
+/// The feature level (the version of the log format that all conductors support) that adds the
+/// brake and the hold. Below it, each machine is corrected independently and at once.
 pub const LEVEL: u32 = 3;
 
-/// Most nodes in one [`CorrectionsCommand`]: applying it takes about a millisecond.
+/// The maximum number of nodes in one [`CorrectionsCommand`]. Applying a command of that size takes
+/// about a millisecond.
 pub const NODES_MAX: usize = 256;
 
-/// The highest [`Limit::max`], and the number of corrections that are stored: 24 KiB in one record.
+/// The highest allowed [`Limit::max`], and the number of recent corrections that are stored. At 24
+/// bytes each, they take 24 KiB in one record.
 pub const RECENT_MAX: usize = 1000;
 
 /// The replicated state of power corrections.
@@ -35,7 +42,8 @@ pub struct Hold {
     pub since: WallMs,
     /// When it ends by itself.
     pub until: Option<WallMs>,
-    /// The log serial of the hold. It stops the corrections that were queued earlier.
+    /// The position of the hold in the Raft log (`Position::serial`). The hold also stops
+    /// corrections that were queued at an earlier position.
     pub serial: u64,
 }
 
@@ -56,11 +64,13 @@ pub struct Correction {
     pub expected: PowerState,
     /// `None` if the brake does not apply.
     pub limit: Option<Limit>,
-    /// Whether a start waits for its turn in the rack.
+    /// Whether a power-on is queued behind the other power-ons in the same rack, so that the
+    /// machines do not all start at once.
     pub is_paced: bool,
-    /// The hardware fault that forbids a start.
+    /// The machine's hardware fault, if it has one that forbids a power-on.
     pub fault: Option<Box<str>>,
-    /// Whether Nova gets an event if the state of the machine is recorded.
+    /// Whether Nova gets a power event if the node is held and the machine's actual state is
+    /// recorded.
     pub notify: bool,
 }
 
@@ -74,7 +84,8 @@ pub enum CorrectionsCommand {
         /// When the hold ends by itself.
         until: Option<WallMs>,
     },
-    /// Correct new differences again. Nodes that are held stay held.
+    /// End the hold, so that wrong power states found from now on are corrected. Nodes that are
+    /// already held stay held.
     EndHold,
     /// Switch these machines to their expected state; see `NodeRecord::can_resume`.
     Resume(Vec<NodeId>),

@@ -4,8 +4,8 @@ use crate::driver::BmcTarget;
 use crate::ids::NodeId;
 use std::net::IpAddr;
 
-/// Names one BMC: a hash of address and port, so that two nodes with the same BMC are served one
-/// after the other.
+/// Identifies one BMC by a hash of its address and port. Calls for two nodes with the same key are
+/// made one after the other.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct BmcKey(pub u64);
 
@@ -13,10 +13,10 @@ pub struct BmcKey(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct BlockKey(pub u64);
 
-/// The protocol of a BMC, as far as it affects pacing.
+/// The protocol of a BMC, which affects how often the BMC may be called.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Protocol {
-    /// IPMI over LAN: `[ipmi]min_command_interval` holds.
+    /// IPMI over LAN. `[ipmi]min_command_interval` applies.
     Ipmi,
     /// Redfish.
     Redfish,
@@ -56,8 +56,8 @@ impl MachineKey {
                 ))
             }
             BmcTarget::Redfish(redfish) => {
-                // One service may stand for many machines, told apart by the path of the service or
-                // of the system.
+                // One Redfish service can manage many machines. They differ in the path of the
+                // service root or of the system.
                 let service = fnv(bmc, redfish.root.trim_end_matches('/').as_bytes());
                 let system = redfish.system_id.as_deref().unwrap_or_default();
                 let system = system.trim_end_matches('/').as_bytes();
@@ -68,7 +68,7 @@ impl MachineKey {
     }
 }
 
-/// Where a job goes.
+/// The destination of a BMC call, as the scheduler of these calls sees it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Endpoint {
     /// The BMC.
@@ -162,8 +162,8 @@ fn split_origin(origin: &str) -> (&str, u16) {
 
 /// The offset basis of 64-bit FNV-1a (Fowler, Noll, Vo; RFC 9923). The hash is stable across
 /// processes and versions. It need not resist attacks: anyone who may set `driver_info` can point
-/// two nodes at one BMC anyway. 100,000 BMCs collide with a probability of 3 in 10^10, and a
-/// collision only serialises two BMCs.
+/// two nodes at one BMC anyway. Among 100,000 BMCs, the probability of any collision is 3 in 10^10.
+/// A collision only means that the two BMCs are not called at the same time.
 const FNV_START: u64 = 0xcbf2_9ce4_8422_2325;
 
 fn fnv(start: u64, bytes: &[u8]) -> u64 {

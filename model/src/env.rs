@@ -1,5 +1,5 @@
-//! Time and randomness as ports. The program injects the real implementations, and a simulation its
-//! own.
+//! Traits for time and randomness. The program injects the real implementations, and a simulation
+//! injects its own.
 
 use crate::ids::WallMs;
 use std::fmt;

@@ -1,5 +1,6 @@
-//! Tracks how recently the power state of each owned machine was confirmed, to show whether power
-//! sync keeps up.
+//! Tracks how recently the power state of each machine was confirmed, to show whether power sync
+//! keeps up. It covers the nodes that this conductor *owns*, that is, manages. The *age* of a node
+//! is the time since its last confirmation.
 //!
 //! Each node actor records here when its BMC last confirmed the state, and a report scans all
 //! entries once. Only nodes that power sync reads count: a node in manual maintenance or in
@@ -12,7 +13,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Ages up to this many seconds have a resolution of one second; five times the usual interval.
+/// Ages up to this many seconds have a resolution of one second. It is five times the usual
+/// interval of power sync.
 const BY_SECOND: u64 = 600;
 /// Greater ages have a resolution of one minute, and are capped at this value (one day).
 const AGE_MAX_S: u64 = 86_400;
@@ -34,7 +36,7 @@ pub enum Watch {
 struct Entry {
     watch: Watch,
     confirmed: Option<Mono>,
-    /// Since when power sync reads it, or since when it has waited for the first confirmation.
+    /// When power sync began to read this node. It is reset when `confirmed` goes back to `None`.
     since: Mono,
 }
 
@@ -81,8 +83,9 @@ impl Freshness {
                 Watch::Sync => {
                     let age = now.since(entry.confirmed.unwrap_or(entry.since));
                     let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
-                    // A machine is not read while its deployment waits for it, so only the time
-                    // under power sync counts.
+                    // Power sync does not read a machine while a deployment waits for it. So a node
+                    // is not counted as stale for the time before power sync began to read it
+                    // again.
                     let late = age.min(now.since(entry.since));
                     report.stale += u64::from(late > stale_after);
                     if entry.confirmed.is_some() {
@@ -162,14 +165,15 @@ pub struct FreshnessReport {
     pub ages: Ages,
     /// The greatest of these ages, not rounded.
     pub oldest_ms: Option<u64>,
-    /// Nodes that power sync reads and that this owner has never confirmed.
+    /// The number of nodes that power sync reads and whose state this conductor has never
+    /// confirmed.
     pub unconfirmed: u64,
-    /// Nodes in fault.
+    /// The number of nodes with a fault, which fault recovery reads instead of power sync.
     pub recovering: u64,
     /// Nodes that nobody reads.
     pub unwatched: u64,
-    /// Nodes that power sync has read for longer than the threshold, and whose last confirmation,
-    /// or the wait for the first one, is older than that.
+    /// The number of nodes whose age exceeds the `stale_after` of the report. Only the time since
+    /// power sync began to read a node counts towards that age.
     pub stale: u64,
     /// The stalest nodes; those that were never confirmed come first.
     pub worst: Vec<StaleNode>,
@@ -182,7 +186,7 @@ pub struct StaleNode {
     pub node: NodeId,
     /// Milliseconds since the last confirmation, or since the wait for the first one began.
     pub age_ms: u64,
-    /// Whether it was ever confirmed by this owner.
+    /// Whether this conductor has ever confirmed the node's power state.
     pub confirmed: bool,
 }
 

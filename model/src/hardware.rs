@@ -1,10 +1,12 @@
 //! Hardware types and their interfaces: what a driver name stands for, which interfaces a node
-//! gets, what each of them needs in `driver_info`, and how a node's BMC is reached.
+//! gets, what each of them needs in `driver_info`, and how a node's BMC is reached. A *slot* is a
+//! kind of interface, such as `boot` or `power`. An *alias* is a vendor's name for a generic
+//! interface, such as `idrac-redfish` for `redfish`.
 //!
 //! Pure tables and functions over them. The order inside a table is Ironic's order of preference
 //! (its `drivers/*.py`): the first entry that is enabled is the default. Nothing here contacts a
-//! BMC. A node whose interface is not enabled (any more) is still shown, edited and synced: only
-//! what needs the interface refuses.
+//! BMC. A node with an interface that is not enabled can still be shown and edited, and takes part
+//! in power sync. Only operations that need the interface are refused.
 
 pub mod fake;
 mod interfaces;
@@ -64,7 +66,8 @@ pub struct Enabled {
 }
 
 impl Default for Enabled {
-    /// Ironic's defaults, to which `fake-hardware` and `manual-management` may be added.
+    /// Returns Ironic's defaults. They do not enable `fake-hardware` and `manual-management`, which
+    /// an operator can add.
     fn default() -> Self {
         let list = |names: &[&str]| names.iter().map(|name| Box::from(*name)).collect();
         Self {
@@ -218,11 +221,12 @@ impl Enabled {
     }
 }
 
-/// The interfaces of a node with this driver: `wanted` where it names one, else the default of the
-/// slot.
+/// Returns the interfaces of a node with this driver. Each slot gets the interface named in
+/// `wanted`, or else its default.
 ///
-/// # Errors 400 with Ironic's text: driver not enabled, interface not enabled, interface not
-/// supported by the type, no default.
+/// # Errors
+/// 400 with Ironic's text if the driver or an interface is not enabled, the hardware type does not
+/// support an interface, or a slot has no default.
 pub fn compose(
     driver: &str,
     node: Option<NodeId>,
@@ -281,7 +285,8 @@ fn check(kind: &HardwareType, slot: Slot, name: &str, enabled: &Enabled) -> Resu
 }
 
 /// Checks that the driver and all interfaces of a node are enabled, which is required to start
-/// work. Other nodes can still be shown, listed, edited, deleted and synced.
+/// work. A node that fails this check can still be shown, listed, edited and deleted, and takes
+/// part in power sync.
 ///
 /// # Errors
 /// 400 with Ironic's text for the first driver or interface that is not enabled.
@@ -353,10 +358,10 @@ pub const fn supported_power_requests(power: &PowerInterface) -> &'static [Power
     }
 }
 
-/// How to reach the BMC of a node, by its power interface.
+/// Returns how to reach the BMC of a node, according to its power interface.
 ///
-/// # Errors Ironic's text for a `driver_info` that does not fit; a text of ours for a power
-/// interface without a BMC.
+/// # Errors
+/// The `driver_info` is invalid (with Ironic's text), or the power interface has no BMC.
 pub fn bmc_target(node: &NodeRecord) -> Result<BmcTarget, DriverInfoError> {
     match &node.interfaces.power {
         PowerInterface::Fake => Ok(BmcTarget::Fake),

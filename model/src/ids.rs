@@ -27,8 +27,8 @@ macro_rules! counted {
         pub struct $name(pub u64);
 
         impl $name {
-            /// Returns the next value. Saturates, which takes 584 years at one increment per
-            /// nanosecond.
+            /// Returns the next value. It saturates at `u64::MAX`, which would take 584 years to
+            /// reach at one increment per nanosecond.
             #[must_use]
             pub const fn next(self) -> Self {
                 Self(self.0.saturating_add(1))
@@ -52,13 +52,15 @@ macro_rules! counted {
 counted! {
     /// A conductor: one process of the cluster, and its Raft participant id.
     ConductorId;
-    /// Numbers the sessions of a conductor. Each session has a higher one, so a late message of an
-    /// earlier session is recognised.
+    /// The number of a conductor's session (its right to manage nodes, which expires unless
+    /// renewed). Each new session has a higher number, so a late message of an earlier session is
+    /// recognised.
     Incarnation;
     /// How often a conductor's process has been started, this start included.
     StartCount;
-    /// The fencing number of a node. It increases when a different owner first acts and when a lock
-    /// is broken.
+    /// The fencing number of a node: changes that are proposed with an older number are refused. It
+    /// increases when a different conductor first changes the node, and when the node's lock is
+    /// taken over or is broken by an administrator.
     Epoch;
     /// The version of a replicated record; each change increases it.
     Revision;
@@ -66,14 +68,14 @@ counted! {
     Ticket;
     /// The position of an entry in the Raft log.
     LogIndex;
-    /// One open or closed intent of a node (the exclusive lock); unique per node.
+    /// Identifies one acquisition of a node's exclusive lock (an `Intent`). It is unique per node.
     IntentId;
     /// A wall-clock instant in milliseconds since the Unix epoch, used for timestamps in records.
     WallMs;
 }
 
-/// The position of a proposal in the log: its entry, and its offset among the proposals of that
-/// entry.
+/// The position of a proposal (a requested change) in the Raft log. One log entry can contain
+/// several proposals, so the position is the entry's index and an offset within the entry.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Position {
     /// The index of the log entry.
@@ -83,8 +85,9 @@ pub struct Position {
 }
 
 impl Position {
-    /// Limit of proposals per entry. The offset must fit into 64 bits beside the index, and a group
-    /// commit of this size already makes the cost per proposal negligible.
+    /// The maximum number of proposals in one log entry. `serial` packs the index and the offset
+    /// into 64 bits, of which the offset gets 8. A batch of 256 proposals already makes the cost
+    /// per proposal negligible.
     pub const PLACES: usize = 1 << u8::BITS;
 
     /// Returns a number that is unique to this proposal and increases along the log.
@@ -100,8 +103,7 @@ impl From<LogIndex> for Position {
     }
 }
 
-/// The id of one API request, `req-<uuid>`; replaying a request with the same id does nothing
-/// twice.
+/// The id of one API request, `req-<uuid>`. A retry with the same id is not executed again.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct RequestId(pub Box<str>);
 

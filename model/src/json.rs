@@ -1,8 +1,8 @@
 //! [`Json`]: a free-form JSON object kept as text.
 //!
-//! `driver_info`, `properties`, `extra` and their like are stored as they came, compact and
-//! canonical (keys sorted), which costs a tenth of a parsed tree in memory and survives bincode,
-//! which cannot carry `serde_json::Value`.
+//! Fields such as `driver_info`, `properties` and `extra` are stored as compact JSON text with
+//! sorted keys. The text takes a tenth of the memory of a parsed tree. It can also be encoded with
+//! bincode, which does not support `serde_json::Value`.
 
 use crate::level::Since;
 use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
@@ -13,8 +13,8 @@ use std::fmt;
 /// The text of an empty object, shared by all the many empty fields.
 const EMPTY: &str = "{}";
 
-/// A JSON object. `None` inside stands for `{}`, so the many empty fields of a node cost eight
-/// bytes each.
+/// A JSON object. An inner `None` means `{}`, so the many empty fields of a node need no heap
+/// allocation.
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct Json(Option<Box<str>>);
 
@@ -84,7 +84,8 @@ impl Serialize for Json {
             .as_str()
             .contains(r#"{"$serde_json::private::RawValue":"#)
         {
-            // The first version cannot read this key.
+            // A version of baton with feature level 1 cannot parse a text with this special key of
+            // serde_json, so the value is marked as needing level 2.
             Since::<2>::variant(&self.as_str(), serializer)
         } else {
             self.as_str().serialize(serializer)
@@ -103,15 +104,16 @@ impl<'de> Deserialize<'de> for Json {
     }
 }
 
-/// Most values in a document from outside. Parsed, they take up to 61 MiB. The inventory of a large
-/// server has some thousand, and an Ignition file about ten for each file that it writes.
+/// The maximum number of JSON values in an untrusted document. When parsed, that many values take
+/// up to 61 MiB (`VALUE_BYTES` each). The inventory of a large server has a few thousand values,
+/// and an Ignition file has about ten for each file that it writes.
 pub const VALUES_MAX: usize = 100_000;
 
-/// Most memory that a parsed value takes besides its text: an object with one key is a whole node
-/// of a B-tree.
+/// The most memory that one parsed value takes, not counting its text. The worst case is an object
+/// with one key, which allocates a whole B-tree node.
 pub const VALUE_BYTES: usize = 640;
 
-/// Measures a JSON text without parsing it, also while it arrives.
+/// Measures a JSON text without parsing it. The text can be added in parts as it arrives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Size {
     /// The values within objects and lists. An empty object or list counts as if it had one.
@@ -171,8 +173,8 @@ pub fn parse_bounded(text: &[u8]) -> Result<Value, serde_json::Error> {
     serde_json::from_slice(text)
 }
 
-/// The keys of a valid JSON object, each with the text of its value. A parsed value can take thirty
-/// times the memory.
+/// Returns the keys of a valid JSON object, each with the unparsed text of its value. The values
+/// are not parsed because that can take thirty times the memory of the text.
 pub fn members(mut rest: &str) -> impl Iterator<Item = (String, &str)> {
     fn next<'a, T: DeserializeOwned>(rest: &mut &'a str) -> Option<(T, &'a str)> {
         let text = rest

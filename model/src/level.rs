@@ -33,8 +33,9 @@ use std::cell::Cell;
 /// The level of a new cluster, and of everything that has no [`Since`].
 pub const FIRST: u32 = 1;
 
-/// The highest level that a [`Since`] or a rule of `apply` uses, not counting the feature
-/// `next-version`. The first addition after a release raises it.
+/// The highest feature level in this source code, not counting the cargo feature `next-version`.
+/// Increase it with the first new [`Since`] field or variant, or the first new rule of `apply`,
+/// after a release.
 const OWN: u32 = 3;
 
 /// The level that the feature `next-version` stands for.
@@ -53,8 +54,9 @@ thread_local! {
     static FRAME: Cell<(u32, u32)> = const { Cell::new((LEVEL, FIRST)) };
 }
 
-/// Reads or writes a frame of `level` with `work`. Also returns the level that the content needs;
-/// if that is higher than `level`, `work` left something out.
+/// Runs `work`, which reads or writes a frame (one encoded value) in the layout of `level`. Returns
+/// its result and the level that the content needs. If that level is higher than `level`, `work`
+/// has left something out.
 pub fn in_frame<T>(level: u32, work: impl FnOnce() -> T) -> (T, u32) {
     let outer = FRAME.replace((level, FIRST));
     let outcome = work();
@@ -73,8 +75,9 @@ pub(crate) fn require<S: Serializer>(level: &u32, serializer: S) -> Result<S::Ok
     serializer.serialize_u32(*level)
 }
 
-/// Marks a field or variant that level `N` has added; see the module. JSON has named fields, so
-/// there the field is always written.
+/// Marks a field or variant that feature level `N` has added; see the module documentation. In JSON
+/// the field is written at every level, because JSON fields are identified by name and not by
+/// position.
 #[derive(Debug)]
 pub struct Since<const N: u32>;
 

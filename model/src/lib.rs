@@ -1,5 +1,7 @@
-//! What all conductors must agree on: ids, records, transition tables, the replicated commands and
-//! their `apply`, and ownership. Also the settings and port traits that connect the other crates.
+//! What all conductors (baton processes) must agree on: ids, records, state transition tables, the
+//! commands of the Raft log, the function `apply` that executes them, and which conductor manages
+//! which node. The crate also has the settings, and the traits that connect the other crates
+//! (`port`, as in "ports and adapters").
 //!
 //! Nothing here starts a thread, awaits, logs, opens a file or reads a clock; all inputs of a
 //! decision are arguments. Two replicas that apply the same commands hold the same bytes.

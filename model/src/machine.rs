@@ -1,9 +1,11 @@
 //! The protocol for machines: [`Call`] has all requests, and [`CallResponse`] all responses.
 //!
-//! The node core creates a call, and the same value passes through the node actor and the sync pool
-//! to the port ([`Machines`](crate::port::machine::Machines)); the response returns the same way.
-//! The properties of a call that those parts need (whether it changes anything, needs the lease or
-//! may be repeated, and its time limit) are defined here.
+//! The node's state machine creates a call. The same value passes through the node's actor and the
+//! sync pool (the scheduler of all BMC calls) to the trait
+//! [`Machines`](crate::port::machine::Machines). The response returns the same way. The properties
+//! of a call that these parts need are defined here: whether it changes anything, whether the
+//! conductor must still have the right to manage the node, whether it may be repeated, and its time
+//! limit.
 
 mod agent;
 mod bios_registry;

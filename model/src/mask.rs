@@ -11,11 +11,12 @@ use serde_json::Value;
 pub enum Audience {
     /// Inspection rules, and the deploy agent in its commands: values of secret keys are masked.
     Automation,
-    /// A caller who may also write the value: `image_url` is masked too, as in Ironic. Other URLs
-    /// stay, because Metal3 and Ansible compare them with their own.
+    /// A caller who is also allowed to write the value. `image_url` is masked too, as in Ironic.
+    /// Other URLs are not masked, because Metal3 and Ansible compare them with the URLs that they
+    /// want to set.
     Author,
-    /// Anybody else: also logins and queries of URLs, and settings such as
-    /// `{"name": "AdminPassword", "value": …}`.
+    /// Anybody else. Also masked are the `user:password` part and the query of each URL, and the
+    /// values of settings such as `{"name": "AdminPassword", "value": …}`.
     Reader,
 }
 
@@ -62,7 +63,8 @@ pub fn mask(value: &mut Value, audience: Audience) {
     };
     match value {
         Value::Object(map) => {
-            // A BIOS setting, or an operation of a JSON patch or an inspection rule.
+            // `value` is secret if `name` or `path` beside it names a secret. That covers BIOS
+            // settings, JSON patch operations and actions of inspection rules.
             let is_value_secret = is_named(map.get("name")) || is_named(map.get("path"));
             for (key, value) in map {
                 match value {
@@ -98,8 +100,9 @@ pub fn masked(json: &Json, audience: Audience) -> Value {
     value
 }
 
-/// Puts the secrets of `stored` back wherever `new` has their masked form: a client that reads a
-/// value, changes a part and writes it back does not mean to replace them by [`MASK`].
+/// Puts the secrets of `stored` back wherever `new` has their masked form. A client may read a
+/// value, change one part and write the whole value back, and does not intend to replace the
+/// secrets by [`MASK`].
 pub fn unmask(new: &mut Value, stored: &Value) {
     fn restore(new: &mut Value, shown: &Value, stored: &Value) {
         match new {
@@ -139,8 +142,9 @@ const STEMS: &[&[u8]] = &[
     b"://",
 ];
 
-/// Whether a JSON text could hold something to mask. False positives cost a parse; there are no
-/// false negatives. A text with an escape may spell a key in another way, so it counts as suspect.
+/// A quick check whether a JSON text could contain something to mask. A false positive only costs
+/// parsing the text; there are no false negatives. Any backslash makes the result true, because an
+/// escape sequence could disguise a secret key.
 #[must_use]
 pub fn may_hold_secret(text: &str) -> bool {
     let bytes = text.as_bytes();

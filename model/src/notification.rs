@@ -1,7 +1,8 @@
-//! Derives Ironic's versioned notifications from a proposal.
+//! Derives Ironic's versioned notifications from a proposal, which is a command in the Raft log.
 //!
-//! They follow from the command and from its record before and after `apply`. They are not stored,
-//! and no other code has to emit them. `baton-api` defines their wire format.
+//! They are computed from the command, and from the record that it changes, before and after the
+//! command is applied. They are not stored, and no other code has to emit them. `baton-api` defines
+//! their wire format.
 
 use crate::apply::{Applied, apply, move_to};
 use crate::command::{Command, NodeChange, Proposal, Reply};
@@ -50,7 +51,8 @@ pub enum Action {
     MaintenanceSet,
     /// This power request is carried out.
     PowerSet(PowerRequest),
-    /// Power sync replaced this recorded state with that of the machine.
+    /// Power sync recorded the machine's actual power state. The value is the state that was
+    /// recorded before.
     PowerStateCorrected(Option<PowerState>),
     /// The provision state moved.
     ProvisionSet {
@@ -207,9 +209,11 @@ impl Collector {
     }
 
     fn act(&mut self, changes: &[NodeChange], old: &Arc<NodeRecord>, new: &Arc<NodeRecord>) {
-        // A request that releases its lock without a power state has failed.
+        // The running power request, until a new power state is recorded. If the request releases
+        // its lock before that, it has failed.
         let mut switching = old.intent.as_ref().and_then(power_set);
-        // One proposal can make several moves, and each notification shows the state after its own.
+        // One proposal can change the provision state several times, and each notification must
+        // show the state after its own change. `last` is the node after the previous one.
         let mut last = Arc::clone(old);
         for change in changes {
             match change {
@@ -251,7 +255,8 @@ impl Collector {
         }
     }
 
-    /// Another power state was recorded, and no power request holds the lock.
+    /// Adds the notifications for a new power state that was recorded without a power request
+    /// holding the lock.
     fn recorded(&mut self, cause: PowerCause, old: &Arc<NodeRecord>, new: &Arc<NodeRecord>) {
         match (cause, new.power_state) {
             (PowerCause::Sync | PowerCause::Recovery, _) => {

@@ -1,13 +1,16 @@
-//! Computes the owner of a node, as a pure function of replicated data.
+//! Computes the *owner* of a node, which is the conductor that manages it, as a pure function of
+//! replicated data.
 //!
 //! It uses rendezvous hashing (Thaler and Ravishankar, 1998) over the conductors that are up and
-//! serve the node's group. When a conductor leaves, only its nodes move, evenly to all others; when
-//! one joins, it takes only its share. A pin wins while its conductor is up. A conductor that
-//! cannot reach the BMC of a node is the last choice (ADR 40).
+//! serve the node's conductor group. When a conductor leaves, only its nodes move, evenly to all
+//! others; when one joins, it takes only its share. If an operator has *pinned* a node to a
+//! conductor, that conductor owns it while it is up. A conductor that cannot reach the BMC of a
+//! node is the last choice (ADR 40).
 //!
-//! Racks need no weights. Each conductor has the same share, and when a whole rack fails, each of
-//! its nodes goes to its next best conductor, which spreads them evenly over the other racks. An
-//! equal share per rack would overload the only conductor of a rack.
+//! The racks of the conductors play no part. Each conductor gets the same share. When all
+//! conductors in one rack fail, each of their nodes goes to its next best conductor, which spreads
+//! the nodes evenly over the remaining ones. Giving each rack an equal share instead would overload
+//! a conductor that is alone in its rack.
 
 use crate::ids::{ConductorId, Incarnation, NodeId, WallMs};
 use crate::node::record::NodeRecord;
@@ -129,9 +132,9 @@ fn rank(node: &NodeRecord, id: ConductorId, record: &ConductorRecord) -> (bool, 
     (!node.avoids(&record.host), weight(node.id, id), id)
 }
 
-/// The rendezvous weight of a conductor for a node: the finaliser of splitmix64 over uuid and
-/// conductor id, which is full-avalanche (Steele, Lea, Flood: "Fast splittable pseudorandom number
-/// generators", 2014).
+/// Returns the rendezvous weight of a conductor for a node. It hashes the node's UUID and the
+/// conductor's id with the finaliser of splitmix64, in which every input bit affects every output
+/// bit (Steele, Lea, Flood: "Fast splittable pseudorandom number generators", 2014).
 #[must_use]
 pub fn weight(node: NodeId, conductor: ConductorId) -> u64 {
     let (high, low) = node.0.as_u64_pair();
@@ -200,7 +203,8 @@ mod tests {
 
     #[test]
     fn a_lost_rack_spreads_evenly_and_a_new_conductor_takes_only_its_share() {
-        // Two racks of two and one of one; rack A is 1 and 2.
+        // Five conductors in three racks: two racks with two conductors each, and one rack with
+        // one. Rack A has the conductors 1 and 2.
         let all = conductors(&[1, 2, 3, 4, 5]);
         let without_a = conductors(&[3, 4, 5]);
         let with_new = conductors(&[1, 2, 3, 4, 5, 6]);
@@ -223,7 +227,8 @@ mod tests {
         }
         assert_eq!(spread.len(), 3);
         for (conductor, share) in spread {
-            // 6000 nodes over three, give or take five standard deviations.
+            // Rack A had two fifths of the 15,000 nodes. Each of the three remaining conductors
+            // should get a third of those 6,000, give or take five standard deviations.
             assert!((1817..2183).contains(&share), "{conductor} got {share}");
         }
         assert!((2270..2730).contains(&taken), "the new one took {taken}");
@@ -263,7 +268,8 @@ mod tests {
             owner_of(&all, &node).map(|(owner, _)| owner),
             Some(ConductorId(3))
         );
-        // Its disk was lost, and it came back as another member: the pin is for the name.
+        // The pinned conductor lost its disk and rejoined with a new id. The pin still applies,
+        // because it names the host.
         let reborn = ConductorRecord {
             status: ConductorStatus::Up,
             ..all[&ConductorId(3)].clone()

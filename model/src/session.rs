@@ -1,11 +1,14 @@
-//! Sessions: which conductors are alive, decided without a wall clock.
+//! Sessions: which conductors are alive, decided without a wall clock. A conductor may manage nodes
+//! only while it has a session.
 //!
-//! A conductor renews its session with the leader, which times it on its own monotonic clock.
-//! Expiry is asymmetric: a conductor that could not renew stops itself at `ttl - margin`, counted
-//! from when it *sent* its last good renewal; the leader declares it dead at `ttl + margin`,
-//! counted from when it received it. Between the two nobody acts, so the clocks may drift apart by
-//! `2 * margin` in one period (at the default, 40 %). A new leader has seen no renewals and first
-//! grants every session one full period.
+//! A conductor renews its session with the Raft leader, and each side times it on its own monotonic
+//! clock. The conductor stops acting at `ttl - margin` after it *sent* its last successful renewal.
+//! The leader declares it dead at `ttl + margin` after it *received* that renewal. In the
+//! `2 * margin` between these times, nobody acts on the conductor's nodes. So this is safe as long
+//! as the two clocks drift apart by less than `2 * margin` within one `ttl`, which is 40 % of
+//! `ttl`.
+//!
+//! A new leader has seen no renewals, so it first grants every session one full period.
 
 use crate::command::Session;
 use crate::env::Mono;
@@ -51,8 +54,9 @@ impl SessionPeriods {
 pub struct SessionTracker {
     periods: SessionPeriods,
     renewed: BTreeMap<Session, Mono>,
-    /// Sessions that have expired. Without a quorum, their `ConductorDown` entry may be pending for
-    /// long, and it takes effect regardless of later renewals, so these sessions are never renewed.
+    /// Sessions that have expired. They are never renewed again. Without a quorum, the
+    /// `ConductorDown` log entry that ends such a session can be pending for a long time, and when
+    /// it commits, it ends the session regardless of any renewal in between.
     over: BTreeSet<Session>,
 }
 
@@ -68,8 +72,10 @@ impl SessionTracker {
         }
     }
 
-    /// Records a renewal that arrived at `now`, granted or not: the sender is alive, and no grant
-    /// for it lasts longer than one sent at `now`. Ignored for a session that has expired.
+    /// Records a renewal request that arrived at `now`, whether or not it will be granted. That is
+    /// safe: the request shows that the sender is alive, and it was sent before `now`, so the
+    /// sender will not act for longer than one period from `now`. Ignored for a session that has
+    /// expired.
     pub fn record_renewal(&mut self, session: Session, now: Mono) {
         if !self.over.contains(&session) {
             let renewed = self.renewed.entry(session).or_insert(now);
@@ -77,9 +83,9 @@ impl SessionTracker {
         }
     }
 
-    /// Whether the renewal that arrived at `arrived`, perhaps before this tracker began, may be
-    /// granted; if so, the session lasts a full period from then. Not if the session has been found
-    /// to be over.
+    /// Records a renewal and returns whether it may be granted, which is so unless the session has
+    /// expired. The session then lasts a full period from `arrived`. That time can be before this
+    /// tracker was created.
     #[must_use]
     pub fn grant(&mut self, session: Session, arrived: Mono) -> bool {
         self.record_renewal(session, arrived);

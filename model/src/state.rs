@@ -1,4 +1,9 @@
-//! The replicated state, which is the same on every conductor.
+//! The replicated state, which is the same on every conductor. It is changed only by `apply`, which
+//! executes the proposals in the Raft log.
+//!
+//! The *owner* of a node is the conductor that manages it. The *outbox* has the newest power event
+//! of each instance, which tells Nova that its machine was switched. A *correction* switches a
+//! machine back to its recorded power state.
 
 mod power_index;
 
@@ -23,8 +28,9 @@ use std::ops::Bound;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use uuid::Uuid;
 
-/// How many recent replies are kept per conductor for recognising retries. A conductor never has
-/// more proposals in flight than this, so a retry always finds its slot unless it is new.
+/// How many recent replies are kept per conductor to recognise retries. The reply to a proposal is
+/// stored in slot `seq % RETRY_SLOTS`. A conductor never has more proposals in flight than there
+/// are slots, so a reply is not overwritten while its proposal can still be retried.
 pub const RETRY_SLOTS: u64 = 4096;
 
 /// Host names that an operator has taken out of service, and since when.
@@ -78,7 +84,7 @@ pub enum Stored {
     Object(Arc<Object>),
     /// The host names that an operator has drained, and since when.
     Drained(Drained),
-    /// The feature level, once it is above the first.
+    /// The cluster's feature level. It is stored only after it has been raised above 1.
     Level(u32),
     /// The state of power corrections.
     #[serde(serialize_with = "Since::<3>::variant")]
@@ -159,9 +165,10 @@ impl ClusterState {
             .and_then(|id| self.nodes.get(id))
     }
 
-    /// Returns the other node that controls `machine`, if several nodes name it: the oldest one,
-    /// preferring verified nodes. `node` must then leave the machine alone, or two nodes would
-    /// fight over its power.
+    /// Returns the node that controls `machine`, if that is not `node`. If several nodes name the
+    /// same machine, the oldest one controls it, but nodes that have passed verification come
+    /// first. A node with a rival must leave the machine alone, or the two would fight over its
+    /// power.
     #[must_use]
     pub fn rival(&self, machine: MachineKey, node: NodeId) -> Option<&Arc<NodeRecord>> {
         let first = (machine, NodeId(Uuid::nil()));
@@ -271,8 +278,8 @@ impl ClusterState {
         self.conductors.get(&id)
     }
 
-    /// Returns the conductor with this host name: the live one, or else the newest. A name has
-    /// several records for a while after its disk was lost.
+    /// Returns the conductor with this host name: the live one, or else the newest. A host that
+    /// lost its disk rejoins as a new conductor, so its name has several records for a while.
     #[must_use]
     pub fn conductor_named(&self, host: &str) -> Option<(ConductorId, &ConductorRecord)> {
         let named = self

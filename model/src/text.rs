@@ -10,8 +10,8 @@ pub fn is_printable(character: char) -> bool {
         && !matches!(character, '\u{2028}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Writes each character that is not printable as `\uXXXX`, except line feed and tab. JSON and TOML
-/// keep their meaning, since they read the same escape.
+/// Replaces each character that is not printable by `\uXXXX`, except line feed and tab. A JSON or
+/// TOML text keeps its meaning, because both formats understand this escape.
 #[must_use]
 pub fn for_terminal(text: &str) -> Cow<'_, str> {
     let is_safe = |character: char| is_printable(character) || matches!(character, '\n' | '\t');
@@ -29,8 +29,9 @@ pub fn for_terminal(text: &str) -> Cow<'_, str> {
     safe.into()
 }
 
-/// The words of a text on one line. More than `chars_max` characters are cut, between two words
-/// unless that loses half of them, and followed by `…`.
+/// Joins the words of a text into one line. A line of more than `chars_max` characters is cut and
+/// ends with `…`. The cut is between two words, unless that would leave less than half of the
+/// allowed length.
 #[must_use]
 pub fn one_line(text: &str, chars_max: usize) -> String {
     let words = text.split(|character: char| character.is_whitespace() || !is_printable(character));

@@ -76,7 +76,9 @@ impl fmt::Display for Url<'_> {
         } = self;
         let (_, port) = self.host_and_port();
         let is_host = port.is_none_or(|port| port.parse::<u16>().is_ok());
-        // A password with `/`, `?` or `#` that is not percent-encoded goes on after the "host".
+        // If a password contains an unencoded `/`, `?` or `#`, `split` takes the start of the login
+        // for the host, and the rest of the password lands in the path or query. The signs are an
+        // invalid port and a later `@`. Mask the password there too.
         if !is_host && self.query.is_some_and(|query| query.contains('@')) {
             return write!(f, "{prefix}{MASK}");
         }
@@ -147,7 +149,8 @@ mod tests {
             };
             let shown = Url::split(&address(login.as_deref(), query.as_deref())).to_string();
             let masked = address(login.as_ref().map(|_| MASK), query.as_ref().map(|_| MASK));
-            // Where either `@` could end the login, the host is masked too.
+            // With a `/` in the login and an `@` in the query, it is unclear which `@` ends the
+            // login, so everything after the scheme may be masked.
             let is_ambiguous = login.is_some_and(|login| login.contains('/'))
                 && query.is_some_and(|query| query.contains('@'));
             prop_assert!(shown == masked || is_ambiguous && shown == format!("{start}{MASK}"), "{}", shown);

@@ -110,7 +110,8 @@ fn domain(login: &Login, id: Option<&String>, name: Option<&String>) -> Value {
     }
 }
 
-/// Returns the token's scope: the first that is set of trust, project, domain and system.
+/// Returns the token's scope. If the login sets several scopes, the order of precedence is trust,
+/// project, domain, system.
 fn scope(login: &Login) -> Option<Value> {
     if let Some(id) = &login.trust_id {
         return Some(json!({"OS-TRUST:trust": {"id": id}}));

@@ -1,7 +1,8 @@
 //! [`CinderClient`]: attaches volumes of OpenStack's block storage service to machines.
 //!
-//! The progress is stored only in Cinder: baton's attachments have the UUID of the node as their
-//! instance. So any conductor can continue, and baton does not store the attachments' passwords.
+//! baton keeps no record of its attachments. It creates them in Cinder with the node's UUID as the
+//! instance UUID, and finds them again by that UUID. So any conductor can continue an interrupted
+//! operation, and baton does not store the attachments' passwords.
 
 use crate::login::ServiceLogin;
 use crate::rest::{Dialect, Rest, escaped, text};
@@ -19,8 +20,9 @@ const CINDER: Dialect = Dialect {
     version: "v3",
     microversion: Some("volume 3.44"),
     transient_conflicts: &[],
-    // See `attachment_deletion_allowed` in `volume/api.py`. Without Nova, that check fails with
-    // HTTP 500.
+    // Before Cinder deletes an attachment, it asks Nova whether a server uses it
+    // (`attachment_deletion_allowed` in `volume/api.py`). In a cloud without Nova, that check fails
+    // with HTTP 500.
     asks_nova: true,
 };
 
@@ -38,7 +40,8 @@ impl CinderClient {
     async fn attachments(&self, node: NodeId) -> Result<Vec<Value>, ProvisionError> {
         let path = format!("attachments/detail?all_tenants=1&instance_id={node}");
         let mut all = self.0.list(&path, "attachments").await?;
-        // Cinder's operator can disable filters, so filter again.
+        // Cinder's operator can disable query filters, so the response could include other
+        // instances' attachments. Filter again here.
         all.retain(|one| one["instance"] == node.to_string());
         Ok(all)
     }
@@ -65,7 +68,8 @@ impl CinderClient {
         }) {
             return Ok(());
         }
-        // Cinder returns the project only to a login that can see other projects.
+        // Cinder includes the volume's project only if baton's login has the right to see other
+        // projects.
         let project = volume["os-vol-tenant-attr:tenant_id"].as_str();
         if !tenant.may_use(project) {
             return Err(missing());

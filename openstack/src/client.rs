@@ -52,8 +52,8 @@ impl NovaClient {
         Ok(Self { login, entropy })
     }
 
-    /// Sends a request. `may_send` is checked after a token was obtained, immediately before
-    /// sending.
+    /// Sends a request. `may_send` tells whether the caller is still allowed to send. It is checked
+    /// immediately before sending, after any wait for a Keystone token.
     async fn send(
         &self,
         method: &str,
@@ -167,7 +167,8 @@ mod tests {
                 state: PowerState::Off,
             })
             .collect();
-        // oslo.middleware, `max_request_body_size`.
+        // The largest batch must fit into Nova's default limit for request bodies (oslo.middleware,
+        // `max_request_body_size`).
         assert!(body(&full).len() < 114_688);
     }
 }

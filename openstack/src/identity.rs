@@ -1,8 +1,9 @@
-//! Gets tokens from the identity service, caches them, and renews them before they expire.
+//! Gets tokens from the identity service (Keystone), caches them, and renews them before they
+//! expire.
 //!
-//! A token's lifetime is the difference between its `expires_at` and `issued_at`, counted from the
-//! time of the request. So the local clock is never compared with the clock of the identity
-//! service.
+//! A token's lifetime is the difference between its `expires_at` and `issued_at`. This module
+//! counts that lifetime on the local clock, from the moment when it requested the token. So the
+//! local clock is never compared with Keystone's clock.
 
 use crate::auth::Method;
 use crate::catalog::{self, Service};
@@ -20,7 +21,8 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-/// How long before its expiry a token is renewed; a quarter of its lifetime if that is shorter.
+/// How long before its expiry a token is renewed. If a quarter of the token's lifetime is shorter
+/// than this constant, that quarter is used instead.
 const RENEW_BEFORE: Duration = Duration::from_secs(300);
 /// The lifetime assumed for a token without valid timestamps; Keystone's default.
 const LIFETIME_DEFAULT: Duration = Duration::from_secs(3600);
@@ -33,7 +35,7 @@ pub(crate) struct Token {
     pub(crate) endpoint: String,
     /// The id of the project that it is scoped to.
     pub(crate) project: Option<String>,
-    /// The region has no Nova.
+    /// Whether the token's catalog shows that the region has no Nova.
     pub(crate) lacks_compute: bool,
     renew_at: Instant,
     ends_at: Instant,
@@ -70,7 +72,7 @@ pub(crate) struct Identity {
 
 impl Identity {
     pub(crate) fn new(auth_url: &str, method: Method) -> Self {
-        // `auth_url` may name the version or not, as keystoneauth allows.
+        // As in keystoneauth, `auth_url` is accepted with or without the suffix `/v3`.
         let base = auth_url.trim_end_matches('/');
         let base = base.strip_suffix("/v3").unwrap_or(base);
         Self {
@@ -109,7 +111,8 @@ impl Identity {
         }
     }
 
-    /// Drops a token that the service refused from the cache, unless a newer token has replaced it.
+    /// Removes the token `refused`, which the service has rejected, from the cache. Does nothing if
+    /// a newer token has already replaced it.
     pub(crate) async fn invalidate(&self, refused: &Secret<String>) {
         let mut cached = self.cached.lock().await;
         if cached

@@ -3,9 +3,9 @@
 //!
 //! Implements `model::port::compute::Compute`, `model::port::network::Networks` for Neutron, and
 //! `model::port::service::Service` for logins at other services. The retry policy is in
-//! `engine::outbox`: this crate attempts each call once, with a timeout, and returns a typed result.
-//! The one exception is a 401, after which it gets a fresh token and retries once, because only
-//! this crate handles tokens. Secrets never appear in an error, a log line or `Debug` output.
+//! `engine::outbox`: this crate attempts each call once, with a timeout, and returns a typed
+//! result. The one exception is a 401, after which it gets a fresh token and retries once, because
+//! only this crate handles tokens. Secrets never appear in an error, a log line or `Debug` output.
 //!
 //! The client of RabbitMQ, `model::port::broker::Broker`, is here too.
 

@@ -77,7 +77,7 @@ impl ServiceLogin {
             .unwrap_or_default()
     }
 
-    /// Drops a token that the service refused from the cache.
+    /// Removes the token `refused`, which the service has rejected, from the cache.
     async fn invalidate(&self, refused: &Secret<String>) {
         if let Some(identity) = &self.identity {
             identity.invalidate(refused).await;
@@ -85,8 +85,8 @@ impl ServiceLogin {
     }
 }
 
-/// Converts an error for any service. Keeps only the reason, because the full text of a
-/// `ComputeError` mentions Nova.
+/// Converts a `ComputeError` to an error that suits any OpenStack service. Keeps only the reason,
+/// because the full text of a `ComputeError` mentions Nova.
 pub(crate) fn no_access(error: ComputeError) -> NoAccess {
     NoAccess {
         is_transient: matches!(error, ComputeError::Unavailable { .. }),

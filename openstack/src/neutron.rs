@@ -1,8 +1,12 @@
 //! [`NeutronClient`]: connects machines to the networks of OpenStack's network service.
 //!
-//! The progress is stored only in Neutron: ports that baton created have the node as their device,
-//! and ports that baton bound have the node as their host. So any conductor can continue or clean
-//! up.
+//! "Port" means a Neutron port here, and a "card" is a network card of the machine. A ramdisk port
+//! is a port that baton creates for the deploy agent; the ports of an instance (VIFs) belong to the
+//! user.
+//!
+//! baton keeps no record of its progress, but reads it from Neutron. Ports that baton created have
+//! the node's UUID as `device_id`, and ports that baton bound have it as `binding:host_id`. So any
+//! conductor can continue or clean up.
 
 mod dhcp;
 mod ramdisk;
@@ -20,7 +24,8 @@ const NEUTRON: Dialect = Dialect {
     version: "v2.0",
     microversion: None,
     transient_conflicts: &[
-        // Addresses and ports become free when the ramdisks of other machines release them.
+        // IP addresses and port quota become available again when the ramdisk ports of other
+        // machines are deleted.
         "IpAddressGenerationFailure",
         "IpAddressGenerationFailureAllSubnets",
         "OverQuota",
@@ -33,7 +38,8 @@ const NEUTRON: Dialect = Dialect {
 
 /// The `device_owner` of ramdisk ports, the same as in Ironic (`common/neutron.py`).
 const OWNER: &str = "baremetal:none";
-/// The `device_owner` of the subports of a trunk. Neutron binds and unbinds them with their parent.
+/// The `device_owner` of the subports of a trunk. Neutron binds and unbinds subports together with
+/// the trunk's parent port.
 const SUBPORT: &str = "trunk:subport";
 
 /// A client of Neutron that implements `Networks`.
@@ -78,7 +84,9 @@ fn is_on_other_node(port: &Value, request: &Connection, is_node: IsNode<'_>) -> 
     host.is_ok_and(|host| host != request.node && is_node(host))
 }
 
-/// Whether a port with an address of the machine was made for a ramdisk, and no other node uses it.
+/// Whether a port that has one of the machine's MAC addresses is left over from an earlier ramdisk:
+/// it was created for a ramdisk, is not a VIF of the instance, and is not bound to another existing
+/// node.
 fn is_leftover(port: &Value, request: &Connection, is_node: IsNode<'_>) -> bool {
     port["device_owner"] == OWNER
         && !request.vifs.iter().any(|vif| port["id"] == *vif.id)
@@ -120,9 +128,10 @@ impl NeutronClient {
         Self(Rest::new(NEUTRON, login))
     }
 
-    /// Finds the network with this id or name among those that `tenant` may use. `shared` is
-    /// ignored: it is also true for a network that is shared only with the project of baton's
-    /// login.
+    /// Finds the network with this id or name among those that `tenant` is allowed to use. Only the
+    /// network's project counts. Neutron's flag `shared` is ignored, because it does not prove that
+    /// the tenant has access: the flag is also true for a network that is shared only with the
+    /// project of baton's own login.
     async fn network(&self, named: &str, tenant: &Tenant) -> Result<Value, ProvisionError> {
         for key in ["id", "name"] {
             let path = format!("networks?{key}={}", escaped(named));
@@ -149,7 +158,8 @@ impl NeutronClient {
     }
 
     /// Returns the ports whose attribute `key` is the UUID of the node. Filters the result again,
-    /// because Neutron may ignore a filter and the caller changes these ports.
+    /// because Neutron can ignore a query filter. The caller would then change or delete the ports
+    /// of other machines.
     async fn ports(&self, key: &str, request: &Connection) -> Result<Vec<Value>, ProvisionError> {
         let node = request.node.to_string();
         let mut all = self.0.list(&format!("ports?{key}={node}"), "ports").await?;
@@ -166,10 +176,10 @@ impl NeutronClient {
         self.0.call("GET", &path, Value::Null, "subnet").await
     }
 
-    /// Returns the physical network of a port in a routed network. There, a port works only in the
-    /// segment of its IP addresses, which are all in one segment (Ironic
-    /// `get_physnets_by_port_uuid`). `None` in other networks, and for a port without an IP
-    /// address.
+    /// If the port is in a routed network, returns the physical network of the port's segment. In a
+    /// routed network, all IP addresses of a port are in one segment, and the port works only in
+    /// that segment (Ironic `get_physnets_by_port_uuid`). Returns `None` in other networks, and for
+    /// a port without an IP address.
     async fn routed_physical_network(
         &self,
         port: &Value,
@@ -192,8 +202,9 @@ impl NeutronClient {
             .await
     }
 
-    /// Updates only the DHCP options of a port that is already bound correctly. The machine may now
-    /// have to boot from another conductor, or from its disk.
+    /// Updates only the DHCP options of a port that is already bound correctly. The options can be
+    /// outdated, because the machine might now have to boot from another conductor, or from its
+    /// disk.
     async fn keep(&self, request: &Connection, port: Value) -> Result<Value, ProvisionError> {
         let options = dhcp::changes(&port, request.boot.as_ref());
         if options.is_empty() {
@@ -202,9 +213,9 @@ impl NeutronClient {
         self.change(&port, with_options(json!({}), options)).await
     }
 
-    /// Returns the port of the instance, or an error if it is missing or another node or a
-    /// hypervisor uses it. A port that is still bound to a deleted node counts as free, as in
-    /// Ironic (`plug_port_to_tenant_network`).
+    /// Returns `port`, a port of the instance, if this node can use it. Returns an error if the
+    /// port is missing, or is active on another node or a hypervisor. A port that is still bound to
+    /// a deleted node counts as free, as in Ironic (`plug_port_to_tenant_network`).
     fn usable(
         port: Option<Value>,
         id: &str,
@@ -288,8 +299,8 @@ impl NeutronClient {
         Ok(())
     }
 
-    /// Extends Neutron's refusal of `port` with the id of another port that has the card's MAC
-    /// address, if there is one.
+    /// Explains why Neutron refused to create or bind `port`. If another port in the same network
+    /// has the card's MAC address, adds the id of that port to the error.
     async fn explain(
         &self,
         error: ProvisionError,
@@ -305,8 +316,9 @@ impl NeutronClient {
         let is_rival =
             |other: &&Value| other["network_id"] == port["network_id"] && other["id"] != port["id"];
         match holders.iter().find(is_rival) {
-            // A delayed request has just created the other port, and the next attempt reuses or
-            // deletes it.
+            // The caller has just deleted all leftover ramdisk ports, so a delayed earlier request
+            // must have created this one in the meantime. The error is transient, because the next
+            // attempt reuses or deletes that port.
             Some(other) if is_leftover(other, request, is_node) => {
                 ProvisionError::transient(error.text)
             }
@@ -321,7 +333,8 @@ impl NeutronClient {
     /// Unbinds a user's port from the machine, without deleting the port.
     async fn free(&self, port: &Value) -> Result<(), ProvisionError> {
         let unbound = json!({"binding:host_id": "", "binding:profile": {}});
-        // Also resets the MAC address, which the next user of the machine needs.
+        // The second change resets the port's MAC address. Otherwise the port would keep the card's
+        // address, which the port of the machine's next user needs.
         for change in [
             with_options(unbound, dhcp::changes(port, None)),
             json!({"mac_address": null}),
@@ -371,8 +384,9 @@ impl Networks for NeutronClient {
             // A MAC address must be unique within a network, so unwanted ports are removed first.
             self.leave(&request, is_node).await?;
             let mut ports = self.connect_ramdisk(&request, is_node).await?;
-            // A ramdisk needs only one working card; its network may not exist on the physical
-            // networks of the other cards.
+            // A ramdisk needs only one working card, and the ramdisk's network might not reach the
+            // physical networks of the other cards. So ignore the ports whose binding has failed,
+            // unless all have failed.
             let may_work = |port: &Value| !check_active(port).is_err_and(|error| error.is_final);
             if ports.iter().any(may_work) {
                 ports.retain(may_work);
@@ -405,7 +419,8 @@ impl Networks for NeutronClient {
                     "port {vif} is a subport of a trunk; attach the parent port of the trunk"
                 )));
             }
-            // A project's port may be in a network of another project.
+            // A project's port can be in a network of another project, so look up the network
+            // without restricting the project.
             let any = Tenant::default();
             let network = self.network(text(&port["network_id"]), &any).await?;
             let all = physical_networks(&network);

@@ -88,9 +88,12 @@ pub(crate) fn server(response: &HttpResponse) -> Result<ServerPower, ComputeErro
             retry_after: None,
         })?;
     Ok(ServerPower::Known {
-        // Nova compares `vm_state` with the machine, and forces the machine to match. It updates
-        // `power_state` alone from its own poll of the machine, and afterwards ignores an event for
-        // the same change (`compute/manager.py`, `external_instance_event`).
+        // Why `vm_state` takes precedence over `power_state`: Nova's power sync compares `vm_state`
+        // with the machine, and forces the machine to match, so `vm_state` is the field that has to
+        // be right. When Nova polls the machine itself, it updates only `power_state`, and
+        // afterwards ignores an event for the same change (`compute/manager.py`,
+        // `external_instance_event`). So a `stopped` server counts as off even if its `power_state`
+        // says running.
         state: match (shown.server.vm_state.as_deref(), shown.server.power_state) {
             (Some("stopped"), _) | (_, Some(NOVA_SHUTDOWN)) => Some(PowerState::Off),
             (_, Some(NOVA_RUNNING)) => Some(PowerState::On),
@@ -105,7 +108,7 @@ pub(crate) fn failure(response: &HttpResponse) -> ComputeError {
     let code = response.status;
     let reason = format!("HTTP {code} {}", error_message(&response.body)).into();
     match code {
-        // One of the events may be the cause.
+        // A single event of the batch can be the cause of these statuses.
         400 | 404 | 413 | 500 => ComputeError::Batch { code, reason },
         408 | 409 | 425 | 429 | 501..=599 => ComputeError::Unavailable {
             cause: UnavailableCause::Status(code),
@@ -125,7 +128,9 @@ pub(crate) fn error_message(body: &[u8]) -> String {
     let message = serde_json::from_slice::<serde_json::Value>(body)
         .ok()
         .and_then(|value| {
-            // {"itemNotFound": {"code": 404, "message": "…"}}, Keystone: {"error": {…}}.
+            // The message is below the only top-level key, whose name varies:
+            // `{"itemNotFound": {"code": 404, "message": "…"}}` in Nova, `{"error": {…}}` in
+            // Keystone.
             let inner = value.as_object()?.values().next()?;
             inner.get("message")?.as_str().map(str::to_owned)
         });

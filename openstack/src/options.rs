@@ -14,7 +14,7 @@ pub enum OptionsError {
     /// The authentication method needs an option that is not set.
     #[error("`[{section}] auth_type = \"{auth_type}\"` needs `{option}`")]
     Missing {
-        /// `nova` or `glance`.
+        /// The configuration section, such as `nova` or `glance`.
         section: &'static str,
         /// The method.
         auth_type: String,
@@ -26,7 +26,7 @@ pub enum OptionsError {
         "`[{0}] auth_type = \"{1}\"` is none of password, v3password, v3applicationcredential, v3token, token, none"
     )]
     UnknownMethod(&'static str, String),
-    /// A key without its certificate.
+    /// `keyfile` is set without `certfile`.
     #[error("`[{0}] keyfile` needs `certfile`")]
     KeyAlone(&'static str),
     /// A scope that Keystone does not have.
@@ -35,7 +35,7 @@ pub enum OptionsError {
     /// An address is not an absolute HTTP or HTTPS URL.
     #[error("`[{section}] {option}` is no http or https address: {value}")]
     Address {
-        /// `nova` or `glance`.
+        /// The configuration section, such as `nova` or `glance`.
         section: &'static str,
         /// The option.
         option: &'static str,
@@ -45,7 +45,7 @@ pub enum OptionsError {
     /// A certificate or key file cannot be used.
     #[error("`[{section}] {option}` is of no use")]
     File {
-        /// `nova` or `glance`.
+        /// The configuration section, such as `nova` or `glance`.
         section: &'static str,
         /// The option.
         option: &'static str,
@@ -110,7 +110,8 @@ impl ComputeOptions {
         }
         let client_certificate = match (&login.certfile, &login.keyfile) {
             (Some(certificate), Some(key)) => Some((certificate.clone(), key.clone())),
-            // keystoneauth takes a certificate file that holds its key too.
+            // As in keystoneauth, a certificate file without `keyfile` must contain the private key
+            // too.
             (Some(both), None) => Some((both.clone(), both.clone())),
             (None, Some(_)) => return Err(OptionsError::KeyAlone(section)),
             (None, None) => None,

@@ -1,5 +1,6 @@
-//! The client of RabbitMQ. It publishes as oslo.messaging does: to a topic exchange, with a queue
-//! for each routing key, so that messages wait for a listener that comes later.
+//! The client of RabbitMQ. It publishes to a topic exchange, as oslo.messaging does. It also
+//! declares a queue for each routing key, so that RabbitMQ keeps the messages until a consumer
+//! connects.
 
 mod channel;
 
@@ -20,22 +21,23 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Timeout for the login at one server, which normally takes milliseconds. It allows for one lost
-/// DNS response (5 s).
+/// Timeout for connecting and logging in at one server, which normally takes milliseconds. The
+/// timeout leaves room for one lost DNS response, which costs 5 s.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
 /// The heartbeat interval; the connection is closed after two intervals of silence. RabbitMQ
 /// recommends 5 to 20 s.
 const HEARTBEAT_S: u16 = 10;
 
-/// Timeout for publishing a batch to a server that still sends heartbeats. It is long because
-/// RabbitMQ stops reading while it lacks memory or disk space, and a new connection would only add
-/// another copy of the batch.
+/// Timeout for publishing a batch to a server that still sends heartbeats. The timeout is long
+/// because RabbitMQ stops reading from publishers while it lacks memory or disk space. Reconnecting
+/// would not help then, and would only send a duplicate of the batch.
 const PUBLISH_LIMIT: Duration = Duration::from_secs(600);
 
 /// The client of one RabbitMQ cluster. It has one connection at most.
 pub struct RabbitClient {
-    /// The first host is the one in use, or the next to try.
+    /// The servers. The list is rotated after each failure, so its first host is the one in use, or
+    /// the next to try.
     url: TransportUrl,
     exchange: String,
     options: RabbitSection,
@@ -158,8 +160,8 @@ impl Broker for RabbitClient {
     }
 }
 
-/// Runs a call of the AMQP library with a timeout, and catches its panics, which some unexpected
-/// responses cause.
+/// Runs a call of the AMQP library with a timeout. Also catches panics, because the library panics
+/// on some unexpected responses.
 fn within<T>(
     limit: Duration,
     work: impl Future<Output = Result<T, RabbitError>>,

@@ -14,9 +14,9 @@ use tokio::sync::Semaphore;
 /// Maximum number of characters of the service's message that are quoted in an error.
 const MESSAGE_MAX: usize = 300;
 
-/// Maximum number of in-flight requests of one conductor: about as many as the service has workers.
-/// When a whole rack is deployed, the requests queue here instead of in the service, where they
-/// would time out.
+/// Maximum number of in-flight requests from one conductor to one service: about as many as the
+/// service has workers. When a whole rack is deployed, further requests wait in baton. In the
+/// service's own queue they would time out.
 const REQUESTS_MAX: usize = 32;
 
 /// The differences between the services.
@@ -27,10 +27,11 @@ pub(crate) struct Dialect {
     pub(crate) version: &'static str,
     /// The header `OpenStack-API-Version`.
     pub(crate) microversion: Option<&'static str>,
-    /// The types of errors with HTTP 409 that may go away by themselves. Other conflicts are final.
+    /// The types of errors with HTTP 409 that can go away by themselves, and are therefore retried.
+    /// Other conflicts are not retried.
     pub(crate) transient_conflicts: &'static [&'static str],
-    /// Whether the service checks with Nova before it deletes, unless the request has a service
-    /// token.
+    /// Whether the service asks Nova before it deletes a resource, as Cinder does for attachments.
+    /// The service skips that check if the request has a service token (`X-Service-Token`).
     pub(crate) asks_nova: bool,
 }
 
@@ -110,8 +111,9 @@ impl Rest {
             .ok_or_else(|| self.incomplete(key))
     }
 
-    /// Returns a retryable error, so that a truncated document or a proxy's page is not mistaken
-    /// for an empty result.
+    /// Returns the error for a response that lacks the field `key`, such as a truncated document or
+    /// a proxy's page. Such a response must not be mistaken for an empty result, and the request
+    /// can be retried.
     fn incomplete(&self, key: &str) -> ProvisionError {
         ProvisionError::transient(format!(
             "{} sent an incomplete answer, without `{key}`",
@@ -149,8 +151,9 @@ impl Rest {
             }
             if let Some(token) = token {
                 request = request.header("x-auth-token", token.secret.expose());
-                // If the region has Nova, keep Cinder's check: it protects the volumes of Nova's
-                // servers.
+                // A service token makes Cinder skip its check with Nova, which would fail in a
+                // region without Nova. If the region has Nova, send no service token: the check
+                // protects the volumes of Nova's servers.
                 if asks_nova && method == "DELETE" && token.lacks_compute {
                     request = request.header("x-service-token", token.secret.expose());
                 }
@@ -169,7 +172,8 @@ impl Rest {
         let document = response.json().unwrap_or_default();
         match response.status {
             200..=299 => Ok(Some(document)),
-            // A 404 without JSON is from a proxy that cannot find the service.
+            // Only a 404 with a JSON body means that the resource does not exist. A 404 without
+            // JSON is from a proxy that cannot find the service.
             404 if may_lack && document.is_object() => Ok(None),
             status => {
                 // Both services put the message under a single key, which names the kind of error.

@@ -8,8 +8,8 @@ use std::io;
 use std::thread;
 use tokio::sync::oneshot;
 
-/// The nice value of these threads and their child threads. A thread with 0 gets nine times as much
-/// CPU time as one with 10.
+/// The nice value of these threads and their child threads. When threads compete for a CPU, one
+/// with the default nice value of 0 gets nine times as much time as one with 10.
 const NICENESS: i32 = 10;
 
 /// Runs `work` on its own thread. Dropping the future does not stop `work`, which must detect

@@ -1,7 +1,8 @@
 //! The deployment service of one conductor: serves files to machines and sends commands to their
 //! agents, based on the node records.
 //!
-//! It keeps no state per machine, so a new owner of a node can continue from the record.
+//! The service keeps no state per machine, so a conductor that takes over a node can continue from
+//! the node's record.
 
 mod connect;
 mod document;
@@ -88,8 +89,8 @@ struct Inner {
 
 impl Deployments {
     /// Opens the image store and reads the boot loaders. Returns `None` if this conductor has no
-    /// listener for machines. Download progress is reported to the owners of the nodes through
-    /// `nodes`.
+    /// listener for machines. The progress of a machine's downloads is reported through `nodes` to
+    /// the conductor that manages its node.
     ///
     /// # Errors
     /// A message that describes what the operator has to change.
@@ -134,8 +135,8 @@ impl Deployments {
         };
         let options = WebOptions {
             reach: HostPolicy {
-                // A conductor that listens on loopback is a test setup, so its image servers may be
-                // on loopback too.
+                // A conductor that listens on loopback is a test setup, so it is allowed to use
+                // image servers on loopback too.
                 loopback: listen.ip().is_loopback(),
                 private_redirects: config.deploy.allow_private_redirects,
             },
@@ -342,7 +343,8 @@ impl Inner {
                 Ok(CallResponse::Done)
             }
             AgentCall::LockDown => {
-                // It may be locked down already, and the reboot that follows ends it in any case.
+                // A failure is only logged: the agent could be locked down already, and the reboot
+                // that follows stops the agent in any case.
                 if let Err(error) = self.run_command(node, &Command::Lockdown).await {
                     tracing::warn!(node = %node.id, %error, "could not lock the deploy agent down");
                 }
@@ -400,8 +402,8 @@ fn agent(node: &NodeRecord) -> Result<Agent, ProvisionError> {
     })
 }
 
-/// Returns a rate-limited callback that reports the progress of a machine's downloads to the owner
-/// of its node.
+/// Returns a rate-limited callback that reports the progress of a machine's downloads to the
+/// conductor that manages its node.
 fn reporter(nodes: Arc<dyn NodeGateway>, runtime: Handle) -> impl Fn(Fetch) + Send + Sync {
     let reported = Mutex::new(BTreeMap::<(NodeId, Item), Instant>::new());
     move |fetch| {

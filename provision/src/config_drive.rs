@@ -117,8 +117,8 @@ impl ConfigDrive {
             }
             Value::Object(files) => {
                 let files = DriveFiles::read(files)?;
-                // Build the drive once to check its size, which depends on the node only through
-                // its name.
+                // Build the drive now to check its size. A dummy node is enough, because the node's
+                // name is the only part of a node that affects the size.
                 files.iso(NodeId(uuid::Uuid::nil()), None)?;
                 Ok(Self::Files(files))
             }
@@ -159,8 +159,8 @@ fn check(packed: &[u8]) -> Result<(), ConfigDriveError> {
     if !packed.starts_with(b"\x1f\x8b") {
         return Err(ConfigDriveError::Content("not compressed with gzip"));
     }
-    // Keep only the start with the signatures, because a request of 100 KB can decompress to the
-    // full size.
+    // Keep only the start of the decompressed data, which has the file system signatures, and just
+    // count the rest. A request of only 100 KB can decompress to the maximum drive size.
     let mut drive = Vec::new();
     let mut unpacked = GzDecoder::new(packed).take(DRIVE_BYTES_MAX as u64 + 1);
     let start = unpacked
@@ -257,7 +257,8 @@ impl DriveFiles {
             .into_iter()
             .filter_map(|(name, content)| Some((name, content.clone()?.into())))
             .collect();
-        // Check the size before copying anything. Each file is stored twice, once for each version.
+        // Check the size before copying anything. Each file is stored twice, once in each folder of
+        // `VERSIONS`.
         check_size(
             2 * present
                 .iter()

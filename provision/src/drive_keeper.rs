@@ -23,19 +23,19 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// Maximum total KiB of pending uploads: more than the API reads at a time, and enough for
-/// thousands of typical drives.
+/// Maximum total size in KiB of the drives that wait for their upload. It is more than the API
+/// reads from clients at one time, and enough for thousands of typical drives.
 const WAITING_KIB_MAX: usize = 256 << 10;
 
 /// Number of drives that are validated or compressed concurrently. Each needs a thread and several
 /// times its size in memory.
 const THREADS_MAX: usize = 2;
 
-/// Maximum size of a change of a record. The cluster would refuse a larger one too, but without a
-/// helpful message.
+/// Maximum size of a drive that is stored in the node record, which is the size limit for one
+/// change of a record. The cluster would refuse a larger change too, but without a helpful message.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
-/// Implements the `Drives` port: validates config drives and uploads them to the object store.
+/// Implements the `Drives` trait: validates config drives and uploads them to the object store.
 pub struct DriveKeeper {
     container: Option<Container>,
     lifetime: Duration,
@@ -124,8 +124,9 @@ fn fits_in_record(drive: &Value) -> bool {
         && drive.to_string().len() <= RECORD_BYTES_MAX
 }
 
-/// Runs `work` in the background. The thread holds the permit, since it outlasts a client that
-/// disconnects.
+/// Runs `work` on a background thread, after acquiring a permit from `threads`. The thread holds
+/// the permit, not the future: if the HTTP client disconnects, the future is dropped but the thread
+/// keeps running.
 async fn run<T: Send + 'static>(
     threads: Arc<Semaphore>,
     work: impl FnOnce() -> T + Send + 'static,
@@ -145,8 +146,8 @@ fn object(node: &NodeRecord, drive: &Value) -> Option<(String, Bytes)> {
         ConfigDrive::Encoded(text) => text,
         ConfigDrive::Files(files) => files.encode(node.id, node.name.as_deref()).ok()?,
     };
-    // The name contains the digest, so that a request that is later refused does not replace the
-    // drive of a running deployment.
+    // The object name contains the digest of the content. Otherwise the upload for a request that
+    // is later refused would overwrite the drive of a running deployment.
     let digest = HEXLOWER.encode(&Sha256::digest(&text));
     Some((format!("{}-{digest}", prefix(node.id)), text))
 }

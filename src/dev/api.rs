@@ -13,8 +13,8 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(20);
 /// Maximum size of a response. The largest lists a rack of the demo: up to 25,000 nodes.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
-/// How long a request is retried. A machine with twenty busy programs on two cores takes half a
-/// minute to elect a leader.
+/// How long a request is retried. On a host with twenty busy programs on two cores, the conductors
+/// take half a minute to elect a leader.
 pub(super) const RETRY_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);

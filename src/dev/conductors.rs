@@ -72,8 +72,8 @@ pub(super) fn config(
     )
 }
 
-/// Adapts `config` to any baton version: the first release refuses to start with unknown
-/// interfaces.
+/// Removes the newer console interfaces from `config`, so that any baton version accepts it. The
+/// first release refuses to start with interfaces that it does not know.
 pub(super) fn for_any_version(config: &str) -> String {
     config.replace(r#""redfish-ssh", "redfish-graphical", "#, "")
 }
@@ -123,7 +123,8 @@ impl Conductor {
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(File::create(&log)?)
-            // Ctrl-C reaches this process only; it stops the conductors one after another.
+            // With its own process group, the conductor does not receive Ctrl-C from the terminal.
+            // Only `baton dev` does, and it then stops the conductors.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()
@@ -161,7 +162,7 @@ impl Conductor {
 
     pub(super) fn signal(&self, signal: &str) {
         if let Some(pid) = self.child.id() {
-            // The shell's `kill` saves a dependency for one system call.
+            // Running the `kill` program avoids a dependency for one system call.
             let status = std::process::Command::new("kill")
                 .args([signal, &pid.to_string()])
                 .status();

@@ -18,7 +18,8 @@ const RACKS: u32 = 4;
 /// Time for the user to look at each stage of the outage, or to resume the machines.
 const PAUSE: Duration = Duration::from_secs(30);
 
-/// How long one stage may take: several failed reads, with the back-off of the circuit breaker.
+/// Timeout for one stage of the demo. It allows for several failed reads of a BMC, including the
+/// pauses that the conductor's circuit breaker adds between them.
 const STAGE_LIMIT: Duration = Duration::from_secs(900);
 
 /// Returns the machines of rack `number`, which is counted from 1.
@@ -67,7 +68,7 @@ pub(super) async fn begin(ports: &Ports, images: &DevImages, nodes: u32) -> Resu
     let rotated = json!({"machines": "1,2", "username": "admin", "password": "rotated"});
     expect_success(&machines, Method::PUT, "/v1/faults", silent).await?;
     expect_success(&machines, Method::PUT, "/v1/credentials", rotated).await?;
-    // Open sessions survive a password change, so end them.
+    // Open BMC sessions survive a password change, so end them.
     for number in [1, 2] {
         let path = format!("/v1/machines/{number}/sessions");
         expect_success(&machines, Method::DELETE, &path, Value::Null).await?;
@@ -91,7 +92,8 @@ async fn until_selected(admin: &Api, query: &str, count: usize) -> Result<(), Fa
     timeout(STAGE_LIMIT, reached).await.map_err(late)?
 }
 
-/// Names the racks, cuts the power of one, and brings back the machines that ran.
+/// Assigns the nodes to racks, cuts the power of one rack, restores it, and has baton power on the
+/// machines that were running before.
 pub(super) async fn outage(ports: &Ports, nodes: u32) -> Result<(), Failure> {
     let (api, admin) = (Api::new(ports.api(1)), Api::new(ports.admin(1)));
     let machines = Api::new(ports.control());

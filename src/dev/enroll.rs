@@ -224,9 +224,9 @@ impl Machine {
         Ok(())
     }
 
-    /// Updates the BMC address, because the BMCs of a reused data directory may have other ports
-    /// than in the previous run. The password is sent too, since baton never sends a stored
-    /// password to a new address.
+    /// Updates the node's BMC address, because with a reused data directory the simulated BMCs can
+    /// listen on other network ports than in the previous run. The password is sent too, because
+    /// baton never sends a stored password to a new address.
     async fn correct_address(&self, api: &Api, path: &str, found: &Value) -> Result<(), Failure> {
         let (wanted, known) = (&self.node["driver_info"], &found["driver_info"]);
         let keys = ["ipmi_port", "redfish_address", "redfish_verify_ca"];

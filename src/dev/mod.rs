@@ -27,8 +27,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// Largest fleet whose machines also boot. Booting needs a poll of every machine ten times a
-/// second, which costs too much in larger fleets; those are meant for measurements.
+/// Largest number of simulated machines for which booting is simulated too. That needs a poll of
+/// every machine ten times a second, which costs too much with more machines. Larger fleets are
+/// meant for performance measurements.
 const BOOTING_MAX: u32 = 2000;
 
 /// An error of `baton dev`, with a message for the user.
@@ -165,7 +166,7 @@ impl DevArgs {
             bring_up(&ports, &farm, &ca, &images, &mut cluster).await?;
             if self.demo {
                 demo::begin(&ports, &images, self.nodes).await?;
-                // A majority has to remain.
+                // Kill one conductor, but only if the remaining ones still form a Raft majority.
                 let last = cluster.last().filter(|_| self.conductors > 2);
                 last.inspect(|last| last.signal("-KILL"));
             }

@@ -1,8 +1,8 @@
-//! Assigns the local ports of `baton dev`.
+//! Assigns the local TCP and UDP ports of `baton dev`.
 //!
-//! Each conductor has a row of ten ports. The last port of each row serves nothing: this process
-//! keeps it bound as a lock while the cluster runs, so that only one of two clusters that start at
-//! the same moment gets the row.
+//! Each conductor has a "row" of ten consecutive ports. The last port of each row serves nothing:
+//! this process keeps it bound as a lock while the cluster runs. If two clusters start at the same
+//! moment, only one of them can bind that port and gets the row.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 

@@ -85,8 +85,8 @@ fn clients_of_the_load_balancer_survive_a_dead_conductor() {
     for _ in 0..20 {
         assert!(succeeds());
     }
-    // The last conductor still runs, but cannot serve. The balancer closes connections then,
-    // which curl reports in another way than a response with 503.
+    // The last conductor still runs, but cannot serve. The balancer then closes connections, and
+    // curl reports that differently from a 503 response.
     let second = (1..=3).find(|number| *number != leader).unwrap();
     rack.at_mut(second).kill();
     let is_taken_out = || request(port, &certs).status.code() == Some(CURL_TLS_FAILED);

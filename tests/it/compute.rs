@@ -31,7 +31,7 @@ fn the_compute_service_hears_of_every_change_though_it_was_down_and_the_sender_w
         (event_status(&dev, 3, &name)?["status"] == "told").then_some(())
     });
 
-    // While compute is down, the machine goes off; then its owner is killed.
+    // While the compute service is down, the machine goes off; then the node's conductor is killed.
     let faults = |text| exchange(compute, "PUT", "/control/faults", text);
     faults(r#"{"down": true}"#).expect("the fault is set");
     dev.baremetal_quiet(2, &["node", "power", "off", &name]);

@@ -145,7 +145,8 @@ fn ssh_consoles_of_four_vendors_hide_the_shell_and_survive_their_conductor() {
         node.has("text", "still here");
         let machine = dev.machine(&node.name);
         assert_eq!(machine["power"], "off");
-        // The simulator has an escape key that no vendor file lists.
+        // The simulator has an escape key that is not in any of baton's data files about BMC
+        // vendors.
         node.press("\x1epower on\r");
         node.has("problem", "SSH: ");
         assert_eq!(dev.machine(&node.name)["edges"], machine["edges"]);

@@ -65,8 +65,8 @@ fn kills(rack: &mut Rack) {
         let other = victim % 3 + 1;
         rack.at_mut(victim).kill();
         rack.write(other);
-        // The conductor restarts while its old session may still be valid, and must not wait long
-        // for that to expire.
+        // The conductor restarts while its old cluster session might still be valid. It must not
+        // wait long for that session to expire.
         rack.at_mut(victim).start();
         rack.write(victim);
         rack.settle();
@@ -84,7 +84,8 @@ pub(crate) fn incarnation(rack: &Rack, number: usize) -> u64 {
         .expect("a number")
 }
 
-/// The leader pauses: for less than a session, and for longer.
+/// The leader is paused: once for less than the lifetime of its cluster session, and once for
+/// longer.
 fn pauses(rack: &mut Rack) {
     for length in [500, 3000] {
         let leader = rack.leader();

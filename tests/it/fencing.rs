@@ -1,6 +1,6 @@
-//! A conductor that is paused between its last lease check and the sending of a command, and
-//! resumes after its nodes were taken over, changes nothing on any machine: the BMC itself refuses
-//! the command.
+//! A conductor checks its lease (its right to act) right before it sends a command. If it is paused
+//! between that check and the sending, and resumes after its nodes were taken over, it changes
+//! nothing on any machine: the BMC itself refuses the command.
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 

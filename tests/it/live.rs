@@ -1,5 +1,5 @@
-//! A reload reaches a running conductor: every option that the table marks live changes one of the
-//! values that `Process::reload` distributes.
+//! A configuration reload reaches a running conductor: every option that is marked as live
+//! (changeable without a restart) changes one of the values that `Process::reload` distributes.
 
 use baton_actors::Settings;
 use baton_api::ApiOptions;

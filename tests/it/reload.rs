@@ -1,5 +1,6 @@
-//! SIGHUP: changes of live options reach the actors and the cluster. A change of any other option
-//! makes the conductor refuse the whole file.
+//! Reloading the configuration with SIGHUP: changes of live options (those that need no restart)
+//! reach the actors and the cluster. A change of any other option makes the conductor refuse the
+//! whole file.
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 

@@ -326,7 +326,7 @@ fn a_simulated_redfish_machine_goes_through_every_state_and_one_of_its_own_drive
     walk.does(&["manage"], "manageable");
     walk.client
         .run(&["node", "unset", &redfish, "--automated-clean"]);
-    // Steps that need no agent work.
+    // Steps that do not need an agent succeed.
     let steps =
         r#"[{"interface": "power", "step": "power_on"}, {"interface": "power", "step": "reboot"}]"#;
     walk.does(&["clean", "--clean-steps", steps], "manageable");

@@ -1,10 +1,11 @@
 //! Draining: moves all nodes to other conductors while this conductor is still running.
 //!
-//! One log entry moves all nodes. Running work finishes on this conductor: the new owner waits as
-//! long as the lock holder is alive. Work that does not finish soon is handed over when this
-//! conductor proposes `ConductorDown`; the new owner then ends the BMC session and continues the
-//! work. The drain waits longer only for work that the new owner would have to fail or leave in an
-//! unknown state.
+//! One Raft log entry gives each node a new owner (the conductor that manages the node). Work that
+//! is running, such as a power action, finishes on this conductor: the new owner waits as long as
+//! the conductor that holds the node's lock is alive. Work that does not finish soon is handed over
+//! when this conductor proposes `ConductorDown`; the new owner then ends this conductor's BMC
+//! session and continues the work. The drain waits longer only for work that cannot be handed over,
+//! because the new owner would have to fail the work or leave it in an unknown state.
 
 use super::ConductorActor;
 use crate::shared::Shared;
@@ -16,11 +17,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// How long the drain waits for work that could be handed over. Most power changes of servers take
-/// less.
+/// How long the drain waits for work to finish here even though the work could be handed over. Most
+/// servers change their power state in less time.
 const HANDOVER_GRACE: Duration = Duration::from_secs(5);
 
-/// Timeout for committing the log entry. Without a quorum, no conductor can take the nodes over.
+/// Timeout for committing the Raft log entry that starts the drain or ends the conductor's session.
+/// Waiting longer would not help: without a quorum, no conductor can take the nodes over.
 pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval at which the drain checks whether all work has ended.

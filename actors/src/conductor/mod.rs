@@ -1,10 +1,11 @@
-//! The conductor actor: owns the session of this process, and one actor for each node that this
-//! conductor owns.
+//! The conductor actor: maintains the session of this process (its right to manage nodes, which it
+//! must keep renewing), and runs one actor for each node that this conductor owns, that is,
+//! manages.
 //!
-//! After log entries are applied, it compares the nodes that the replicated state assigns to this
-//! conductor with the running node actors, and starts or retires actors to match. A takeover uses
-//! the same mechanism. A node actor that panics is rebuilt from the node record. If the conductor
-//! actor panics, the process exits.
+//! After Raft log entries are applied, the conductor actor compares the nodes that the replicated
+//! state assigns to this conductor with the running node actors, and starts or stops actors to
+//! match. Taking over the nodes of a failed conductor uses the same mechanism. A node actor that
+//! panics is rebuilt from the node record. If the conductor actor panics, the process exits.
 
 mod drain;
 mod placement;
@@ -40,8 +41,9 @@ use std::time::Duration;
 use tokio::runtime;
 use tokio::task::AbortHandle;
 
-/// A node actor that panics this often within [`REBUILD_WINDOW`] is not rebuilt, because the cause
-/// evidently persists. Its node is put into maintenance so that an operator notices.
+/// The number of panics within [`REBUILD_WINDOW`] after which a node actor is not rebuilt at once,
+/// because the cause evidently persists. Its node is put into maintenance so that an operator
+/// notices.
 const REBUILDS_MAX: usize = 4;
 
 /// The period in which panics count towards [`REBUILDS_MAX`]. Ten minutes cover two rounds of the
@@ -83,7 +85,9 @@ pub struct ConductorActor {
     registry: Arc<Registry>,
     placement: Placement,
     generation: u64,
-    /// The generation of each actor, and the serial number of its node.
+    /// For each node, the generation of its actor and the `serial` of its record. The generation
+    /// numbers the actors as they start, so that a late `NodeDied` from an earlier actor is
+    /// ignored. The serial reveals a node that was deleted and created again.
     generations: BTreeMap<NodeId, (u64, u64)>,
     /// Whether the initial set of nodes has been reconciled. Nodes assigned later are taken over
     /// from other conductors.
@@ -96,7 +100,8 @@ pub struct ConductorActor {
     /// The runtime for the task that renews the session.
     runtime: runtime::Handle,
     renewing: Option<AbortHandle>,
-    /// The number of session renewals since this actor last reset the counter.
+    /// The number of attempts to renew the session since this actor last reset the counter. A high
+    /// count tells the renewal task that this actor is stuck.
     watchdog: Arc<AtomicU32>,
 }
 
@@ -217,7 +222,8 @@ impl ConductorActor {
                     if self.registry.get(node.id).is_none() {
                         self.to_start.entry(node.id).or_insert(first);
                     } else if node.intent.is_some() {
-                        // Only the liveness of the lock holder may have changed for this node.
+                        // The node already has an actor, and is locked. The conductor that holds
+                        // the lock may have died, so the actor must check again.
                         to_check.insert(node.id);
                     }
                 }
@@ -261,8 +267,9 @@ impl ConductorActor {
             let ours = record
                 .filter(|record| state.is_live(session) && is_ours(&state, record, session))
                 .cloned();
-            // The BMC refused the login of another conductor; a node of this conductor may use the
-            // same BMC.
+            // If the node belongs to another conductor and its BMC has refused the login, tell the
+            // local sync pool (the scheduler of BMC calls), because a node of this conductor may
+            // use the same BMC.
             let elsewhere =
                 record.filter(|record| ours.is_none() && record.login_refused.is_some());
             (ours, elsewhere.cloned())
@@ -282,13 +289,15 @@ impl ConductorActor {
         if is_recreated {
             self.retire(node);
         }
-        // Each address from the registry can send one message even if the mailbox is full. So
-        // `try_send` fails only if the actor has died, and then a `NodeDied` is pending.
+        // The registry returns a fresh clone of the address, and actix lets each clone send one
+        // message even if the mailbox is full. So `try_send` fails only if the actor has died, and
+        // then a `NodeDied` is pending.
         match (record, self.registry.get(node)) {
             (Some(_), Some(actor)) => drop(actor.try_send(Poke)),
             (Some(record), None) => {
                 if !self.is_given_up(node) {
-                    // The node may have moved here from a conductor that cannot reach its BMC.
+                    // `detour` lists conductors that cannot reach the BMC. The node may have just
+                    // moved here from one of them, so read its power state soon.
                     let moved = record.detour.as_ref().map(|_| FirstRead::Soon);
                     let first = first.or(moved).unwrap_or(FirstRead::WithinInterval);
                     self.start_node(record, first, ctx);

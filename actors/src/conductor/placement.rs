@@ -35,7 +35,8 @@ impl Placement {
         Self::Arbiters((0..count).map(start).collect())
     }
 
-    /// Starts the actor of a node. If it panics, `died` receives a `NodeDied` with `generation`.
+    /// Starts the actor of a node. If the actor panics, `died` receives a `NodeDied` with
+    /// `generation`.
     pub(super) fn start(
         &self,
         shared: Arc<Shared>,
@@ -70,8 +71,8 @@ impl Placement {
                 let count = u64::try_from(arbiters.len()).unwrap_or(1);
                 let index = usize::try_from(low % count).unwrap_or(0);
                 if let Some(arbiter) = arbiters.get(index) {
-                    // Otherwise the nodes of that thread would have no actors. The panic ends the
-                    // process, unless it is already stopping.
+                    // If the thread has ended, its nodes would silently have no actors, so panic.
+                    // The panic ends the process, unless the process is already stopping.
                     assert!(arbiter.spawn_fn(run), "a thread of node actors has ended");
                 }
             }

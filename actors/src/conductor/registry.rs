@@ -82,9 +82,10 @@ impl Registry {
         state.node(node).is_some_and(|node| node.revision >= seen)
     }
 
-    /// Returns `NotOwner` with the actual owner of the node. If the node is unknown here although
-    /// the caller found it, either its creation is not yet applied here or its deletion is not yet
-    /// applied at the caller; the caller then looks it up again.
+    /// Returns `NotOwner` with the conductor that manages the node, if there is one. The node may
+    /// be unknown here although the caller found it: either this conductor has not yet applied its
+    /// creation, or the caller has not yet applied its deletion. In both cases the caller looks the
+    /// node up again.
     fn not_owner(&self, node: NodeId) -> NodeError {
         let state = self.state.read();
         NodeError::NotOwner(state.node(node).and_then(|record| state.owner(record)))

@@ -1,5 +1,7 @@
-//! The sessions of a conductor. A session starts with a durably stored incarnation number, is kept
-//! alive by renewals, and ends with a drain or when the renewals stop.
+//! The sessions of a conductor. A session is the conductor's right to manage nodes. Each session
+//! has a new, durably stored number, its incarnation. The session is kept alive by renewals at the
+//! Raft leader, and ends when the conductor shuts down or the renewals stop. The lease is the local
+//! deadline until which the conductor may act; each renewal extends it.
 
 use super::ConductorActor;
 use super::drain::COMMIT_TIMEOUT;
@@ -33,8 +35,8 @@ impl ConductorActor {
             .map(|incarnation, actor, ctx| match incarnation {
                 Ok(incarnation) => {
                     actor.shared.lease.begin(incarnation);
-                    // If the end of the previous session arrived in a snapshot, the node actors of
-                    // that session are still running.
+                    // If this conductor learned from a Raft snapshot that its previous session has
+                    // ended, the node actors of that session are still running. Stop them now.
                     actor.reconcile(BTreeSet::new(), ctx);
                     actor.announce(ctx);
                 }
@@ -76,7 +78,7 @@ impl ConductorActor {
     }
 
     /// Proposes `ConductorUp` again for the current session, because the conductor group has
-    /// changed. A draining conductor keeps draining.
+    /// changed. This does not cancel a drain (the handover of all nodes) that is in progress.
     pub(super) fn announce_again(&mut self, ctx: &mut Context<Self>) {
         let session = self.shared.lease.session();
         if !self.shared.state.read().is_live(session) {
@@ -146,8 +148,8 @@ struct Renewal {
 }
 
 impl Renewal {
-    /// Renews the session until it ends. The lease is counted from the time at which a renewal was
-    /// sent.
+    /// Renews the session until it ends. Each successful renewal extends the lease, counted from
+    /// the time at which the request was sent, not from the response.
     async fn run(self) {
         let Self {
             shared,
@@ -156,7 +158,8 @@ impl Renewal {
             watchdog: unseen,
         } = self;
         let every = periods.renew_every();
-        // Counted in renewals and not in time, so that a paused process is not taken for a stuck
+        // `STUCK_AFTER`, converted into a number of renewals. If the whole process is suspended,
+        // time passes but no renewals are counted, so the suspension is not mistaken for a stuck
         // actor.
         let watchdog_max = STUCK_AFTER.as_millis() / every.as_millis().max(1);
         loop {

@@ -58,7 +58,7 @@ impl World {
         }
     }
 
-    /// A world with one machine and one conductor, which owns it.
+    /// A world with one machine, and one conductor that manages it.
     async fn with_one_of_each() -> (Self, NodeId, Conductor) {
         let world = Self::new();
         let node = world.node(1);
@@ -218,7 +218,8 @@ async fn a_command_that_was_paused_before_it_left_is_fenced_by_the_bmc() {
     local(async {
         let (world, node, first) = World::with_one_of_each().await;
 
-        // Simulates a process that is suspended just after the lease check.
+        // Simulates a process that is suspended after it has checked its lease (its right to act)
+        // and before it sends the command.
         first.bmc.hold_writes(true);
         let answer = first.power(node, PowerRequest::Off).await;
         assert_eq!(answer, Ok(NodeResponse::Accepted));
@@ -275,8 +276,8 @@ async fn the_lease_lets_only_the_announced_command_leave() {
         assert!(!may(epoch, PowerAction::Off, &BmcSession::Ipmi(99)));
         assert!(!may(Epoch(epoch.0 + 1), PowerAction::Off, &session));
 
-        // After another conductor has claimed the work, this conductor may neither send the command
-        // nor end the BMC session.
+        // After another conductor has taken over the power action, this conductor is allowed
+        // neither to send the command nor to end the BMC session.
         let second = world.conductor(2);
         second.is_up().await;
         world
@@ -300,7 +301,8 @@ async fn nodes_follow_ownership_and_a_lost_feed_costs_nothing() {
         eventually(|| first.registry.len() + second.registry.len() == nodes.len()).await;
         assert!(first.registry.len() > 10 && second.registry.len() > 10);
 
-        // When a snapshot is installed, the feed gets only `reset`, not the individual changes.
+        // When a Raft snapshot is installed, the conductor's change feed gets only `reset`, not the
+        // individual changes.
         let late = world.conductor(3);
         late.is_up().await;
         eventually(|| late.registry.len() > 5).await;
@@ -554,7 +556,8 @@ async fn a_login_refused_to_one_conductor_is_not_tried_by_the_next_without_a_rea
             .cluster
             .commit(Command::ConductorDown(first.session()));
         eventually(|| second.registry.len() == 1).await;
-        // baton does not retry by itself for longer than a BMC's account lockout lasts.
+        // baton does not retry the refused login by itself, even after waiting longer than a BMC's
+        // account lockout lasts.
         tokio::time::sleep(Duration::from_secs(600)).await;
         let record = world.record(node);
         let error = record.last_error.as_deref().unwrap_or_default();
@@ -565,8 +568,8 @@ async fn a_login_refused_to_one_conductor_is_not_tried_by_the_next_without_a_rea
         );
         assert_eq!(refused(&world), 1, "one refused login in all");
 
-        // A user's request allows one login attempt, even on a conductor that has only the refusal
-        // from the record.
+        // A user's request allows one login attempt, even on a conductor that knows of the refused
+        // login only from the node record.
         second.power(node, PowerRequest::Off).await.expect("taken");
         eventually(|| !world.record(node).is_locked()).await;
         tokio::time::sleep(Duration::from_secs(300)).await;
@@ -609,7 +612,8 @@ async fn a_login_that_was_repaired_at_the_bmc_works_at_whoever_owns_the_node_nex
         first.is_up().await;
         let second = world.conductor(2);
         second.is_up().await;
-        // Both conductors have the refusal from the record; only the owner got it from the BMC.
+        // Both conductors learn of the refused login from the node record; only the conductor that
+        // manages the node has tried the BMC.
         eventually(|| world.record(node).maintenance).await;
         assert_eq!(refused(&world), 1);
 
@@ -665,7 +669,8 @@ async fn a_node_that_moves_to_another_bmc_leaves_the_old_one() {
         let stats = conductor.shared.pool.send(GetStats).await.expect("stats");
         assert_eq!((stats.bmcs, stats.breakers_open), (1, 0));
 
-        // Without an address, the previous BMC is removed from the pool too.
+        // If `driver_info` has no address at all, the previous BMC is still removed from the sync
+        // pool (the scheduler of BMC calls).
         edit("{}");
         while conductor.live(node).await.sync_failures == 0 {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -712,8 +717,8 @@ async fn a_second_node_with_the_same_bmc_gets_an_error_and_the_first_keeps_worki
         let error = record.last_error.as_deref().unwrap_or_default();
         let named = format!("this BMC already belongs to node {rightful} (rack1-u1)");
         assert!(error.contains(&named), "{error}");
-        // Power sync does not switch the machine for the second node either, whatever the records
-        // contain; that node gets a fault.
+        // Power sync does not switch the machine on behalf of the second node either, regardless of
+        // the recorded power states. The second node gets a fault.
         tokio::time::sleep(Duration::from_secs(900)).await;
         assert!(world.record(other).maintenance);
         world

@@ -1,7 +1,8 @@
-//! Replicates console histories so that they survive the failure of a conductor. The owner of a
-//! node sends new output to the heir: the conductor that would own the node next. A new owner asks
-//! all other conductors for output that it lacks. Copies are in memory only, and each belongs to
-//! one tenant.
+//! Replicates console histories (the recent output of serial consoles) so that they survive the
+//! failure of a conductor. The owner of a node, the conductor that manages it, sends new output to
+//! the heir: the conductor that would own the node next. A new owner asks all other conductors for
+//! output that it lacks. Copies are in memory only. Each copy belongs to one tenant of the machine,
+//! who is identified by the Raft log index at which the tenancy began.
 
 use baton_config::sections::ConsoleSection;
 use baton_model::console::{Excerpt, History, is_enabled};
@@ -18,18 +19,20 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
-/// How long an unused history is kept. Nova disables and enables a console each time a user
-/// requests it.
+/// How long an unused history is kept. Nova disables and re-enables a console each time a user
+/// requests the console, and the history must survive that.
 pub(super) const LINGER: Duration = Duration::from_secs(60);
-/// Interval for sending new output and for erasing stale copies. A crash loses the output of this
-/// interval, plus the output until the takeover.
+/// Interval for sending new output to the heir and for erasing stale copies. If the owner crashes,
+/// the output of up to one interval is lost, and so is the output that the machine prints until the
+/// heir has taken over.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout of one request: enough for 1 MiB at 4 Mbit/s.
 const CALL_MAX: Duration = Duration::from_secs(2);
-/// How long a console waits for its history: enough for 1,000 full histories at 200 Mbit/s.
+/// How long a console waits for other conductors to send its history: enough to fetch the full
+/// histories of 1,000 consoles at 200 Mbit/s.
 const FETCH_MAX: Duration = Duration::from_secs(10);
-/// Maximum of concurrent requests. Proposals share the connection, and by default queue behind at
-/// most 2 MiB.
+/// Maximum of concurrent requests for copies. Raft proposals use the same connection and queue
+/// behind these requests. With the default history size, eight requests carry at most 2 MiB.
 const CALLS_MAX: usize = 8;
 
 /// The history of one tenant of a node. Clones share the text.
@@ -162,8 +165,9 @@ impl Copies {
         add: Option<Excerpt>,
     ) -> Result<Option<Excerpt>, ()> {
         let _permit = self.calls.acquire().await;
-        // The target may have died while this request waited. Requests to a dead conductor must not
-        // delay the requests of the takeover.
+        // The target conductor may have died while this request waited for a permit. A request to a
+        // dead conductor would hold the permit until its timeout, and delay the fetching of
+        // histories for the nodes that are being taken over.
         if !self.others().contains(&to) {
             return Err(());
         }
@@ -193,12 +197,12 @@ impl Copies {
             .collect()
     }
 
-    /// Fetches newer output from all other conductors. A conductor that has just started has no
-    /// copy, and the copy of an heir lacks the latest output.
+    /// Fetches newer output from all other conductors. This is needed because a conductor that has
+    /// just started has no copy, and even the copy of an heir lacks the latest output.
     pub(super) async fn fetch(&self, kept: &TenantHistory) {
         let all = async {
-            // Retry a conductor that fails, because the first output sent from here would replace
-            // its copy.
+            // If a request fails, ask that conductor again while it is alive. It may have the only
+            // copy, and the first output that this conductor sends to it would replace that copy.
             let mut left: VecDeque<_> = self.others().into_iter().collect();
             while let Some(other) = left.pop_front() {
                 let end = kept.lock().end();

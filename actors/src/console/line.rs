@@ -16,10 +16,11 @@ use std::time::Duration;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
-/// Maximum of readers of one console: enough for a team, but only a part of the conductor's limit.
+/// Maximum of readers of one console: enough for a team, but too few to use up the conductor's
+/// limit on the readers of all consoles.
 const READERS_MAX: usize = 16;
-/// How long a request waits for output, or for space in the input queue. The router's timeout is
-/// five seconds.
+/// How long a request waits for output, or for space in the input queue. This is less than the five
+/// seconds after which the router, which forwards requests between conductors, gives up.
 const WAIT: Duration = Duration::from_secs(3);
 
 /// The value of `problem` until the first connection attempt has ended.
@@ -38,7 +39,8 @@ pub(crate) struct Line {
 struct State {
     is_enabled: bool,
     history: Option<(TenantHistory, OwnedSemaphorePermit)>,
-    /// Whether the history was fetched from the other conductors. It cannot be read before that.
+    /// Whether the history was fetched from the other conductors. Users cannot read the history
+    /// before that.
     is_fetched: bool,
     boot: Option<Screen>,
     /// The reason why there is no BMC session.
@@ -102,7 +104,8 @@ impl Line {
         Some(kept)
     }
 
-    /// Completes the history with what other conductors have, once.
+    /// Completes the history with the output that other conductors have stored. Does nothing if the
+    /// history was already fetched.
     pub(super) async fn fetch(&self, kept: &TenantHistory) {
         if !self.state().is_fetched {
             self.all.copies.fetch(kept).await;
@@ -144,8 +147,8 @@ impl Line {
         self.state().url = Some(url);
     }
 
-    /// Sets the connection problem and discards queued input, because the machine may show another
-    /// prompt in the next session.
+    /// Sets or clears the reason why there is no BMC session. Also discards queued keystrokes,
+    /// because the machine may show a different prompt when the next BMC session starts.
     pub(super) fn set_problem(&self, problem: Option<String>) {
         self.change(|state| {
             state.problem = problem;
@@ -153,7 +156,8 @@ impl Line {
         });
     }
 
-    /// Acquires the permits for one more reader, of this console and of the conductor.
+    /// Admits one more reader: acquires one permit from this console's limit, and one from the
+    /// conductor's limit for all consoles.
     pub(super) fn admit(&self) -> Result<[SemaphorePermit<'_>; 2], Refused> {
         let full = |what| Refused::new(429, format!("This {what} has too many readers."));
         let here = self.readers.try_acquire().map_err(|_| full("console"))?;
@@ -166,15 +170,15 @@ impl Line {
         ])
     }
 
-    /// Calls `read` with the history. If the console was closed meanwhile, returns `NotOwner`, so
-    /// that the router retries.
+    /// Calls `read` with the history. If the console was closed meanwhile, returns `NotOwner`,
+    /// which makes the router look up the node's conductor again and retry the request.
     pub(super) fn history<T>(&self, read: impl FnOnce(&History) -> T) -> Result<T, NodeError> {
         let state = self.state();
         let (kept, _) = state.history.as_ref().ok_or(NodeError::NotOwner(None))?;
         Ok(read(&kept.lock()))
     }
 
-    /// Waits until there is output after this position, or the session begins or ends.
+    /// Waits until there is output after `position`, or the BMC session begins or ends.
     pub(super) async fn wait_for_update(&self, position: u64) {
         let problem = self.state().problem.clone();
         self.wait_for(|state| {
@@ -184,7 +188,8 @@ impl Line {
         .await;
     }
 
-    /// Queues all of `keys` at once, waiting until the input queue has enough space.
+    /// Queues the keystrokes `keys` in one piece, waiting until the input queue has space for all
+    /// of them.
     pub(super) async fn queue_input(
         &self,
         keys: &[u8],
@@ -319,7 +324,9 @@ impl Terminal for Line {
         }))
     }
 
-    /// A partitioned conductor must not take the console back from the new owner.
+    /// Whether this conductor may take the BMC's only console away from another BMC session. That
+    /// requires a valid lease (the time-limited right to manage nodes): a partitioned conductor
+    /// must not take the console back from the conductor that now manages the node.
     fn has_priority(&self) -> bool {
         self.state().is_enabled && !self.all.lease.remaining().is_zero()
     }

@@ -1,8 +1,9 @@
-//! The serial console of a node on its conductor. One BMC session serves all users, and the node's
-//! timeline during a boot.
+//! The serial console of a node, on the conductor that manages the node. One BMC session serves all
+//! users of the console. While the machine boots, the same session supplies output for the node's
+//! timeline (its list of recent observations).
 //!
-//! The state of a console is derived from the node record, so a new owner can rebuild it. The
-//! history comes from `copies`.
+//! The state of a console is derived from the node record, so a conductor that takes the node over
+//! can rebuild it. The module `copies` supplies the history (the earlier output).
 
 mod copies;
 mod line;
@@ -25,11 +26,13 @@ use std::time::Duration;
 /// Interval between reports of the output of a booting machine.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The console of one machine for one tenant. Dropping it ends the session and all connections.
+/// The console of one machine for one tenant. Dropping it ends the BMC session and all client
+/// connections.
 pub(crate) struct Console {
     pub(crate) tenancy: Tenancy,
     pub(crate) line: Arc<Line>,
-    /// The BMC session, with the `login_reason` at its start. A refused login is retried only after
+    /// The BMC session, with the node's `login_reason` at its start: the Raft log index of the
+    /// latest reason to try a login, such as new credentials. A refused login is retried only after
     /// `login_reason` changes.
     session: Option<(ConsoleTarget, LogIndex, Task)>,
     boot: Option<Task>,
@@ -111,8 +114,8 @@ impl Console {
         }
     }
 
-    /// Keeps a session with the BMC while the console is enabled or a boot is reported. An `Err` in
-    /// `target` is the reason why no session may be opened.
+    /// Keeps a BMC session open while the console is enabled or boot output is being reported. An
+    /// `Err` in `target` is the reason why opening a session is not allowed.
     pub(crate) fn connect(&mut self, target: Result<ConsoleTarget, String>, login: LogIndex) {
         match target {
             Ok(_) if self.boot.is_none() && self.port.is_none() => self.session = None,

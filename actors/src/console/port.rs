@@ -17,8 +17,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// Delay between attempts to bind a port, to accept a connection, or to check the lease. The API
-/// waits three seconds for the port.
+/// Delay between attempts to bind a port or to accept a connection, and between checks of the lease
+/// (this conductor's time-limited right to manage nodes). It must allow for retries within the
+/// three seconds that the API waits for the port.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The protocol served on the port.
@@ -90,8 +91,9 @@ async fn bind(
         (None, Some(ranges)) if !ranges.is_empty() => ranges.iter().cloned().flatten().collect(),
         _ => vec![port.unwrap_or(0)],
     };
-    // Start at a random port. A Nova console token names a port, so with the lowest free port an
-    // old token would soon lead to another machine.
+    // Start at a random port. A Nova console token names a port. If the lowest free port were
+    // chosen, ports would be reused quickly, and an old token would soon lead to the console of
+    // another machine.
     let first = usize::try_from(all.env.entropy.next_u64() % ports.len() as u64);
     ports.rotate_left(first.unwrap_or(0));
     let addresses: Vec<SocketAddr> = ports.into_iter().map(|port| (ip, port).into()).collect();
@@ -100,8 +102,8 @@ async fn bind(
     Ok((listener, address))
 }
 
-/// Waits while this conductor has no valid lease, because the machine may have another tenant by
-/// now.
+/// Waits while this conductor has no valid lease. Without a lease, another conductor may have taken
+/// the node over and given the machine to another tenant.
 async fn wait_for_lease(line: &Line) {
     while !line.has_priority() {
         sleep(PAUSE).await;
@@ -148,8 +150,8 @@ async fn relay(line: &Line, mut stream: TcpStream) -> Result<(), Box<dyn Error +
                 .await?
                 .is_err()
         {
-            // The error contains the address and the user name of the BMC, which a tenant must not
-            // see.
+            // Send a fixed notice instead of the error, because a connection error contains the
+            // address and the user name of the BMC, which a tenant must not see.
             let notice = b"\r\n[the console is not connected; nothing was typed]\r\n";
             timeout(idle, stream.write_all(notice)).await??;
         }

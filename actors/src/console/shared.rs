@@ -1,4 +1,4 @@
-//! The options, ports and limits that all consoles of a conductor share.
+//! The options, clients and limits that all consoles of a conductor share.
 
 use super::copies::Copies;
 use baton_config::sections::ConsoleSection;
@@ -10,11 +10,11 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
 
-/// Maximum of boots whose output is read at once. Each needs a socket, and one of the few sessions
-/// of its BMC.
+/// Maximum of booting machines whose console output is read at the same time. Each needs a socket,
+/// and one of the few sessions that its BMC allows.
 const BOOTS_MAX: usize = 256;
-/// Maximum of readers of all consoles. A peer connection carries 1024 concurrent requests, and some
-/// must stay free for power requests.
+/// Maximum of readers of all consoles together. A connection between two conductors carries at most
+/// 1024 concurrent requests, and readers must leave some of that capacity for power requests.
 const READERS_MAX: usize = 512;
 
 pub(super) type Task = AbortOnDropHandle<()>;

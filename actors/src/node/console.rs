@@ -20,11 +20,13 @@ impl NodeActor {
     /// because a BMC has few sessions.
     pub(super) fn update_console(&mut self, ctx: &Context<Self>) {
         let record = self.core.record().clone();
-        // Below feature level 2, `tenant_since` does not distinguish the histories of different
-        // tenants.
+        // Consoles need feature level 2 (the version of the data format that all cluster members
+        // support). Below that level, the record's `tenant_since` cannot keep the console histories
+        // of different tenants apart.
         let enabled =
             is_enabled(&record) && self.is_owner() && self.shared.state.read().level() >= 2;
-        // During maintenance, an operator may need the console for another program.
+        // Do not read the boot output during maintenance, because an operator may need the BMC's
+        // console for another program.
         let boots = !record.maintenance
             && Ramdisk::is_awaited(&record)
             && (enabled || PowerDriver::of(&record) == PowerDriver::Ipmi);
@@ -66,8 +68,9 @@ impl NodeActor {
         self.shared.state.read().owner(self.core.record()) == Some(self.shared.lease.me())
     }
 
-    /// Returns the BMC as given by the `driver_info` keys of this console interface, regardless of
-    /// the power interface, or the reason why the BMC must not be contacted.
+    /// Returns the BMC to connect to, or the reason why the BMC must not be contacted. The BMC is
+    /// taken from the `driver_info` fields of the console interface `interface`, regardless of the
+    /// node's power interface.
     fn console_target(&self, interface: &ConsoleInterface) -> Result<ConsoleTarget, String> {
         let record = self.core.record();
         if record.login_refused.is_some() {

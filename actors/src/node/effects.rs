@@ -1,4 +1,6 @@
-//! Carries out the effects that the node core returns.
+//! Carries out the effects that the node core returns. The core is the I/O-free state machine that
+//! decides what happens next with a node; an effect is an action that it asks for, such as a BMC
+//! call.
 
 use super::{NodeActor, ResolvedBmc};
 use crate::probe;
@@ -31,8 +33,8 @@ const USER_READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// considers a response lost.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Timeout of a call that reads about a hundred resources. Shorter than the time after which the
-/// core considers the response lost.
+/// Timeout of a slow call, such as one that reads about a hundred Redfish resources. Shorter than
+/// the time after which the core considers the response lost.
 pub(crate) const WALK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How long a call may take, queueing included.
@@ -207,7 +209,8 @@ impl NodeActor {
                 return;
             }
         };
-        // Ending a session is harmless even if the machine belongs to another node.
+        // Refuse the call if another node already controls this machine. Ending a BMC session is
+        // exempt, because it is harmless even then.
         if !matches!(call, Call::EndSession(_))
             && let Some(error) = self.ownership_conflict(&resolved)
         {
@@ -278,7 +281,8 @@ impl NodeActor {
         })
     }
 
-    /// Notifies the sync pool of a refused login in the node record, before any call is submitted.
+    /// If the node record says that the BMC has refused the login, tells the sync pool. This is
+    /// done before any call is submitted, so that the pool does not repeat the refused login.
     pub(super) fn report_refused_login(&self) {
         if let Some(bar) = BlockLogin::of(self.core.record(), self.shared.prefix)
             && self.shared.pool.try_send(bar).is_err()
@@ -300,16 +304,17 @@ impl NodeActor {
         });
     }
 
-    /// Handles a change of `driver_info`: ends old BMC sessions and closes the authentication
-    /// circuit breaker. Queued calls are sent with the new credentials if the machine is the same,
-    /// and are never sent otherwise.
+    /// Handles a change of `driver_info`: ends old BMC sessions, and closes the circuit breaker
+    /// that blocks calls after a refused login, so that calls are allowed again. If `driver_info`
+    /// still names the same machine, queued calls are sent with the new credentials. Otherwise they
+    /// are never sent.
     fn driver_info_changed(&mut self) {
         let old = self.resolved_bmc.take().and_then(Result::ok);
         let new = self.resolve_bmc().ok();
         let stays = matches!((&old, &new), (Some(old), Some(new))
             if old.endpoint == new.endpoint && old.machine == new.machine);
-        // A node that was never allowed to use the BMC, because it belongs to another node, has no
-        // session to close.
+        // `self.bmc` is set only when a call is submitted. If this node was never allowed to call
+        // the BMC, because another node controls the machine, there is no BMC session to close.
         if !stays
             && let Some(old) = &old
             && self.bmc.take_if(|bmc| *bmc == old.endpoint.bmc).is_some()
@@ -491,12 +496,13 @@ impl NodeActor {
     }
 }
 
-/// Rounds a distant wake-up time up to the next quarter of a second. Nodes then wake in groups, and
-/// the threads that carry their BMC calls wake once per group; these wake-ups are most of the cost
-/// of a read.
+/// Rounds a distant wake-up time up to the next multiple of 256 ms, so that node actors wake in
+/// groups. The threads that make their BMC calls then wake once per group instead of once per node.
+/// This matters because waking those threads is most of the cost of reading a power state.
 fn coalesce_wakeup(at: Mono, now: Mono) -> Mono {
     const GROUP_MS: u64 = 256;
-    /// Earlier wake-ups are not delayed, because a user may be waiting for them.
+    /// Wake-ups that are due sooner than this are not delayed, because a user may be waiting for
+    /// them.
     const FAR: Duration = Duration::from_secs(5);
     if at.since(now) < FAR {
         return at;

@@ -9,12 +9,12 @@ use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 #[rtype(result = "()")]
 pub struct Poke;
 
-/// Stops the actor: the node has another owner or was deleted.
+/// Stops the actor, because the node has moved to another conductor or was deleted.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Retire;
 
-/// A request for work.
+/// A request to do something with the node, such as a power action.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<NodeResponse, NodeError>")]
 pub struct HandleRequest {

@@ -1,8 +1,9 @@
-//! The node actor: one per owned node. It carries out the decisions of the node core and makes none
-//! itself.
+//! The node actor: one for each node that this conductor manages. The actor makes no decisions. It
+//! carries out those of the node core (`NodeCore`), a state machine without I/O that decides what
+//! happens next with the node.
 //!
-//! All its state is in the replicated record, or can be restored with a few BMC reads. So it may
-//! panic at any point: the conductor actor rebuilds it.
+//! All state of the actor is in the replicated node record, or can be restored with a few BMC
+//! reads. So a panic at any point is safe: the conductor actor rebuilds the node actor.
 
 mod console;
 pub(crate) mod effects;
@@ -38,8 +39,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Mailbox capacity of a node actor. Its work has at most one report pending; the other messages
-/// are requests and pokes, which are refused or retried if the mailbox is full.
+/// Mailbox capacity of a node actor. The running work, such as a power action, waits for at most
+/// one `BmcReport` at a time. The other messages are requests and `Poke`s, which are refused or
+/// retried if the mailbox is full.
 pub const MAILBOX: usize = 64;
 
 /// Owns one node: its lock, its state and its timer.
@@ -54,7 +56,8 @@ pub struct NodeActor {
     callers: BTreeMap<CallerId, oneshot::Sender<Result<NodeResponse, NodeError>>>,
     next_caller: CallerId,
     console: Option<Box<Console>>,
-    /// The freshness of the node as last published to `Shared`.
+    /// The freshness of the node's power state (how it is monitored, and when it was last
+    /// confirmed), as last published to `Shared`.
     published_freshness: Option<(Watch, Option<Mono>)>,
 }
 
@@ -92,7 +95,8 @@ impl NodeActor {
     /// Passes one input to the core and carries out the resulting effects.
     fn handle_input(&mut self, input: Input, ctx: &mut Context<Self>) {
         let settings = self.shared.settings();
-        // The context must describe the record that the core has when it decides.
+        // The context must be built from the record that the core will have when it decides. If the
+        // input is a new record, that is the new record.
         let record = match &input {
             Input::Record(record) => record.clone(),
             _ => self.core.record().clone(),
@@ -121,8 +125,8 @@ impl NodeActor {
         }
     }
 
-    /// Passes the current record to the core if it has changed. Called before each proposal result,
-    /// so that the core decides on the applied state.
+    /// Passes the current record to the core if the record has changed. Called before the core gets
+    /// the result of a proposal, so that the core already sees the changes that the proposal made.
     fn refresh(&mut self, ctx: &mut Context<Self>) {
         let record = self.shared.state.read().node(self.id).cloned();
         if let Some(record) = record.filter(|record| record.revision > self.core.record().revision)
@@ -210,8 +214,8 @@ impl Handler<Poke> for NodeActor {
 
     fn handle(&mut self, _: Poke, ctx: &mut Self::Context) {
         self.refresh(ctx);
-        // Wake the core even if the record is unchanged: the owner of the node, or the liveness of
-        // the lock holder, may have changed.
+        // Wake the core even if the record is unchanged: the node may have been assigned to another
+        // conductor, or the conductor that holds its lock may have died.
         self.handle_input(Input::Wake, ctx);
     }
 }
@@ -277,9 +281,10 @@ impl Handler<BmcReport> for NodeActor {
     }
 }
 
-/// Converts the failure of a pool job for the core. A refusal caused by an earlier BMC error counts
-/// as that error; a refusal caused by queueing does not count against the BMC. In both cases the
-/// operator sees the refusal's message.
+/// Converts the failure of a job in the sync pool (the scheduler of BMC calls) into an error for
+/// the core. The pool may refuse to make a call. If the reason is an earlier error of the BMC, the
+/// refusal counts as that error. If the reason is queueing, the refusal does not count as a failure
+/// of the BMC. In both cases the operator sees the refusal's message.
 fn call_error(failure: Failure) -> CallError {
     match failure {
         Failure::Bmc(error) => CallError::Bmc(error),

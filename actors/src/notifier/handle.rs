@@ -1,4 +1,5 @@
-//! A view of the notifier that other components read without sending it a message.
+//! A view of the notifier (the actor that sends power events to Nova) that other components can
+//! read without sending the actor a message.
 
 use baton_model::env::Env;
 use baton_model::node::power::PowerRequest;
@@ -9,7 +10,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use uuid::Uuid;
 
-/// The notifier's statistics and race guard, as of its last round.
+/// The notifier's statistics and race guard, as the notifier last updated them. The race guard
+/// tracks power changes that Nova does not know of yet, so that a request from Nova that
+/// contradicts such a change can be refused.
 pub struct NotifierView {
     env: Env,
     state: StateView,
@@ -20,8 +23,9 @@ pub struct NotifierView {
 }
 
 impl NotifierView {
-    /// Creates an empty view. `window` limits how long a power request from Nova may be refused
-    /// because it contradicts a pending event; zero disables these refusals.
+    /// Creates an empty view. A power request from Nova is refused if it contradicts a power event
+    /// that Nova has not received yet. `window` limits how long such requests are refused; zero
+    /// disables the refusals.
     #[must_use]
     pub fn new(env: Env, state: StateView, window: Duration, is_sending: bool) -> Self {
         Self {

@@ -1,11 +1,13 @@
-//! The notifier: the actor around the outbox. Sends the power events of this conductor's nodes to
-//! Nova.
+//! The notifier: the actor that sends the power events of this conductor's nodes to Nova. A power
+//! event tells Nova that the machine of an instance was switched (Nova's `power-update`).
 //!
-//! [`Outbox`] makes all decisions; this actor passes it the applied changes and Nova's responses,
-//! and carries out the results. It runs a round when an event is added or removed and when the
-//! outbox's timer expires, and periodically rescans all events. No other actor waits for it, so a
-//! slow or dead Nova delays nothing else. Without a Nova client it only tracks the events, so that
-//! an operator can see what is not sent.
+//! [`Outbox`], the queue of undelivered events, makes all decisions. This actor passes it the
+//! changes of the replicated state and Nova's responses, and carries out its decisions. One such
+//! pass is a round. A round runs when an event is added or removed and when the outbox's timer
+//! expires. The actor also rescans all events periodically.
+//!
+//! No other actor waits for the notifier, so a slow or dead Nova delays nothing else. Without a
+//! Nova client the notifier only tracks the events, so that an operator can see what is not sent.
 
 mod handle;
 
@@ -36,8 +38,9 @@ use uuid::Uuid;
 const MAILBOX: usize = 64;
 /// Minimum delay of a round that the outbox's timer triggers.
 const MIN_ROUND_DELAY: Duration = Duration::from_millis(10);
-/// Interval for rescanning all events. A pin or a group change moves a node without changing its
-/// event.
+/// Interval for rescanning all events. When an operator pins a node to a conductor or changes its
+/// conductor group, the node moves without any change to its event, so only a rescan notices the
+/// move.
 const RESCAN_EVERY: Duration = Duration::from_secs(10);
 /// Interval for publishing statistics, whether the notifier is idle or busy.
 const PUBLISH_EVERY: Duration = Duration::from_secs(1);
@@ -50,7 +53,7 @@ pub struct NotifierActor {
     view: Arc<NotifierView>,
     runtime: Handle,
     core: Outbox,
-    /// The total time that the client may take before its request counts as failed.
+    /// The total time that the Nova client may take before its request counts as failed.
     request_max: Duration,
     session: Session,
     rescan_at: Mono,
@@ -81,7 +84,8 @@ impl NotifierActor {
             view,
             runtime,
             core: Outbox::new(settings),
-            // One request may fetch a token, be refused, fetch a new token, and be sent again.
+            // One call of the Nova client can be several HTTP requests: it may fetch a Keystone
+            // token, be refused by Nova, fetch a new token, and try again.
             request_max: settings.handover_wait * 5,
             rescan_at: Mono(0),
             published_at: None,
@@ -192,8 +196,9 @@ impl NotifierActor {
     }
 
     fn claim(&mut self, now: Mono, ctx: &Context<Self>) {
-        // Without a lease the claim would be refused, or be superseded by a claim of the next
-        // session.
+        // A claim records this conductor's session as the sender of the events. Without a valid
+        // lease (the time-limited right to act), the cluster would refuse the claim, or a claim of
+        // the next session would supersede it.
         if self.claiming || now >= self.shared.lease.until() {
             return;
         }
@@ -411,8 +416,9 @@ impl Handler<Proposed> for NotifierActor {
                 }
             }
         }
-        // The changes of an applied proposal are already in the feed. A failed proposal is retried
-        // in the next round, at most a second later, because the proposer has already retried it.
+        // If the proposal was applied, its changes are already in the feed, so run a round now. If
+        // it failed, the proposer has already retried it, so leave the next attempt to the next
+        // round, which is at most a second away.
         if applied {
             self.run_round(ctx);
         }
@@ -437,8 +443,9 @@ impl Handler<ConfigureOutbox> for NotifierActor {
 
 // --- Idle ---------------------------------------------------------------------------------------
 
-/// Asks whether the notifier has nothing in flight and all its events are delivered or handed over.
-/// A draining conductor may then exit, and the new owners need not wait for its requests.
+/// Asks whether the notifier has no request in flight and all its events are delivered or handed
+/// over. A conductor that is shutting down can then exit, and the conductors that take over its
+/// nodes need not wait for its requests to Nova to time out.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "bool")]
 pub struct IsIdle;

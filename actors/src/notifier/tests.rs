@@ -1,4 +1,5 @@
-//! Tests of the notifier: which events are sent, and which are held back.
+//! Tests of the notifier, the actor that sends power events to Nova: which events are sent, and
+//! which are held back.
 
 use super::*;
 use crate::shared::Lease;
@@ -29,7 +30,7 @@ const ME: Session = Session {
 struct Nova {
     responses: Mutex<Vec<Result<Vec<ItemResult>, ComputeError>>>,
     received: Mutex<Vec<Vec<PowerUpdate>>>,
-    /// How long it takes to get a token, before anything is sent.
+    /// How long it takes to get a Keystone token, before anything is sent to Nova.
     token: Mutex<Duration>,
 }
 
@@ -269,7 +270,8 @@ async fn nothing_leaves_without_a_lease_not_even_after_the_wait_for_a_token() {
         bench.lease.end();
         bench.change(1, PowerState::On);
         tokio::time::sleep(Duration::from_secs(30)).await;
-        // The lease ends while the client waits for its token.
+        // The conductor's lease (its right to act) ends while the Nova client waits for its
+        // Keystone token.
         *bench.nova.token.lock().unwrap() = Duration::from_secs(2);
         bench.lease.extend(Mono(u64::MAX));
         tokio::time::sleep(Duration::from_millis(1500)).await;

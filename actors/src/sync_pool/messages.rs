@@ -1,4 +1,4 @@
-//! The messages that the sync pool receives and sends.
+//! The messages that the sync pool (the actor that schedules all calls to BMCs) receives and sends.
 
 use actix::{Message, Recipient};
 use baton_engine::pool::{Job, PoolStats, Report};
@@ -22,8 +22,8 @@ pub struct Submit {
     pub job: Job,
     /// How to reach the BMC.
     pub target: BmcTarget,
-    /// The recipient of the report. Must be a fresh `Recipient`: each may send one message beyond
-    /// the mailbox capacity, so the report arrives even if the mailbox is full.
+    /// The recipient of the report. Must be a freshly created `Recipient`: actix lets each one send
+    /// one message beyond the mailbox capacity, so the report arrives even if the mailbox is full.
     pub reply_to: Recipient<BmcReport>,
 }
 
@@ -48,8 +48,9 @@ pub struct Probe {
 
 // --- Forget -------------------------------------------------------------------------------------
 
-/// Removes a node from a BMC, because the node was deleted, was handed over, or has another BMC
-/// now. Its queued jobs are refused, and the pool's state for the BMC is dropped.
+/// Tells the pool that a node no longer uses a BMC, because the node was deleted, was handed over,
+/// or has another BMC now. The node's queued jobs are refused, and the pool's state for the BMC is
+/// dropped.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct Forget {
@@ -63,9 +64,9 @@ pub struct Forget {
 
 // --- CredentialsChanged -------------------------------------------------------------------------
 
-/// An operator changed `driver_info`. The authentication circuit breaker closes, and the next job
-/// of any priority may start. Queued jobs get the new credentials, because a refusal of the old
-/// credentials would open the breaker again.
+/// An operator changed `driver_info`. The circuit breaker that blocks calls after a refused login
+/// closes, so the next job can start, regardless of its priority. Queued jobs get the new
+/// credentials, because a refusal of the old credentials would open the breaker again.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct CredentialsChanged {
@@ -81,8 +82,9 @@ pub struct CredentialsChanged {
 
 // --- BlockLogin ----------------------------------------------------------------------------------
 
-/// Reports that, according to the node record, the BMC refused a login by another conductor or by
-/// an earlier session of this conductor. The pool backs off as if its own login had been refused.
+/// Reports that, according to the node record, the BMC has refused a login. The login was made by
+/// another conductor, or by this conductor in an earlier conductor session. The pool backs off as
+/// if its own login had been refused.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct BlockLogin {
@@ -92,7 +94,8 @@ pub struct BlockLogin {
     pub endpoint: Endpoint,
     /// The refusal.
     pub refusal: BmcError,
-    /// The node's `login_reason` at the time of the refusal.
+    /// The node's `login_reason` at the time of the refusal: the Raft log index of the latest
+    /// reason to try a login, such as new credentials.
     pub reason: LogIndex,
 }
 

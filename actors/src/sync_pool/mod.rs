@@ -1,14 +1,16 @@
-//! The actor around [`baton_engine::pool`]: passes it jobs, outcomes and the time, and makes the
-//! calls that it allows.
+//! The sync pool: the actor that schedules all calls to BMCs. Its core, [`baton_engine::pool`],
+//! makes the decisions. The actor passes jobs, outcomes and the time to the core, and makes the
+//! calls that the core allows.
 //!
 //! One pool serves the whole process, because its limits bound the total load that the conductor
 //! puts on the network. Pools per arbiter or per rack would have to split these limits, and two
 //! nodes with the same BMC could call it concurrently. One actor is fast enough: a decision takes a
-//! few microseconds, and a conductor needs a few thousand per second. The calls run on the runtime
-//! of the given handle, and each sends its outcome back through a channel, even if it panics.
+//! few microseconds, and a conductor needs a few thousand decisions per second. The calls run on
+//! the tokio runtime passed to `new`, and each call sends its outcome back through a channel, even
+//! if the call panics.
 //!
-//! Invariant: a command is sent only if the lease is valid at that moment; the check comes
-//! immediately before the call.
+//! Invariant: a command is sent only if the conductor's lease (its time-limited right to manage
+//! nodes) is valid at that moment; the check comes immediately before the call.
 
 mod messages;
 mod running_call;
@@ -38,13 +40,13 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-/// Mailbox capacity; 5 MiB when full. It is enough for a third of 100,000 node actors that wake at
-/// once after a long suspension of the process; the others get an error and retry.
+/// Mailbox capacity; 5 MiB when full. After a long suspension of the process, all node actors wake
+/// at once. With 100,000 nodes, a third of their jobs fit; the other actors get an error and retry.
 pub const MAILBOX: usize = 32_768;
-/// Maximum of BMC sessions that are being closed concurrently. Closing the session of a departed
-/// node is optional: beyond this limit, sessions are left to expire.
+/// Maximum of BMC sessions that are being closed concurrently. Closing the session of a node that
+/// has left this conductor is optional: beyond this limit, sessions are left to expire.
 const FORGETS_MAX: usize = 128;
-/// How long ending a session may take.
+/// Timeout for closing a BMC session.
 const FORGET_BUDGET: Duration = Duration::from_secs(5);
 
 /// The data that the pool stores with each job.
@@ -156,8 +158,8 @@ impl SyncPoolActor {
             return;
         };
         if let Some((at, handle)) = self.timer {
-            // Keep a timer that fires earlier, which costs only an idle tick; replace a timer that
-            // fires later.
+            // If the existing timer fires no later than needed, keep it: firing early costs only a
+            // tick that does nothing. Otherwise replace it.
             if at <= wanted {
                 return;
             }
@@ -301,7 +303,8 @@ impl Handler<CredentialsChanged> for SyncPoolActor {
             new,
             old,
         } = message;
-        // What was meant for another machine is never sent to this one.
+        // Update the credentials only in queued jobs for the same machine. A job that was meant for
+        // the node's previous machine must not be redirected to the new machine.
         let machine = MachineKey::of(node, &new);
         self.core.amend(bmc, node, |payload| {
             if MachineKey::of(node, &payload.target) == machine {

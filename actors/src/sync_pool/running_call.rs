@@ -1,4 +1,5 @@
-//! One call to a BMC, from the last lease check until its outcome is sent to the pool.
+//! One call to a BMC, from the last check of the conductor's lease (its time-limited right to
+//! manage nodes) until the outcome is sent to the sync pool, which schedules the calls.
 
 use baton_engine::pool::{Failure, Job, JobId, PoolRefusal};
 use baton_model::driver::BmcTarget;
@@ -11,8 +12,9 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-/// How far a call may exceed its budget before it is cancelled. The BMC client must finish within
-/// the budget; this limit only keeps a bug there from occupying a slot forever.
+/// How far a call may exceed its time budget before it is cancelled. The BMC client must finish
+/// within the budget; this limit only keeps a bug in the client from occupying one of the pool's
+/// slots for concurrent calls forever.
 const OVERTIME: Duration = Duration::from_secs(2);
 
 /// A call that the pool has allowed to start.
@@ -79,8 +81,9 @@ impl RunningCall {
         let mut call = std::pin::pin!(self.call());
         let mut ended = timeout(self.budget, &mut call).await;
         if ended.is_err() {
-            // The overtime starts now, because after a suspension of the process the client's own
-            // timers have only just expired too.
+            // The overtime is counted from now, not from the end of the budget. If the process was
+            // suspended past the budget, the BMC client's own timers have only just fired too, and
+            // the client needs time to return its error.
             ended = timeout(OVERTIME, call).await;
         }
         match ended {
@@ -100,7 +103,8 @@ impl RunningCall {
         }
         if *call == Call::LogIn {
             let started = Instant::now();
-            // The session is abandoned even if it cannot be closed.
+            // Drop the cached BMC session, so that the read below has to log in. The session is
+            // dropped even if it cannot be closed at the BMC.
             timeout(self.budget / 2, self.machines.forget(&self.target))
                 .await
                 .ok();

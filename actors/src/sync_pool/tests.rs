@@ -1,4 +1,5 @@
-//! Tests of the sync pool's actor around its core.
+//! Tests of the actor of the sync pool, which schedules all calls to BMCs. The scheduling decisions
+//! themselves are made by the pool's core.
 
 use super::*;
 use crate::testkit::{TestBmc, TestEnv};
@@ -52,7 +53,7 @@ fn send(action: PowerAction) -> Call {
     }
 }
 
-/// A lease that the test can take away.
+/// A fake of the conductor's lease (its right to send commands) that the test can revoke.
 struct Lease(AtomicBool);
 
 impl LeaseCheck for Lease {

@@ -26,10 +26,10 @@ const NAMES_MAX: usize = 100;
 const PROBLEMS_MAX: usize = 100;
 /// A rack counts as the common cause if at least this many of its nodes are affected.
 const RACK_MIN: u64 = 3;
-/// Maximum number of racks that an entry's selector excludes. A longer selector is impractical to
-/// type.
+/// Maximum number of racks that the selector of a `Problem` excludes with `rack!=`. A longer
+/// selector is impractical to type.
 const EXCLUDED_MAX: usize = 10;
-/// Characters of an error that are compared.
+/// Number of characters of a node's last error that are compared to group nodes.
 const GIST_CHARS_MAX: usize = 300;
 
 /// An entry of the response.
@@ -89,8 +89,10 @@ impl Group {
     }
 }
 
-/// Returns the last error without the words that contain digits, which differ between nodes. Empty
-/// for power failures and holds, so that these are grouped regardless of the error.
+/// Returns the node's last error with `…` in place of each word that contains digits, because such
+/// words differ between nodes. Returns an empty string for a power failure and for a held node (one
+/// whose power state waits for an operator's decision), so that such nodes are grouped regardless
+/// of their errors.
 fn error_pattern(kind: NodeProblem, node: &NodeRecord) -> String {
     let error = node.last_error.as_deref().unwrap_or_default();
     if kind == NodeProblem::Fault(Fault::Power.as_str()) || matches!(kind, NodeProblem::Held(..)) {
@@ -150,7 +152,8 @@ fn by_cause(found: BTreeMap<(NodeProblem, String, Option<String>), Group>) -> Ve
     problems
 }
 
-/// Reports an operator's hold on all corrections, as a reminder.
+/// Reminds the operator of a hold: an order that stops power sync from switching any machine back
+/// to its recorded power state.
 fn hold(admin: &Admin, now: WallMs) -> Option<Problem> {
     let state = admin.ports.state.read();
     let hold = state.corrections().hold_at(now)?;
@@ -245,8 +248,9 @@ async fn stale(admin: &Admin) -> Option<Problem> {
     })
 }
 
-/// The network is the likely cause if at least this many BMCs do not respond. A few are always
-/// unresponsive, so they must also be a tenth of all BMCs.
+/// The network is the likely cause if at least this many BMCs do not respond. A large fleet always
+/// has a few unresponsive BMCs, so `silent` also requires that at least a tenth of all BMCs are
+/// unresponsive.
 const SILENT_MIN: u64 = 5;
 
 /// Reports unresponsive BMCs, long before their nodes get a fault.

@@ -68,8 +68,8 @@ impl AdminAuth {
         let path = request.uri.path();
         let (is_read, is_bulk) = (request.method.is_safe(), bulk::is_authorized_by_api(path));
         let needs_login = has_projects || is_bulk && !is_open;
-        // Monitoring scripts may read without a login, except for Redfish data, which is not
-        // masked.
+        // Monitoring scripts are allowed to read without a login. Raw Redfish resources are an
+        // exception, because secrets in them are not masked.
         let is_public = is_read
             && !request.headers.contains_key("x-auth-token")
             && !path.ends_with("/redfish")

@@ -1,4 +1,6 @@
-//! Admin reports on power events for Nova: delivered, pending and dead letters.
+//! Admin reports on power events, which tell Nova that a machine was switched. An event is
+//! delivered, pending (in the outbox), or a dead letter: a failed event that is not retried
+//! automatically.
 
 use super::error::{AdminError, AdminResult};
 use super::{Admin, AdminState};

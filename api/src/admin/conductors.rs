@@ -13,9 +13,9 @@ use baton_model::state::ConductorStatus;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// `GET /admin/v1/leases`: the session of every conductor and the number of its locks. Only its
-/// holder and the leader know how long a lease remains valid, so `remaining_ms` is given only for
-/// the responding conductor.
+/// `GET /admin/v1/leases`: the session of every conductor (its leased right to manage nodes) and
+/// the number of node locks that it holds. Only the holder of a lease and the Raft leader know how
+/// long the lease remains valid, so `remaining_ms` is given only for the responding conductor.
 pub(super) async fn leases(State(admin): AdminState) -> Reply {
     let me = admin.ports.cluster.report().me;
     let remaining = admin.ports.lease.remaining();

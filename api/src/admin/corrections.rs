@@ -1,5 +1,9 @@
 //! `/admin/v1/corrections`: the machines that power sync does not switch, and an operator's
 //! decisions about them.
+//!
+//! In a correction, power sync switches a machine back to its recorded power state. A node is
+//! *held* if its correction is suspended. An operator then either resumes the correction or accepts
+//! the machine's actual state. An operator can also put a *hold* on all corrections.
 
 use super::error::{AdminError, AdminResult};
 use super::fleet::{each_node, name, selected};
@@ -98,7 +102,8 @@ pub(super) async fn hold(State(admin): AdminState, body: Bytes) -> AdminResult {
 }
 
 async fn propose(admin: &Admin, command: CorrectionsCommand) -> Result<(), AdminError> {
-    // `apply` refuses none of these commands: it skips nodes to which a command does not apply.
+    // The Raft state machine refuses none of these commands: it skips the nodes for which a command
+    // is not relevant. So the reply needs no check.
     let proposer = &admin.ports.proposer;
     proposer.propose(Command::Corrections(command)).await?;
     Ok(())
@@ -144,7 +149,8 @@ impl Decision {
         let (mut taken, mut skipped) = (Vec::new(), Vec::new());
         for node in &nodes {
             let held = match self {
-                // An unreadable machine's state is accepted only with an explicit selector.
+                // If a machine's power state cannot be read, `Accept` includes its node only when
+                // the request has a selector.
                 Self::Accept if !is_selected => node.awaiting_decision(),
                 // The node's correction is already running.
                 Self::Resume if node.target_power_state.is_some() => None,

@@ -36,8 +36,9 @@ pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
     });
 }
 
-/// Returns the expiry time of the first certificate in a file. rustls exposes it only in the error
-/// of a verification at a later time.
+/// Returns the expiry time of the first certificate in a file, in Unix seconds. rustls exposes this
+/// time only in the error for an expired certificate, so the function verifies the certificate at a
+/// time in the far future.
 fn expiry(file: &Path) -> Option<u64> {
     let chain = certificates(file).ok()?;
     let own = ParsedCertificate::try_from(chain.first()?).ok()?;

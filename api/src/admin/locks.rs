@@ -1,4 +1,5 @@
-//! Lists the locks of nodes, and breaks one.
+//! Lists the locks of nodes, and breaks a lock (removes it by force). A lock shows that an
+//! operation is running on a node; its type is `Intent`.
 
 use super::error::{AdminError, AdminResult};
 use super::{Admin, AdminState};
@@ -40,7 +41,8 @@ impl RunningStep {
         })
     }
 
-    /// Returns the warning for an operator who breaks the lock, in a cluster of this feature level.
+    /// Returns the warning for an operator who breaks the lock. `level` is the cluster's feature
+    /// level, which rises only after all conductors are upgraded.
     fn break_warning(&self, level: u32) -> Option<String> {
         let maintenance = if level >= unfinished::LEVEL {
             "Breaking the lock sets the node to maintenance, and baton does not change the \
@@ -60,7 +62,7 @@ impl RunningStep {
     }
 }
 
-/// Whether the BMC may run a firmware or RAID job, or the deploy agent a step for firmware.
+/// Whether the BMC might be running a firmware or RAID job, or the deploy agent a firmware step.
 pub(super) fn may_write_firmware(node: &NodeRecord) -> bool {
     let is_in_band = |name: &str| name.starts_with("deploy.") && name.contains("firmware");
     node.unfinished.job
@@ -127,8 +129,9 @@ pub(super) async fn list(State(admin): AdminState) -> Reply {
     Reply::of(&json!({"total": total, "locks": locks}))
 }
 
-/// Maximum number of attempts to break a lock. Work commits at most a few entries in a row before
-/// it waits for its machine.
+/// Maximum number of attempts to break a lock. An attempt fails if the running operation changes
+/// the node record at the same time. An operation commits only a few Raft log entries in a row
+/// before it waits for its machine, so a later attempt succeeds.
 const ATTEMPTS_MAX: u32 = 16;
 
 /// The body of a request to break a lock.
@@ -141,7 +144,8 @@ struct BreakRequest {
     reason: String,
 }
 
-/// `POST /admin/v1/nodes/{node}/lock/break`: removes the lock and fences its holder.
+/// `POST /admin/v1/nodes/{node}/lock/break`: removes the lock, so that the cluster refuses further
+/// writes of the operation that held it.
 pub(super) async fn break_lock(
     State(admin): AdminState,
     Path(ident): Path<String>,
@@ -173,8 +177,8 @@ pub(super) async fn break_lock(
     ))
 }
 
-/// Breaks the lock of a node if `is_meant` holds for its record. Returns the new epoch and a
-/// warning, or `None` if there was no such lock.
+/// Breaks the lock of a node if `is_meant` returns true for the node's record. Returns the node's
+/// new epoch (its fencing token) and a warning, or `None` if there was no such lock.
 pub(super) async fn break_current(
     admin: &Admin,
     node: NodeId,

@@ -95,7 +95,7 @@ pub struct ApiPorts {
     pub members: Arc<dyn Members>,
     /// Lets this conductor leave.
     pub departure: Arc<dyn Departure>,
-    /// Hands work to the owners of nodes.
+    /// Sends work to the conductor that manages a node.
     pub nodes: Arc<dyn NodeGateway>,
     /// The remaining time of this conductor's lease.
     pub lease: Arc<dyn OwnLease>,
@@ -163,7 +163,8 @@ impl Admin {
         only.filter(|_| found.is_empty())
     }
 
-    /// Refuses an operation that conductors below feature level 3 would not understand.
+    /// Refuses an operation unless the cluster has feature level 3, which it reaches after all
+    /// conductors are upgraded. Older conductors would not understand the operation.
     fn needs_level_3(&self, what: &str) -> Result<(), AdminError> {
         if self.ports.state.read().level() >= baton_model::corrections::LEVEL {
             return Ok(());
@@ -233,7 +234,7 @@ impl AdminApi {
         Ok(())
     }
 
-    /// Returns the policy action that a caller without the admin token must be allowed.
+    /// Returns the policy action for which a caller without the admin token needs permission.
     pub(crate) fn action(
         &self,
         request: &Parts,

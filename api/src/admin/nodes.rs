@@ -1,5 +1,5 @@
-//! Details of one node that Ironic's API does not show: its conductor and the reason for it, epoch,
-//! lock, freshness.
+//! Details of one node that Ironic's API does not show: which conductor manages it and why, its
+//! epoch (fencing token), its lock, and when its power state was last read.
 
 use super::AdminState;
 use super::error::{AdminError, AdminResult};
@@ -30,7 +30,8 @@ pub(super) fn live(known: &NodeLive) -> Value {
     })
 }
 
-/// Returns the host name of the node's conductor, and how it was chosen (`pin` or `hash`).
+/// Returns the host name of the node's conductor, and how that conductor was chosen: by an operator
+/// (`pin`) or by hashing (`hash`).
 pub(super) fn manager(
     state: &ClusterState,
     node: &NodeRecord,

@@ -1,4 +1,5 @@
-//! Metrics for the staleness SLO, read from the conductor's counters at each scrape.
+//! Metrics for the staleness SLO, which limits the time since a node's power state was last read.
+//! The values are read from the conductor's counters at each scrape.
 
 use super::scrape::{Scrape, on_scrape};
 use super::sensor_metrics;

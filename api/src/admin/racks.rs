@@ -19,7 +19,8 @@ use std::collections::BTreeMap;
 /// The maximum length of a label in DNS or Kubernetes.
 const NAME_BYTES_MAX: usize = 63;
 
-/// Edits that are proposed together, so that they share log entries and writes to disk.
+/// Number of node edits that are proposed together, so that they share Raft log entries and writes
+/// to disk.
 const EDITS_AT_ONCE: usize = 64;
 
 #[derive(Default, Serialize)]

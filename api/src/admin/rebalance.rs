@@ -1,5 +1,5 @@
-//! Previews which nodes would move. Ownership is a pure function, so it can be computed for a
-//! hypothetical set of conductors.
+//! Previews which nodes would move to another conductor. A node's conductor is a pure function of
+//! the node and the set of conductors, so it can be computed for a hypothetical set.
 
 use super::AdminState;
 use super::conductors;

@@ -271,7 +271,7 @@ impl Selector {
         Ok(())
     }
 
-    /// Whether it has host ranges or address blocks.
+    /// Whether the selector has host ranges or address blocks.
     pub(super) const fn has_groups(&self) -> bool {
         !self.ranges.is_empty() || !self.blocks.is_empty()
     }
@@ -282,8 +282,9 @@ impl Selector {
         !self.blocks.is_empty() && address().is_some_and(is_in_block)
     }
 
-    /// Returns the names and negated free-form values that some node must have. Otherwise they are
-    /// probably typos.
+    /// Returns the terms that at least one node must match: the names without `*`, and the values
+    /// of negated free-form filters such as `rack!=r1`. A term that no node matches is probably a
+    /// typo.
     pub(super) fn expected(&self) -> Expected {
         let names = self.names.iter().filter(|name| !name.contains('*'));
         let marks = names
@@ -312,8 +313,9 @@ impl Selector {
         is_former.then(|| format!("`{DEPRECATED_KEY}=` is now called `conductor=`"))
     }
 
-    /// Returns the patterns that apply to UUIDs. A pattern does so only if it matches no name:
-    /// `db*` must not switch one in 256 of the web servers.
+    /// Returns the patterns that are matched against UUIDs. A pattern is used for UUIDs only if it
+    /// matches no node name. Otherwise `db*`, meant for database servers, would also select the one
+    /// in 256 other nodes whose UUID starts with `db`.
     fn of_uuids(&self, state: &ClusterState) -> &[String] {
         self.of_uuids.get_or_init(|| {
             let may_be = |word: &&String| {
@@ -383,7 +385,8 @@ impl NodeFilter {
         })?;
         let value = value.to_lowercase();
         let (mut wanted, mut ranges) = (Vec::new(), Vec::new());
-        // The deprecated key is checked against projects, which have no ranges.
+        // Values of the deprecated key `owner` are also compared with projects, to detect
+        // ambiguity. Projects have no host ranges, so none are parsed for that key.
         if of.has_ranges() && !is_former {
             for one in split_list(&value) {
                 ranges.extend(HostRange::parse(one)?);
@@ -401,8 +404,8 @@ impl NodeFilter {
             return Err(format!("invalid {key} '{wrong}'; use one of {values}"));
         }
         if is_former && is_negated && wanted.iter().any(|wanted| wanted == "none") {
-            // Read as the conductor, this matches nearly every node; read as the project, perhaps
-            // none.
+            // `owner!=none` matches nearly every node if `owner` means the conductor, but perhaps
+            // no node if it means the project.
             return Err(AMBIGUOUS_OWNER.to_owned());
         }
         Ok(Self {
@@ -462,7 +465,8 @@ impl Expected {
         });
         if let Some(project) = node.owner.as_deref().filter(|_| !self.former.is_empty()) {
             let project = project.to_lowercase();
-            // Where some nodes have projects, `none` may mean those that have none.
+            // If any node belongs to a project, `owner=none` could also mean the nodes without a
+            // project.
             let mut former = self.former.iter();
             self.is_misread |=
                 former.any(|wanted| wanted == "none" || glob_matches(wanted, &project));

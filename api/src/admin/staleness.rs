@@ -29,7 +29,7 @@ const WORST: usize = 20;
 const IN_FLIGHT_MAX: usize = 32;
 /// Timeout of one request for details.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a report serves later requests, so that many open dashboards cost one.
+/// How long the reports are cached, so that many open dashboards cause no more load than one.
 const CACHE_FOR: Duration = Duration::from_secs(2);
 /// Upper bounds of the histogram buckets, in seconds.
 const EDGES_S: [u64; 10] = [5, 15, 30, 60, 120, 240, 600, 1800, 3600, 86_400];

@@ -21,8 +21,9 @@ pub(super) fn has_log_alarm(node: &NodeRecord) -> bool {
     node.log_alarm.as_ref().is_some_and(|alarm| alarm.is_open) && !node.maintenance
 }
 
-/// Returns the current reason for a hold. A hardware fault overrides the original reason, unless
-/// that is a restore.
+/// Returns the current reason why power sync leaves a machine's power state to an operator's
+/// decision. A hardware fault overrides the original reason, unless the original reason is a
+/// restore from a backup.
 pub(super) const fn held_for(held: &Held) -> HoldReason {
     match held.reason {
         HoldReason::Restore => HoldReason::Restore,
@@ -45,7 +46,8 @@ pub(super) enum NodeProblem {
 }
 
 impl NodeProblem {
-    /// Returns the node's problems: a hold, at most one management problem, and hardware problems.
+    /// Returns the node's problems: a power state that waits for an operator's decision, at most
+    /// one management problem, and hardware problems.
     pub(super) fn of(node: &NodeRecord) -> impl Iterator<Item = Self> + use<> {
         node.awaiting_decision()
             .map(|held| Self::Held(held_for(held), node.power_state))
@@ -73,7 +75,8 @@ impl NodeProblem {
     /// Returns when the problem began.
     pub(super) fn since(self, node: &NodeRecord) -> Option<WallMs> {
         match self {
-            // The hold of a restore has the time of the backup.
+            // After a restore, `held.since` is the time of the backup, not the start of the
+            // problem.
             Self::Held(HoldReason::Restore, _) => None,
             Self::Held(..) => node.held.as_ref().map(|held| held.since),
             Self::Login => Onsets::of(node).login,

@@ -23,7 +23,7 @@ use std::time::Duration;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::timeout;
 
-/// Most readers at once: dashboards and a few exporters.
+/// Maximum number of concurrent clients: enough for dashboards and a few exporters.
 pub(super) const WATCHERS_MAX: usize = 64;
 
 /// Interval of keep-alive comments on an idle stream; proxies close idle connections after a

@@ -21,8 +21,8 @@ pub(crate) enum WatchUpdate {
     End,
 }
 
-/// Signals every applied log entry. Register it with the state machine and pass it to the API; a
-/// request that waits for a lock checks again after each signal.
+/// Signals every applied Raft log entry. Register this object with the state machine and pass it to
+/// the API; a request that waits for a node's lock checks the lock again after each signal.
 #[derive(Debug)]
 pub struct Changes {
     applied_index: watch::Sender<LogIndex>,

@@ -48,8 +48,9 @@ impl Locks {
         self.until(deadline, || self.held(nodes)).await
     }
 
-    /// Waits until the node is unlocked or its provision state differs from that in `node`: a user
-    /// may abort work that waits for the machine.
+    /// Waits until the node is unlocked or its provision state differs from that in `node`. A new
+    /// state ends the wait because a user is allowed to abort an operation once that operation
+    /// waits for the machine, even though the node is still locked.
     ///
     /// # Errors
     /// Ironic's 409 at the deadline.

@@ -48,7 +48,7 @@ pub struct Deps {
     pub state: StateView,
     /// Proposes changes of the state.
     pub proposer: Arc<dyn Proposer>,
-    /// Hands work to the owners of nodes.
+    /// Sends work to the conductor that manages a node.
     pub nodes: Arc<dyn NodeGateway>,
     /// Clock and randomness.
     pub env: Env,
@@ -64,7 +64,8 @@ pub struct Deps {
     pub policy: Policy,
 }
 
-/// A request extension that marks a part of a bulk action, whose power-ons are paced.
+/// A request extension that marks a request as part of a bulk action. The power-ons of such
+/// requests are spread over time.
 #[derive(Clone, Copy)]
 pub(crate) struct Paced;
 
@@ -93,8 +94,8 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    /// Whether a node lock would certainly make `apply` refuse this change, so that proposing it
-    /// can wait.
+    /// Whether the Raft state machine would certainly refuse this change while the node is locked.
+    /// If so, the change is proposed only after the lock is released.
     fn needs_lock(&self, state: &ClusterState) -> bool {
         let Command::NodeEdit(edit) = &self.command else {
             return false;
@@ -133,8 +134,8 @@ impl Cluster {
         Ok(self.barriers.wait().await?)
     }
 
-    /// Locks the local state for reading. No entry is applied while the guard is held, so hold it
-    /// only for microseconds.
+    /// Locks the local state for reading. No Raft log entry is applied while the guard is held, so
+    /// hold the guard only for microseconds.
     pub(crate) fn state(&self) -> RwLockReadGuard<'_, ClusterState> {
         self.state.read()
     }
@@ -261,7 +262,8 @@ impl Cluster {
     ) -> Result<CallResponse, ApiError> {
         let response = self.request(call, node, NodeRequest::Ask(bmc_call)).await;
         let response = response.map_err(|error| {
-            // The errors of a BMC name its address and its user, as `last_error` does.
+            // A BMC error contains the BMC's address and user name, like `last_error`. So only
+            // callers who are allowed to read `last_error` get the text.
             let reads = call
                 .access
                 .check_also("baremetal:node:get:last_error", || node_tenancy(node));
@@ -277,7 +279,7 @@ impl Cluster {
         }
     }
 
-    /// Hands a request to the owner of a node.
+    /// Sends a request to the conductor that manages the node.
     pub(crate) async fn request(
         &self,
         call: &Call,
@@ -336,7 +338,8 @@ pub(crate) fn visible_node<'a>(
     call: &Call,
     ident: &str,
 ) -> Result<&'a Arc<NodeRecord>, ApiError> {
-    // Names in URLs came with 1.5; the suffix lost its meaning with 1.91.
+    // Node names in URLs are accepted from API version 1.5. From version 1.91, a `.json` suffix is
+    // no longer stripped.
     let by = |ident: &str| {
         parse_uuid(ident).map_or_else(
             || state.node_by_name(ident).filter(|_| call.version.has(5)),

@@ -19,8 +19,9 @@ pub(crate) const BODY_BYTES_MAX: usize = 1 << 20;
 /// Largest body of `PUT …/states/provision`, which may carry a config drive, and of an agent's
 /// inventory, with which it sends its logs.
 const LARGE_BODY_BYTES_MAX: usize = 64 << 20;
-/// Most values of an agent's inspection data. It is parsed in parts, and an inspection goes on
-/// without the collectors' data if that is too large, so only what no machine sends is refused.
+/// Maximum number of JSON values in an agent's inspection data. The limit is generous, so that it
+/// refuses only what no real machine sends. That is safe because the data is parsed in parts, and
+/// the inspection continues without the data of the agent's collectors if that data is too large.
 const INSPECTION_VALUES_MAX: usize = 10 * VALUES_MAX;
 /// How long a client may take to send its body. A config drive of 64 MiB over 10 Mbit/s takes 54 s.
 const BODY_READ_TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,8 +30,9 @@ const BODY_READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// packet is sent again sooner.
 const DISCARD_PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// A body on its connection. If it is dropped, the rest is read and discarded: most clients send
-/// all of it before they read, and would get a reset connection in place of the response.
+/// A request body that is still being received. When this value is dropped, the rest of the body is
+/// read and discarded. Most clients send the whole body before they read the response, and would
+/// otherwise get a TCP reset instead of the response.
 pub(super) struct Unread(pub(super) Body);
 
 impl Drop for Unread {
@@ -122,7 +124,8 @@ impl RequestBody {
         Ok(())
     }
 
-    /// Memory is reserved as the body arrives, so an upload that stalls takes none from others.
+    /// Reads the whole body. Memory is reserved only as the data arrives, so a stalled upload does
+    /// not block memory that other requests need.
     async fn collect(
         &self,
         body: &mut Body,

@@ -12,8 +12,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 const FREE_BYTES: usize = 64 << 10;
 /// For one account: the largest body with the most values, or a hundred usual config drives.
 const ACCOUNT_BYTES_MAX: usize = 128 << 20;
-/// For all projects together. One project cannot take the memory that another needs for the largest
-/// body.
+/// The limit for all projects together. It is 64 MiB more than one account can use, so another
+/// project still has room for a body of the maximum size.
 const PROJECTS_BYTES_MAX: usize = 192 << 20;
 
 /// The account that a body is charged to.

@@ -23,17 +23,18 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// Whether the request may come from an agent. Without `agent_networks`, the API port is closed
-    /// to agents only if projects can use it (Keystone), and only once no conductor of an older
-    /// version would still accept agents there.
+    /// Whether the request's source is accepted for a deploy agent. If `agent_networks` is set, the
+    /// caller's address decides. Otherwise the deploy listener is always accepted, and so is the
+    /// API port, unless two conditions hold: projects can use that port (Keystone), and the cluster
+    /// has feature level 3, which means that no older conductor still accepts agents there.
     pub(crate) fn may_be_agent(self, cluster: &Cluster) -> bool {
         let options = cluster.options();
         let is_api_closed = options.auth.has_projects() && cluster.state().level() >= 3;
         self.is_accepted(&options.agent_networks, is_api_closed)
     }
 
-    /// `networks` is `[deploy] agent_networks`. A refusal is logged, since the agent shows it only
-    /// on the console of its machine.
+    /// `networks` is `[deploy] agent_networks`. A refusal is logged, because the agent shows the
+    /// refusal only on the console of its machine.
     fn is_accepted(self, networks: &[String], is_api_closed: bool) -> bool {
         let peer = self.peer.map(|peer| peer.to_canonical().to_string());
         let peer = peer.unwrap_or_default();

@@ -89,7 +89,8 @@ impl PublicApi {
         self.0.options.get().auth.has_projects()
     }
 
-    /// The caller of a request, if the policy allows them `action` for all nodes.
+    /// Authenticates a request and returns its caller, if the policy allows that caller `action` on
+    /// all nodes.
     pub(crate) async fn authorize(
         &self,
         request: &Parts,

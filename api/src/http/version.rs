@@ -64,8 +64,8 @@ impl Version {
             .unwrap_or(HeaderValue::from_static("1.1"))
     }
 
-    /// Returns the version that the request's headers ask for. The common header takes precedence
-    /// if it names this service.
+    /// Returns the version that the request's headers ask for. `OpenStack-API-Version` takes
+    /// precedence over Ironic's own header if it names the service `baremetal`.
     pub(crate) fn negotiate(headers: &HeaderMap) -> Result<Self, VersionError> {
         let mut requested: Option<&str> = None;
         for value in headers.get_all(HEADER_COMMON) {

@@ -69,11 +69,13 @@ impl Envelope {
             "payload": payload,
         });
         let for_topic = |topic| {
-            // A listener skips a message with the id of a recent one, also from another topic.
+            // Each message gets its own `_unique_id`, because an oslo.messaging listener skips a
+            // message whose id it has recently seen, even on another topic.
             message["_unique_id"] = random_uuid(&*self.entropy).simple().to_string().into();
             let mut body =
                 json!({"oslo.version": "2.0", "oslo.message": message.to_string()}).to_string();
-            // The backlog limit counts lengths, so spare capacity is freed.
+            // The backlog limit counts only the length of each body, so spare capacity would be
+            // uncounted memory.
             body.shrink_to_fit();
             Message {
                 queue: format!("{topic}.{level}"),

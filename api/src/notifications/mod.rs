@@ -38,8 +38,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 /// 4096 proposals that a conductor can have in flight.
 const INBOX_MAX: usize = 16_384;
 
-/// Messages that share one wait for confirms. Up to this many can be delivered twice after a lost
-/// connection.
+/// Maximum number of messages in a batch, for which the broker's publisher confirms are awaited
+/// together. After a lost connection the batch is sent again, so its messages can be delivered
+/// twice.
 const BATCH_MAX: usize = 200;
 
 /// Capacity of the queue of sensor reads: 12 s of reads at 10,000 machines a minute, about 10 MiB.
@@ -48,8 +49,8 @@ const READINGS_MAX: usize = 2048;
 /// Sensor reads per batch. Other notifications wait for at most one such batch.
 const READINGS_BATCH_MAX: usize = 32;
 
-/// A message beyond the limit of RabbitMQ (16 MiB by default) would fail its batch for ever. Usual
-/// ones have 2 to 5 KiB.
+/// Maximum size of a message; larger ones are dropped. A message beyond RabbitMQ's limit (16 MiB by
+/// default) would make every retry of its batch fail. Typical messages have 2 to 5 KiB.
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
 
 /// Bounds of the exponential backoff after a failure. A restart of RabbitMQ takes longer than the

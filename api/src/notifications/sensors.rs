@@ -99,7 +99,8 @@ fn of_redfish(sensor: &Sensor, key: Option<&str>) -> Option<Row> {
                 json!({"identity": identity, "reading": value, "reading_units": unit}),
             )
         }
-        // Only power supplies: a listener that adds them up must not get the consumption too.
+        // Only power supplies are reported, not the machine's total consumption. A consumer that
+        // adds up the readings would otherwise count the power twice.
         SensorKind::Power if key.is_some() => ("Power", json!({"last_power_output_watts": value})),
         SensorKind::Disk => ("Drive", json!({"name": sensor.name})),
         _ => return None,

@@ -69,7 +69,7 @@ pub(crate) enum Show {
 type Write<T> = for<'a> fn(&'a mut Out, &T, &RenderContext<'_>) -> &'a mut Out;
 /// Puts a checked value where it is stored; null is "unset".
 type Set<T> = fn(&mut <T as Item>::Draft, Value);
-/// Whether a caller may write the value.
+/// Whether a caller is allowed to change the field.
 type IsAuthor<T> = fn(&T, &Access) -> bool;
 
 /// One field of a resource: its name, microversion, validation, rendering and storage.
@@ -95,7 +95,7 @@ pub(crate) struct Field<T: Item> {
     /// If set, secrets in the value are masked; fewer are masked for callers who may write the
     /// field.
     secrets: Option<IsAuthor<T>>,
-    /// `None`: the value is copied from the record's JSON map.
+    /// Renders the value as JSON. If `None`, the value is copied from the record's JSON map.
     write: Option<Write<T>>,
     /// `None`: the value is stored in the record's JSON map.
     set: Option<Set<T>>,

@@ -8,8 +8,8 @@ use crate::http::query::encode_into;
 /// Query parameters of every list.
 pub(crate) const PARAMETERS: [&str; 4] = ["limit", "marker", "sort_key", "sort_dir"];
 
-/// A page ends with the item that makes it larger than this. A thousand typical nodes in full take
-/// a third of it, but users can put up to 1 MiB into each node.
+/// A page ends with the item that makes the page exceed this size. A thousand typical nodes with
+/// all fields take a third of this size, but users can put up to 1 MiB into each node.
 const BYTES_MAX: usize = 16 << 20;
 
 /// The wanted page.

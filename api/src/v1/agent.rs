@@ -38,10 +38,11 @@ const MACS_MAX: usize = 64;
 /// The microversion that introduced agent tokens.
 const TOKENS: u16 = 62;
 
-/// The keys of `properties`, `instance_info` and `driver_internal_info` that a lookup returns.
-/// Lookups are unauthenticated, and the agent gets the whole node with each command anyway. But it
-/// repeats the lookup before it writes an image, and chooses the disk and its partition table by
-/// these keys (`hardware.py`, `get_os_install_device`; `utils.py`, `get_node_boot_mode`).
+/// The keys of `properties`, `instance_info` and `driver_internal_info` that a lookup returns. The
+/// other keys are withheld: lookups are unauthenticated, and the agent gets the whole node with
+/// each command anyway. These keys are needed because the agent repeats the lookup before it writes
+/// an image, and uses them to choose the disk and its partition table (`hardware.py`,
+/// `get_os_install_device`; `utils.py`, `get_node_boot_mode`).
 const LOOKUP_KEYS: [&str; 4] = [
     "root_device",
     "skip_block_devices",
@@ -254,7 +255,8 @@ fn has_port(cluster: &Cluster, found: &Inventory) -> bool {
 
 async fn keep_report(cluster: &Cluster, node: &NodeRecord, call: &Call) -> Result<(), ApiError> {
     let collected = report::kept(collected(&call.body));
-    // During an upgrade, inspections continue without the report.
+    // Below feature level 2 (while some conductors run an older version), the report is not stored,
+    // and the inspection continues without it.
     let is_taken = {
         let state = cluster.state();
         state.level() >= 2 && report::after(&state, node, &collected).is_some()
@@ -308,8 +310,9 @@ fn inventory(call: &Call) -> Result<Option<Inventory>, ApiError> {
 /// racks of new machines at a time are rare.
 const ENROLLING_MAX: u64 = 500;
 
-/// Largest inventory of a machine without a node. All conductors store it and as much
-/// `plugin_data`, so unauthenticated callers can use up to 256 MiB of their memory.
+/// Maximum size of the inventory of a machine without a node. Every conductor stores the inventory,
+/// and `plugin_data` of up to the same size. With `ENROLLING_MAX` nodes, unauthenticated callers
+/// can thus use up to 256 MiB of each conductor's memory.
 const DISCOVERED_BYTES_MAX: usize = 256 << 10;
 
 /// Creates a node for an unknown machine, if auto-discovery is enabled.
@@ -339,7 +342,7 @@ async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<N
         rules.map(Arc::clone).collect()
     };
     if let Some(other) = with_bmc(cluster, found, |_| true).first() {
-        // Two nodes would switch the machine on and off in turns.
+        // If two nodes had the same BMC, they would switch the machine on and off in turns.
         tracing::warn!(node = %other, address = %port.mac, "an unknown machine has the BMC of a node; create its ports");
         return Err(resource_not_found());
     }

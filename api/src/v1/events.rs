@@ -65,7 +65,8 @@ pub(crate) async fn take(cluster: Handle, call: Call) -> Result<Reply, ApiError>
             .await
             .is_err()
         {
-            // Each further event might wait just as long for its conductor.
+            // The remaining events are skipped, because each of them might also wait for an
+            // unavailable conductor.
             break;
         }
     }

@@ -8,8 +8,9 @@ use serde_json::json;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Longer than an election, during which all conductors would fail the check together, and shorter
-/// than the two seconds that the load balancer of the manual waits.
+/// Timeout of the check. It is longer than a Raft election, during which all conductors would
+/// otherwise fail the check together. It is shorter than the two-second timeout of the load
+/// balancer configuration in baton's manual.
 const TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Succeeds if this conductor can serve a read, which needs a majority of the cluster.

@@ -119,7 +119,7 @@ fn part(item: &Value, check: fn(&Value) -> Result<(), String>) -> Result<(), Str
     }
 }
 
-/// `DELETE /v1/inspection_rules`: deletes all rules, with one log entry each.
+/// `DELETE /v1/inspection_rules`: deletes all rules, with one Raft log entry each.
 pub(crate) async fn delete_all(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     cluster.fresh().await?;

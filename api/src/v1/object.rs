@@ -109,7 +109,7 @@ impl From<Arc<Object>> for ObjectItem {
 }
 
 impl ObjectItem {
-    /// The item that an ident names, if the caller may know that it exists.
+    /// Finds an item by UUID or name, if the caller is allowed to know that the item exists.
     pub(crate) fn find_visible(
         state: &ClusterState,
         source: &Source,
@@ -298,7 +298,7 @@ impl Editable for ObjectItem {
     fn guard(source: &Source, field: &str) -> Option<Action> {
         match (source.kind, field) {
             (Kind::Allocation, "owner") => Some("baremetal:allocation:create_restricted"),
-            // It becomes the `instance_uuid` of the node.
+            // An allocation's UUID becomes the `instance_uuid` of its node.
             (Kind::Allocation, "uuid") => Some(CHOOSE_UUID),
             (Kind::Runbook, "owner") => Some("baremetal:runbook:update:owner"),
             (Kind::Runbook, "public") => Some("baremetal:runbook:update:public"),
@@ -337,8 +337,8 @@ pub(crate) const fn object(name: &'static str, since: u16) -> Row {
     body(name, since, Form::Object).default("{}").unsortable()
 }
 
-/// Declares an input-only field for creation, an alternative way to give another value. The
-/// resource's own code converts it.
+/// Declares an input-only field, which a client can send at creation in place of another field,
+/// such as `node_ident` for `node_uuid`. The resource's own code converts the value.
 pub(crate) const fn input(name: &'static str, since: u16, form: Form) -> Row {
     Row::kept(name, since, form).shown(Show::Never).create()
 }

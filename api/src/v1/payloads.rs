@@ -2,8 +2,8 @@
 //! the API's field tables.
 //!
 //! A payload version has a fixed set of fields, so a new API field does not appear here
-//! automatically. No policy restricts who reads a payload, so all fields are masked as for a
-//! reader.
+//! automatically. No policy restricts who reads a payload, so secrets are masked as for an API
+//! caller with read-only access.
 
 use super::nodes::fields::NODES;
 use super::object::ObjectItem;
@@ -72,7 +72,8 @@ pub(crate) fn payload(notification: &Notification) -> Option<(String, Value)> {
     Some((word, payload))
 }
 
-/// Class, version, further fields of the node, and the fields of the action.
+/// Returns, for an action on a node: Ironic's payload class, its version, the node fields in
+/// addition to `COMMON` and `NODE`, and the fields that describe the action.
 fn of_node(action: Action) -> (&'static str, &'static str, &'static str, Value) {
     match action {
         Action::Create | Action::Update | Action::Delete => (
@@ -106,7 +107,8 @@ fn of_node(action: Action) -> (&'static str, &'static str, &'static str, Value) 
     }
 }
 
-/// Class, version, table and further fields.
+/// Returns, for a kind of object: Ironic's class name, its payload version, the API's field table,
+/// and the fields in addition to `COMMON`.
 #[rustfmt::skip] // one kind per row
 fn of_object(kind: Kind) -> Option<(&'static str, &'static str, &'static Resource<ObjectItem>, &'static str)> {
     Some(match kind {

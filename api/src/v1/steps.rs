@@ -18,9 +18,9 @@ const INTERFACES: [&str; 7] = [
 /// The kind of a step list, which determines the additional keys of a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
-    /// Arguments and a priority, as deploy steps do.
+    /// Each step has `args` and `priority`, as deploy steps do.
     Prioritised,
-    /// At most an order, as in clean and service steps.
+    /// Each step has an optional `order` and no priority, as clean and service steps do.
     Ordered,
 }
 

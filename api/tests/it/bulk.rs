@@ -285,7 +285,9 @@ async fn racks_are_named_listed_and_selected() {
     }
 }
 
-/// `n1` to `n4` are held by the brake, `n4` also has a fault, and `n5` differs from a backup.
+/// Returns a fleet in which `n1` to `n4` wait for an operator's decision because of the brake,
+/// which stops power corrections when many machines change at once. `n4` also has a fault, and `n5`
+/// differs from a backup.
 async fn held_fleet() -> World {
     let (world, nodes) = fleet(LEVEL).await;
     for (number, node) in (1..=5).zip(nodes) {

@@ -57,7 +57,7 @@ async fn world_with_policy(rules: &str) -> World {
     world_with_policy_and_options(rules, |_| {}).await
 }
 
-/// Like `ruled`, with changed options.
+/// Like `world_with_policy`, with changed options.
 pub(crate) async fn world_with_policy_and_options(
     rules: &str,
     change: impl FnOnce(&mut ApiOptions),

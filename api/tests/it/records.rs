@@ -268,7 +268,8 @@ async fn deletion_waits_for_the_moment_when_work_can_be_ended() {
     assert_ne!(node.provision_state, ProvisionState::WaitCallBack);
 }
 
-/// From feature level 2, the VIFs go with the instance, so Nova can use the machine again.
+/// From feature level 2 (all conductors are upgraded), the VIFs are removed together with the
+/// instance, so Nova can use the machine again.
 #[tokio::test]
 async fn a_machine_is_free_of_vifs_after_its_instance() {
     let world = World::new();

@@ -1,5 +1,5 @@
-//! The test fixture: a one-conductor cluster in memory, a fake owner of all nodes, and a client
-//! without sockets.
+//! The test fixture: a one-conductor cluster in memory, a fake conductor that manages all nodes,
+//! and an HTTP client without sockets.
 
 use axum::body::Bytes;
 use axum::http::{HeaderMap, Method, Request, StatusCode};

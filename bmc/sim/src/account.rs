@@ -29,8 +29,8 @@ impl Account {
     }
 }
 
-/// A lockout policy: after `after` consecutive failed logins, all logins are refused for `length`.
-/// Each attempt during the lockout restarts that time.
+/// A lockout policy: after `after` consecutive failed logins, all logins are refused for the
+/// duration `length`. Each login attempt during the lockout restarts that duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lockout {
     /// Number of consecutive failed logins that starts the lockout; at least 1.

@@ -1,8 +1,10 @@
-//! The log of a simulated machine's events other than power changes: boots, agent steps, virtual
-//! media and BMC jobs.
+//! The log of a simulated machine's events other than power changes: boots, steps of the deploy
+//! agent, virtual media and BMC jobs.
 //!
-//! Tests use it to prove that a disk was erased or that a job was sent once, independently of the
-//! conductor's records. Power has its own [`Journal`](crate::journal::Journal) on the same clock.
+//! Tests use this log to prove that a disk was erased or that a job was sent only once,
+//! independently of the conductor's records. Power changes are logged separately, in the
+//! [`Journal`](crate::journal::Journal). Both logs use the clock of the farm (the set of all
+//! simulated BMCs).
 
 use crate::ring::Ring;
 use baton_model::env::Mono;
@@ -29,7 +31,7 @@ pub enum Event {
         /// The boot device.
         device: Device,
     },
-    /// The agent has found its node.
+    /// The deploy agent has looked up its node in the Ironic API.
     AgentStarted {
         /// The token that authenticates the agent's heartbeats.
         token: String,
@@ -38,7 +40,7 @@ pub enum Event {
     },
     /// The agent began a step.
     StepStarted {
-        /// Its name without the interface, such as `write_image`.
+        /// The step's name without the name of its hardware interface, such as `write_image`.
         step: String,
     },
     /// The step succeeded.
@@ -76,7 +78,7 @@ pub enum Event {
 /// An event with its time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Counts the entries of this machine, from 1.
+    /// The sequence number of this entry in the machine's log, starting at 1.
     pub seq: u64,
     /// When it happened on the farm's clock.
     pub at_ms: u64,

@@ -45,9 +45,10 @@ pub struct Blueprint {
     pub timing: Timing,
     /// Whether the machine starts powered on.
     pub on: bool,
-    /// How many journal entries are kept.
+    /// How many entries the machine keeps in its power journal, and how many in its activity log.
     pub journal_capacity: u16,
-    /// Seed of the farm.
+    /// The random seed that all BMCs of the simulator share. Each BMC combines the seed with its
+    /// own number.
     pub seed: u64,
 }
 
@@ -120,8 +121,9 @@ impl Bmc {
 
     // --- IPMI -----------------------------------------------------------------------------------
 
-    /// Handles an IPMI datagram. On [`Reaction::Answer`] the bytes to send are in `out`, which must
-    /// be empty on entry. `clear` is a scratch buffer.
+    /// Handles an IPMI datagram. `out` must be empty on entry; if the result is
+    /// `Reaction::Respond`, `out` holds the bytes to send. `clear` is a scratch buffer for
+    /// decrypted data.
     pub fn datagram(
         &mut self,
         now: Mono,
@@ -246,7 +248,7 @@ impl Bmc {
 
     // --- Control --------------------------------------------------------------------------------
 
-    /// Injects a fault. A reboot ends all sessions at once.
+    /// Injects a fault. A `Reboot` fault immediately ends all IPMI and Redfish sessions.
     pub fn inject(&mut self, now: Mono, fault: Fault) {
         if fault.kind() == FaultKind::Reboot {
             self.end_sessions();
@@ -271,7 +273,8 @@ impl Bmc {
         self.core.machine.force(now, on, Origin::BEHIND_THE_BACK);
     }
 
-    /// Sends the machine an ordinary command from the control endpoint.
+    /// Sends the machine an ordinary power command on behalf of the simulator's HTTP control
+    /// endpoint.
     pub fn control(&mut self, now: Mono, action: PowerAction, origin: Origin) {
         self.core.machine.command(now, action, origin);
     }

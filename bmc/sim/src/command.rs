@@ -1,4 +1,5 @@
-//! `baton bmc-sim`: the command-line options of a farm, and the summary printed at start.
+//! `baton bmc-sim`: the command-line options of a farm (a set of simulated BMCs and their
+//! machines), and the summary printed at start.
 
 use crate::redfish::personality::{self, Personality};
 use crate::redfish::tree::Tree;
@@ -11,7 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What `baton bmc-sim` takes.
+/// The arguments of `baton bmc-sim`.
 #[derive(Clone, Debug, Args)]
 pub struct BmcSimArgs {
     /// Number of machines with IPMI only.
@@ -76,16 +77,17 @@ pub struct BmcSimArgs {
         requires = "switch_packets"
     )]
     switch_queue: u32,
-    /// Program that runs while a machine is on, with its number, its MAC address, and what it boots
-    /// from: `disk`, `network`, or the URL of the image in its virtual drive.
+    /// Program to run for each machine while the machine is on. Its arguments are the machine's
+    /// number, MAC address and boot source: `disk`, `network`, or the URL of the image in the
+    /// virtual drive.
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
     /// Let machines boot from their configured boot device, and run a simulated deploy agent in
     /// each ramdisk. The agents listen on this address, which the conductors must reach.
     #[arg(long, value_name = "ADDRESS", conflicts_with = "program")]
     agents: Option<IpAddr>,
-    /// The `boot.ipxe` of a conductor, for machines that boot over the network. Can be repeated;
-    /// they take the first one that responds.
+    /// URL of a conductor's `boot.ipxe`, for machines that boot over the network. Can be repeated;
+    /// a machine uses the first URL that responds.
     #[arg(
         long,
         value_name = "URL",
@@ -102,7 +104,8 @@ pub struct BmcSimArgs {
         conflicts_with = "program"
     )]
     step_ms: u64,
-    /// Entries that each machine keeps in its journal, and in its activity.
+    /// Number of entries that each machine keeps in its journal (power commands and changes), and
+    /// in its activity log (boots, agent steps, virtual media and jobs).
     #[arg(long, value_name = "N", default_value_t = FarmConfig::default().journal_capacity)]
     journal: u16,
     /// Random seed for session IDs, packet loss and delays.
@@ -206,7 +209,7 @@ fn config(args: BmcSimArgs) -> Result<FarmConfig, FarmError> {
     })
 }
 
-/// Returns the firmware personality with this name.
+/// Returns the personality (the imitated behaviour of one vendor's firmware) with this name.
 ///
 /// # Errors
 /// The name is unknown; the message lists the valid names.

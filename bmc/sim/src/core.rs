@@ -30,8 +30,8 @@ pub struct Limits {
 }
 
 impl Default for Limits {
-    /// 16 IPMI sessions of 60 s (freeipmi and OpenBMC allow about as many), 16 Redfish sessions of
-    /// 30 min.
+    /// At most 16 IPMI sessions with an idle timeout of 60 s (freeipmi and OpenBMC allow about as
+    /// many), and at most 16 Redfish sessions with an idle timeout of 30 min.
     fn default() -> Self {
         Self {
             ipmi_sessions_max: 16,
@@ -86,13 +86,14 @@ pub struct Counters {
     pub logins_refused: u64,
     /// Logins refused because of a lockout.
     pub logins_locked: u64,
-    /// Sessions closed by their owner.
+    /// Sessions that the client closed.
     pub sessions_closed: u64,
     /// Sessions ended because they were idle.
     pub sessions_expired: u64,
     /// Sessions refused because the session limit was reached.
     pub sessions_refused: u64,
-    /// Requests and responses that an injected fault or the switch dropped.
+    /// Requests and responses that were dropped by an injected fault or by the simulated network
+    /// switch.
     pub swallowed: u64,
 }
 
@@ -139,7 +140,7 @@ impl Contacts {
 /// The shared part of a BMC.
 #[derive(Clone, Debug)]
 pub struct Core {
-    /// The number of the machine in its farm, from 0.
+    /// The number of the machine within the simulator, from 0.
     pub number: u32,
     /// The machine that this BMC controls.
     pub machine: Machine,

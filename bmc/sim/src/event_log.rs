@@ -4,7 +4,8 @@
 use crate::fault::Part;
 use baton_model::env::Mono;
 
-/// A full log accepts no more entries. The limit keeps entry numbers within one byte.
+/// Maximum number of entries; a full log drops new entries. The limit keeps entry numbers within
+/// one byte.
 const ENTRIES_MAX: usize = 200;
 /// The clock of the BMC is never set; it starts on 1 January 2020.
 const CLOCK_START: u32 = 1_577_836_800;

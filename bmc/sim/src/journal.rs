@@ -1,9 +1,9 @@
-//! The power journal of a simulated machine: each power command with its sender, and each power
-//! edge (change) with its cause.
+//! The power journal of a simulated machine: each power command with its sender, and each edge (an
+//! actual change of the power) with its cause.
 //!
-//! Tests use it to prove that no unrequested power edge occurred. Edges are therefore still counted
-//! after their entries have left the ring buffer: a reader that compares [`Journal::edges`] with
-//! the entries it saw can detect a missed edge.
+//! Tests use the journal to prove that no unrequested edge occurred. The journal is a ring buffer
+//! that drops old entries, so it also keeps a total count of edges. A test can compare that count,
+//! [`Journal::edges`], with the number of edges it has read, to detect that it missed one.
 
 use crate::ring::Ring;
 use baton_model::env::Mono;
@@ -34,7 +34,7 @@ pub struct Origin {
     pub via: Via,
     /// The BMC user, where there is one.
     pub user: Option<Arc<str>>,
-    /// The BMC session, where there is one; zero never occurs.
+    /// The id of the BMC session, if there is one. The id is never zero.
     pub session: Option<u32>,
     /// The client's address.
     pub remote: Option<SocketAddr>,
@@ -95,10 +95,10 @@ pub enum JournalEvent {
 /// One line of the journal with its time and origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Counts every entry of this machine, from 1.
+    /// The sequence number of this entry in the machine's journal, starting at 1.
     pub seq: u64,
-    /// When it happened on the farm's clock. For an edge, this is when the power changed, not when
-    /// the change was requested.
+    /// When the event happened, on the simulator's clock. For an edge, this is when the power
+    /// changed, not when the change was requested.
     pub at: Mono,
     /// The command or edge.
     pub event: JournalEvent,
@@ -106,7 +106,7 @@ pub struct Entry {
     pub origin: Origin,
 }
 
-/// A bounded ring of entries with totals that are not bounded.
+/// A ring buffer of the newest entries, with counters that also include the dropped entries.
 #[derive(Clone, Debug)]
 pub struct Journal {
     ring: Ring<Entry>,

@@ -1,9 +1,9 @@
 //! One simulated machine: its power, the delays of its power supply and operating system, and its
-//! journal.
+//! journal of power commands and edges (actual changes of the power).
 //!
-//! This module has no I/O or clock: time is an argument, so the chaos harness drives it without
+//! This module has no I/O or clock: time is an argument, so the chaos tests can drive it without
 //! sockets. Delayed changes are applied lazily by [`Machine::settle`], which records each edge with
-//! the time at which it was due, not the time of the call.
+//! the time at which the edge was due, not the time of the call.
 
 use super::journal::{Edge, Journal, JournalEvent, Origin, Outcome};
 use baton_model::env::Mono;
@@ -22,7 +22,8 @@ pub enum SoftOff {
     Refused,
 }
 
-/// How long power changes take. Zero everywhere means that each happens within the command.
+/// How long power changes take. A change with a duration of zero is complete when
+/// `Machine::command` returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
     /// From the command until the machine is on.
@@ -160,8 +161,8 @@ impl Machine {
             .write(now, JournalEvent::Command(action, Outcome::Ignored), origin);
     }
 
-    /// Changes the power at once, without any command: the button, a tripped fuse, a shutdown from
-    /// inside.
+    /// Changes the power at once, without a BMC command. This simulates the power button, a tripped
+    /// fuse, or a shutdown by the operating system.
     pub fn force(&mut self, now: Mono, on: bool, origin: Origin) {
         self.settle(now);
         self.pending.clear();

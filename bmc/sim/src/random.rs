@@ -26,7 +26,7 @@ impl SplitMix {
         z ^ (z >> 31)
     }
 
-    /// The next 32 bits, never zero (session ids must not be).
+    /// Returns 32 random bits that are not all zero, because a BMC session id must not be zero.
     pub fn nonzero_u32(&mut self) -> u32 {
         loop {
             let high = u32::try_from(self.next_u64() >> 32).unwrap_or(1);

@@ -57,7 +57,9 @@ impl Gauge {
             return (value, Health::Critical);
         }
         let [off, on] = self.usual;
-        // The load of a running machine rises and falls by a tenth within ten minutes.
+        // Simulate a changing load: a triangle wave adds 0 to 10 % to the normal reading `on`. The
+        // wave has 20 steps of 30 s, so its period is ten minutes. The machine's number shifts the
+        // phase.
         let phase = ((now.0 / 30_000 + u64::from(core.number)) % 20).abs_diff(10);
         let load = u8::try_from(u64::from(on) * phase / 100).unwrap_or(0);
         (

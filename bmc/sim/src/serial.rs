@@ -1,12 +1,13 @@
-//! The serial port of a simulated machine, and the shell of its BMC in front of it.
+//! The serial port of a simulated machine, and the BMC's SSH shell from which a user opens that
+//! serial console.
 
 #![cfg_attr(
     not(feature = "ssh"),
     expect(dead_code, reason = "only SSH reaches the shell")
 )]
 
-/// Returns the machine's output for a key: an echo, or a login prompt for Enter. The machine prints
-/// nothing else.
+/// Returns the machine's output for a keystroke: an echo, or a login prompt for Enter. The machine
+/// prints nothing else.
 pub(crate) const fn echo_of(key: &u8) -> &[u8] {
     match key {
         b'\r' => b"\r\n\x1b[32msimulated\x1b[m login: ",
@@ -15,11 +16,12 @@ pub(crate) const fn echo_of(key: &u8) -> &[u8] {
     }
 }
 
-/// Ctrl-^: a second key that leaves the console, like an escape key that an operator has configured
-/// in the BMC.
+/// Ctrl-^ leaves the console, in addition to the vendor's escape sequence. It simulates a custom
+/// escape key that an operator has configured in the BMC.
 const OWN_ESCAPE: u8 = 0x1E;
 
-/// The shell of a BMC. It opens the console, and has one other command: `power on`.
+/// The shell of a BMC. It has two commands: the vendor's command that opens the serial console, and
+/// `power on`.
 #[derive(Default)]
 pub(crate) struct Shell {
     pub(crate) prompt: &'static str,
@@ -33,7 +35,8 @@ pub(crate) struct Shell {
 }
 
 impl Shell {
-    /// Creates the shell for the name of a vendor file.
+    /// Creates the shell of a vendor. `vendor` is the name of the vendor's file in `bmc/vendors`,
+    /// such as `idrac`.
     pub(crate) fn of(vendor: &str) -> Self {
         let (prompt, command, greeting, escape) = match vendor {
             "idrac" => (
@@ -78,7 +81,7 @@ impl Shell {
         .as_bytes()
     }
 
-    /// Handles a key, and returns the output.
+    /// Handles a keystroke, and returns the output.
     pub(crate) fn press<'a>(&mut self, key: &'a u8) -> &'a [u8] {
         let pair = [std::mem::replace(&mut self.last, *key), *key];
         if self.in_console {

@@ -1,7 +1,8 @@
-//! An optional bottleneck in front of all BMCs: a management switch with a fixed packet rate and
-//! queue length. It drops packets when the queue is full, as real switches do, so tests can
-//! distinguish a client that adapts to the available throughput from one that floods. It has no
-//! clock: time is passed in microseconds on the farm's clock.
+//! An optional bottleneck in front of all simulated BMCs: a management switch with a fixed packet
+//! rate and queue length. The switch drops packets when its queue is full, as real switches do.
+//! Tests can thus distinguish a client that adapts to the available throughput from one that floods
+//! the network. The switch has no clock: the caller passes the time in microseconds since the
+//! simulator started.
 
 use serde::{Deserialize, Serialize};
 

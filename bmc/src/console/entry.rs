@@ -1,5 +1,6 @@
-//! Chooses the SSH port and the command that open the serial console. If they are not certain, it
-//! returns an error, because a wrong guess would give the user the shell of the BMC.
+//! Chooses the SSH port and the command that open the serial console. If baton cannot be sure of
+//! both, the result is an error, because a wrong guess would give the console user the shell of the
+//! BMC.
 
 use crate::redfish::console::ConsoleOffer;
 use serde_json::Value;
@@ -32,8 +33,8 @@ pub(super) fn entry<'a>(
         return Err("SerialConsole.SSH is disabled in its settings");
     }
     let shell_port = port_of(shell).unwrap_or(SSH_PORT);
-    // The defaults in the vendor data open the console of the first system, so they are not used if
-    // the BMC has several systems.
+    // The defaults for this vendor (`bmc/vendors/*.toml`) open the console of the BMC's first
+    // Redfish system, so they are not used if the BMC manages several systems.
     let usual = Some(&vendor.ssh).filter(|_| !offer.is_shared);
     let named = port_of(serial).or(usual.and_then(|ssh| ssh.port));
     let port = port.or(named).unwrap_or(shell_port);

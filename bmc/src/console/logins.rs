@@ -1,5 +1,5 @@
-//! Limits failed console logins. Through Nova, a tenant can open a console repeatedly, and a BMC
-//! that locks its user out also refuses power commands.
+//! Limits failed console logins. Through Nova, a tenant can open a console repeatedly. If each
+//! login failed, the BMC would lock baton's account, and would then also refuse power commands.
 
 use baton_model::driver::console::ConsoleTarget;
 use baton_model::machine::BmcError;
@@ -7,10 +7,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a failure counts. BMCs count failures for some minutes.
+/// How long a failed login counts towards the limit. BMCs remember failed logins for some minutes.
 const FAILURE_WINDOW: Duration = Duration::from_secs(600);
-/// How many password attempts may remain unconfirmed. An attempt remains unconfirmed if the console
-/// is disabled during its login. BMCs lock the user out after three or more failures.
+/// The limit per console for passwords that were sent, but that the BMC has not accepted. This
+/// includes logins without a result, which happen if the console is disabled during its login. The
+/// limit is two because BMCs lock an account after three or more failures.
 const UNANSWERED_MAX: usize = 2;
 
 /// The recent logins that have not succeeded; a few for each console at most.
@@ -38,7 +39,8 @@ impl Login<'_> {
         all.iter().filter(|(target, _)| target == self.1).count() >= UNANSWERED_MAX
     }
 
-    /// Runs a login `attempt`, unless logins to this target have failed recently. A refused login
+    /// Runs a login `attempt`, unless this target has reached the limit of `UNANSWERED_MAX` failed
+    /// logins. If the BMC refuses the login, the count is raised to that limit at once, which
     /// blocks further attempts.
     pub(super) async fn guard<T>(
         self,
@@ -59,8 +61,8 @@ impl Login<'_> {
         outcome
     }
 
-    /// Whether the password may be sent now. It counts as a failure until it is
-    /// [`accepted`](Self::accepted).
+    /// Returns whether sending the password is allowed now. If so, the attempt is recorded, and
+    /// counts as a failure until [`accepted`](Self::accepted) is called.
     pub(super) fn may_send(self) -> bool {
         let mut all = self.0.recent();
         let may = !self.is_barred(&all);

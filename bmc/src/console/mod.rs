@@ -1,5 +1,5 @@
-//! The consoles of Redfish BMCs. Redfish only reports where the consoles are; they use other
-//! protocols.
+//! The consoles of Redfish BMCs. Redfish only reports where the consoles are; the consoles
+//! themselves use other protocols, such as SSH and VNC.
 
 #[cfg(feature = "ssh")]
 mod entry;

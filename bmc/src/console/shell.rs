@@ -1,9 +1,9 @@
-//! Keeps the users of a console out of the shell of the BMC, which many BMCs return to when the
-//! console ends.
+//! Keeps the users of a serial console out of the shell of the BMC. On many BMCs, the SSH session
+//! returns to that shell when the console ends.
 //!
-//! Keys that would end the console are not sent. If the console ends anyway, baton detects the
-//! shell prompt and closes the session. Enter is sent with a short delay, so that the prompt is
-//! detected before the user can complete a shell command.
+//! Keystrokes that would end the console are not sent. If the console ends anyway, baton detects
+//! the shell prompt and closes the SSH session. Enter is sent with a short delay, so that the
+//! prompt is detected before the user can complete a shell command.
 
 use crate::vendor::SshConsole;
 use baton_model::port::console::Terminal;
@@ -16,17 +16,20 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 pub(super) type Failure = Box<dyn Error + Send + Sync>;
 
-/// The console counts as open if no prompt appears for this long after the command. An iLO first
-/// announces the console, and only then detects that it is in use.
+/// The console counts as open if no shell prompt appears for this long after the command that opens
+/// it. The wait is needed because an HPE iLO first announces the console, and only then detects
+/// that the console is already in use.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Delay between the last key and Enter: many round trips, and about the time between two
-/// keystrokes of a person.
+/// Minimum delay between the previous keystroke and Enter. It is long enough for many network round
+/// trips, so a shell prompt can arrive first. It is also about the time between two keystrokes of a
+/// person.
 const BEFORE_ENTER: Duration = Duration::from_millis(250);
-/// Maximum number of keys read from the terminal at once: about one line.
+/// Maximum number of keystrokes read from the terminal at once: about one line.
 const KEYS_MAX: usize = 128;
-/// Output that is held back while the console opens: five seconds at 115,200 baud.
+/// Maximum bytes of output that are buffered while the console opens: five seconds at 115,200 baud.
 const HELD_MAX: usize = 64 << 10;
-/// Output that is kept to find a prompt across packets, and that an error quotes.
+/// Bytes of the most recent output that are kept to find a prompt that is split across packets.
+/// Error messages quote the same amount of output.
 const TAIL: usize = 160;
 
 const NOT_OPEN: &str = "the console did not open; it may be in use, or need another command";
@@ -56,7 +59,8 @@ impl PromptDetector {
     }
 }
 
-/// Removes each key that would complete an escape. `last` is the last key that was sent.
+/// Removes each keystroke that would complete one of the vendor's escape sequences, which end the
+/// console. `last` is the last keystroke that was sent.
 fn drop_escapes(vendor: &SshConsole, last: &mut u8, keys: &mut Vec<u8>) {
     keys.retain(|key| {
         let escapes = vendor
@@ -122,7 +126,8 @@ impl Shell {
                 String::from_utf8_lossy(&shell.held[shell.held.len().saturating_sub(TAIL)..]);
             return Err(format!("{error}; the BMC printed {output_tail:?}").into());
         }
-        // From here on the output may come from the machine, so errors do not quote it.
+        // From here on, the output can come from the machine's console instead of the BMC's shell,
+        // so errors do not quote it.
         match timeout(SETTLE, shell.until_prompt()).await {
             Ok(ended) => ended.and(Err(NOT_OPEN.into())),
             Err(_) => Ok(shell),
@@ -169,7 +174,7 @@ impl Shell {
         Ok(())
     }
 
-    /// Relays output and keys until the console ends.
+    /// Relays output and keystrokes until the console ends.
     pub(super) async fn relay(mut self, terminal: &dyn Terminal) -> Result<Infallible, Failure> {
         terminal.printed(&std::mem::take(&mut self.held));
         terminal.connected(Ok(()));

@@ -25,14 +25,15 @@ use tokio::time::{sleep, timeout};
 /// Timeout for each of connecting, logging in and opening the console: as long as a slow Redfish
 /// request.
 const PHASE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Interval for checking whether this conductor may take the console: about as long as a takeover.
+/// Interval for checking whether this conductor is allowed to take the console from another
+/// session. It is about the time that a conductor needs to take over the nodes of a failed one.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Maximum rounds of a keyboard-interactive login: a notice, the password, another notice, and the
 /// result.
 const ROUNDS_MAX: usize = 4;
 
-/// Key exchange algorithms, cheapest first. The library's own list lacks the NIST curves, and
-/// prefers groups of 8,192 bits.
+/// Key exchange algorithms, cheapest to compute first. The default list of the SSH library is not
+/// used, because it lacks the NIST curves and prefers Diffie-Hellman groups of 8,192 bits.
 const KEY_EXCHANGES: &[kex::Name] = &[
     kex::CURVE25519,
     kex::CURVE25519_PRE_RFC_8731,
@@ -167,8 +168,8 @@ impl client::Handler for HostKey {
     }
 }
 
-/// Logs in with one method and sends the password at most once, because each refusal counts towards
-/// a lockout.
+/// Logs in with only one SSH authentication method and sends the password at most once, because the
+/// BMC counts each refusal towards locking the account.
 async fn log_in(
     ssh: &mut Handle<HostKey>,
     target: &SshTarget,

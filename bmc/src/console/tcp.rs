@@ -9,8 +9,8 @@ use tokio::net::TcpStream;
 /// clients when it restarts.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Enables `TCP_NODELAY`, so that each key is sent at once, and keepalives, so that a dead peer is
-/// detected.
+/// Enables `TCP_NODELAY`, so that each keystroke is sent at once, and keepalives, so that a dead
+/// peer is detected.
 pub(super) fn interactive(stream: TcpStream) -> io::Result<TcpStream> {
     stream.set_nodelay(true)?;
     let checks = TcpKeepalive::new()

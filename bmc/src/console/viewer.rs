@@ -1,5 +1,5 @@
-//! The link to the BMC's own console viewer. The link contains no data from the BMC and no
-//! credentials; the user logs in at the BMC.
+//! Builds the URL of the console viewer in the BMC's own web interface. The URL contains no data
+//! that the BMC returned and no credentials; the person who opens it logs in at the BMC.
 
 use super::logins::Login;
 use crate::reconnect::keep_connected;

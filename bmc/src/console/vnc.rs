@@ -1,5 +1,6 @@
-//! Relays the VNC server of a BMC (RFC 6143). baton logs in there, and offers the client version
-//! 3.8 without a login, which is what Nova's proxy asks for. After that, bytes pass unchanged.
+//! Relays between a VNC client and the VNC server of a BMC (RFC 6143). baton logs in at the BMC's
+//! server. To the client, baton offers protocol version 3.8 without authentication, which is what
+//! Nova's console proxy asks for. After both handshakes, bytes pass unchanged.
 
 use super::logins::Login;
 use super::tcp::interactive;
@@ -19,7 +20,8 @@ const VERSION: &[u8; 12] = b"RFB 003.008\n";
 /// Security types (§7.2).
 const NONE: u8 = 1;
 const PASSWORD: u8 = 2;
-/// Timeout for each of the two handshakes, which take three round trips.
+/// Timeout for each of the two handshakes, one with the client and one with the BMC. A handshake
+/// takes three round trips.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(15);
 
 /// Relays between `client` and the VNC server until one side disconnects. Only a failure to log in
@@ -51,7 +53,8 @@ pub(crate) async fn relay(
             }
         })
         .await;
-    // The real reason has the address of the BMC, which a tenant must not learn.
+    // On failure, the client gets a fixed message. The real error contains the address of the BMC,
+    // which a tenant must not learn.
     let verdict: &[u8] = if server.is_ok() {
         &[0; 4]
     } else {
@@ -93,7 +96,7 @@ async fn log_in(bmc: &str, vnc: &VncTarget, login: Login<'_>) -> io::Result<Opti
         chosen.ok_or_else(|| io::Error::other("it has no free session, or wants encryption"))?;
     server.write_u8(chosen).await?;
     if chosen == PASSWORD {
-        // The key is the first eight bytes of the password, each with its bits reversed.
+        // The DES key is the first eight bytes of the password, each with its bits reversed.
         let password = vnc.password.expose().as_bytes();
         let key: [u8; 8] =
             std::array::from_fn(|at| password.get(at).map_or(0, |byte| byte.reverse_bits()));

@@ -9,7 +9,7 @@ pub(super) fn uefi_disk(device: &DeviceId) -> Option<u8> {
     Vendor::for_number(device.manufacturer)?.0.uefi_disk
 }
 
-/// Converts the response into the `BmcIdentity` of the `Machines` port.
+/// Converts the response into a `BmcIdentity`: the vendor, model and firmware version of the BMC.
 pub(super) fn identity(device: &DeviceId) -> BmcIdentity {
     BmcIdentity {
         vendor: Vendor::for_number(device.manufacturer).map(|(_, name)| name.into()),

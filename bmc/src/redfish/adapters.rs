@@ -6,7 +6,7 @@ use super::decode;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-/// Most cards that are read. A server with eight GPUs has ten.
+/// Maximum number of network cards that are read. A server with eight GPUs has ten cards.
 const CARDS_MAX: usize = 32;
 
 /// Converts a card into a named firmware component, if the card reports a version.
@@ -23,9 +23,10 @@ fn component(card: &Value) -> Option<(String, Value)> {
 }
 
 impl Conversation<'_> {
-    /// Reads the cards in the chassis of a system. Returns none if that fails or takes more than
-    /// half of the remaining time. On HPE this read fails until the machine has booted, which must
-    /// not prevent reading the BIOS.
+    /// Reads the network cards in the chassis of a Redfish system. Returns an empty list if that
+    /// fails or takes more than half of the call's remaining time. On HPE servers this read fails
+    /// until the machine has booted, and that must not fail the rest of the call, which reads the
+    /// BIOS.
     pub(super) async fn read_adapters(&mut self, system: &Value) -> Vec<(String, Value)> {
         let limit = self.scope.deadline.duration_since(Instant::now()) / 2;
         let read = async {

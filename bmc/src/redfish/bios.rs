@@ -1,9 +1,9 @@
 //! Changes of BIOS settings. Sources: DSP2046 Bios; DSP0266 §Settings resource; Ironic
 //! `redfish/bios.py`.
 //!
-//! A change goes to the resource that holds pending settings and takes effect at the next start.
-//! Users write values as the table shows them, as text; they are sent in the type that the setting
-//! has.
+//! A change goes to the resource that holds pending settings and takes effect at the machine's next
+//! boot. API users can give any value as a string, because that is how the API lists BIOS settings.
+//! Each value is converted to the JSON type of the setting before it is sent.
 
 use super::conversation::Conversation;
 use super::decode;

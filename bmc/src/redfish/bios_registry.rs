@@ -18,16 +18,17 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
-/// Largest registry, packed or unpacked: ten times that of an HPE DL325.
+/// Maximum size of a registry file, both before and after decompression: ten times that of an HPE
+/// DL325.
 const BYTES_MAX: usize = 8 << 20;
 /// Maximum objects and arrays in a registry. Once parsed, each takes a few hundred bytes, however
 /// short it is in the file.
 const NESTED_MAX: usize = 200_000;
-/// Registries that a conductor loads at the same time, so that a new fleet takes at most 256 MiB
-/// for them.
+/// Maximum registries that a conductor loads at the same time. When many new nodes are enrolled at
+/// once, the files then take at most 256 MiB (32 × `BYTES_MAX`).
 pub(super) const AT_ONCE_MAX: usize = 32;
-/// Time limit for loading a registry. The BMC gets no other call meanwhile, and a power command
-/// waits 30 s at most.
+/// Time limit for loading a registry. The BMC gets no other call meanwhile, so the limit must be
+/// below the 30 s for which a power command waits at most.
 const TIME_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Deserialize)]
@@ -42,7 +43,8 @@ struct Entries {
     attributes: Vec<Attribute>,
 }
 
-/// Any value is accepted, so that one odd field does not spoil the registry.
+/// The description of one setting. Each field accepts any JSON type, so that one malformed field
+/// does not make the whole registry fail to parse.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct Attribute {
@@ -83,11 +85,12 @@ impl Attribute {
     }
 }
 
-/// Extracts the descriptions of `settings` from a registry file, as many as fit into one stored
-/// object.
+/// Extracts the descriptions of `settings` from a registry file. The result is stored as one object
+/// in the cluster's records, so descriptions beyond the size limit of an object (`BODY_BYTES_MAX`)
+/// are left out.
 fn describe(file: &[u8], settings: &Value) -> Result<BiosRegistry, String> {
     let mut unpacked = Vec::new();
-    // iLO sends gzip (RFC 1952), whatever the request accepts.
+    // HPE's iLO sends gzip (RFC 1952), regardless of the request's `Accept-Encoding`.
     let file = if file.starts_with(&[0x1F, 0x8B]) {
         let mut reader = GzDecoder::new(file).take(BYTES_MAX as u64 + 1);
         reader
@@ -133,8 +136,9 @@ fn describe(file: &[u8], settings: &Value) -> Result<BiosRegistry, String> {
     Ok(BiosRegistry { id, body })
 }
 
-/// Finds the file whose id best matches the registry's name. Dell lists it with another version,
-/// and sushy-tools without the model.
+/// Finds the registry file whose id best matches `name`, the registry that the Bios resource refers
+/// to. An exact match is not required: at Dell the id has a different version number, and in
+/// sushy-tools it lacks the server model.
 fn file_of(name: &str, files: Vec<Uri>) -> Option<Uri> {
     let likeness = |file: &Uri| {
         let id = file.path().trim_end_matches('/').rsplit('/').next()?;

@@ -1,5 +1,5 @@
 //! The boot override and secure boot. Sources: DSP2046 ComputerSystem `Boot` and SecureBoot, Ironic
-//! `redfish/management.py`. Vendor quirks are in the vendor data files.
+//! `redfish/management.py`. Vendor quirks are in `bmc/vendors/*.toml`.
 
 use super::conversation::Conversation;
 use super::decode;
@@ -114,8 +114,8 @@ impl Conversation<'_> {
         {
             return Ok(());
         }
-        // Clear the URL of a previous ramdisk, which is no longer served. A URL that the operator
-        // has set is kept.
+        // If `HttpBootUri` still has the URL of a ramdisk that baton served earlier, clear it,
+        // because that URL no longer works. A URL that the operator has set is kept.
         let previous = overrides.http_uri().and_then(Value::as_str);
         let is_stale = order.device == BootDevice::UefiHttp && previous.is_some_and(is_medium_url);
         self.override_boot(overrides, order, is_stale.then_some(Value::Null))
@@ -130,8 +130,8 @@ impl Conversation<'_> {
     ) -> Result<(), BmcError> {
         self.image = Some(image.into());
         let overrides = self.read_overrides().await?;
-        // Fail, as sushy does. A BMC may silently ignore an unsupported property, and the machine
-        // would then boot the URL from DHCP.
+        // Fail if the system has no `HttpBootUri`, as sushy does. Some BMCs silently ignore an
+        // unsupported property, and the machine would then boot the URL that it gets from DHCP.
         if overrides.http_uri().is_none() {
             return Err(self.unsupported(
                 "its system has no HttpBootUri; set boot_interface to redfish-virtual-media",

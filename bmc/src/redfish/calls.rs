@@ -1,5 +1,5 @@
-//! Dispatches each `Call` of the `Machines` port. The Redfish requests for a call are in the module
-//! of its subject.
+//! Dispatches each `Call` of the `Machines` trait. The Redfish requests for a call are in the
+//! module of its subject, such as `boot` or `media`.
 
 use super::conversation::Conversation;
 use super::{CallScope, RedfishClient};
@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 impl RedfishClient {
-    /// Makes one call. A command that is bound to a session is sent only in that session. If the
-    /// session was closed, the BMC refuses the command and this call fails. This fences a caller
-    /// that resumes after a long pause.
+    /// Makes one call. A command that names a BMC session is sent only in that session. If the
+    /// session was closed, the BMC refuses the command and this call fails. So a conductor that
+    /// resumes after a long pause cannot act on the machine if another conductor has closed its
+    /// session in the meantime.
     ///
     /// # Errors
     /// [`BmcError::SessionOver`] if the BMC session of a command has ended; otherwise see
@@ -54,7 +55,7 @@ impl RedfishClient {
 }
 
 impl Conversation<'_> {
-    /// The power state, and the session that is open after the read.
+    /// Reads the power state. The result also names the BMC session that is open after the read.
     async fn power(&mut self) -> Result<CallResponse, BmcError> {
         let (power, health) = self.read_power().await?;
         let path = self.link.session_path();

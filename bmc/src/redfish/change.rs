@@ -1,8 +1,9 @@
 //! Changes resources with a conditional PATCH, and interprets the response. A "version" here is an
 //! ETag. Sources: DSP0266 §ETags; sushy `connector.py`.
 //!
-//! Some BMCs reject the ETags that they sent themselves. So a weak ETag is retried as a strong one,
-//! and finally the request is sent without `If-Match`.
+//! Some BMCs reject the ETags that they sent themselves. So after a 412, a request with a weak ETag
+//! is retried with the strong form of that ETag. As the last attempt, the request is sent without
+//! `If-Match`.
 
 use super::conversation::Conversation;
 use super::decode;
@@ -14,7 +15,8 @@ use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, StatusCode, Uri};
 use serde_json::Value;
 
-/// The one request that starts a job.
+/// The single request that starts a job, which is an asynchronous operation of the BMC, such as
+/// creating a RAID volume.
 pub(super) struct JobRequest {
     pub(super) target: Uri,
     /// The body of a POST. If it is `None`, the request is a DELETE.

@@ -7,8 +7,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Minimum idle timeout of a connection: an action is followed by reads that are a few seconds
-/// apart.
+/// Minimum idle timeout of a connection. After a command, baton reads the state every few seconds,
+/// and the connection should stay open between those reads.
 const CONNECTION_IDLE_MIN: Duration = Duration::from_secs(30);
 /// Maximum idle timeout of a connection. Beyond it, freeing the BMC's memory matters more than
 /// saving a handshake.
@@ -21,11 +21,11 @@ pub struct RedfishConfig {
     pub auth: RedfishAuth,
     /// The minimum TLS version for nodes that do not set one (`[redfish]tls_minimum_version`).
     pub tls_minimum: TlsMinimum,
-    /// Timeout for establishing a TCP connection (`[redfish]connect_timeout`); the call's budget
-    /// may be shorter.
+    /// Timeout for establishing a TCP connection (`[redfish]connect_timeout`). The time limit of
+    /// the whole call applies too, and can be shorter.
     pub connect_timeout: Duration,
-    /// CA file or directory that `redfish_verify_ca: true` means (`[redfish]verify_ca`); `None` is
-    /// the system's.
+    /// The CA file or directory for nodes with `redfish_verify_ca: true` (`[redfish]verify_ca`).
+    /// `None` selects the CAs of the operating system.
     pub verify_ca: Option<Box<str>>,
     /// Maximum open connections. At the limit, an idle connection is closed for each new one.
     pub connections_max: usize,
@@ -55,8 +55,8 @@ impl Default for RedfishConfig {
 }
 
 impl RedfishConfig {
-    /// Sets the idle timeout so that connections survive one missed read, if every BMC is read once
-    /// per `interval`.
+    /// Sets the idle timeout of connections to 2.5 times `interval`, the time between two reads of
+    /// a BMC. A connection then stays open even if one read is missed.
     #[must_use]
     pub fn read_every(mut self, interval: Duration) -> Self {
         self.connection_idle =
@@ -77,17 +77,19 @@ impl From<&Config> for RedfishConfig {
 
 impl From<&RedfishSection> for RedfishConfig {
     fn from(section: &RedfishSection) -> Self {
-        // Every option is named, so that a new one without effect does not compile.
+        // The pattern lists every field, so that adding an option without handling it here is a
+        // compile error.
         let RedfishSection {
             auth_type,
             connect_timeout,
             connection_cache_size,
             verify_ca,
             tls_minimum_version,
-            // Retries of a node's work are part of the node settings, not of this client.
+            // These options are about retrying operations on a node. They are part of the node
+            // settings, and this client does not use them.
             post_boot_retry_attempts: _,
             post_boot_retry_delay: _,
-            // Planned.
+            // Not implemented yet.
             boot_mode_config_timeout: _,
         } = section;
         Self {
@@ -101,9 +103,9 @@ impl From<&RedfishSection> for RedfishConfig {
     }
 }
 
-/// Raises the limit of open files as far as the system allows, and returns half of it as the
-/// maximum number of connections. The store and the API need the other half, and a conductor whose
-/// store cannot open a file has to stop.
+/// Raises the process's limit of open files as far as the operating system allows, and returns half
+/// of that limit as the maximum number of connections. The other half is left for the conductor's
+/// database and its API. A conductor whose database cannot open a file has to stop.
 pub(super) fn connections_allowed() -> usize {
     let limit = getrlimit(Resource::Nofile);
     let all = Rlimit {
@@ -116,7 +118,8 @@ pub(super) fn connections_allowed() -> usize {
     })
 }
 
-/// A period that may change while the client runs, in whole milliseconds.
+/// A duration, stored in whole milliseconds, that a configuration reload can change while the
+/// client runs.
 pub(super) struct Period(AtomicU64);
 
 impl Period {

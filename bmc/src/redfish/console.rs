@@ -12,7 +12,8 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Time limit for a login and five reads. Power commands wait meanwhile.
+/// Time limit for finding the consoles, which takes a login and five reads. Power commands to the
+/// same BMC have to wait meanwhile.
 const BUDGET: Duration = Duration::from_secs(30);
 
 /// The consoles of one system. Values that the BMC does not report are null.

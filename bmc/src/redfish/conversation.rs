@@ -1,10 +1,10 @@
 //! A `Conversation` is one call's exclusive use of one BMC. It sends authenticated requests and
 //! interprets their HTTP statuses.
 //!
-//! It logs in again once if the session has ended, and retries GET requests after transient
-//! failures, so that a briefly unavailable resource is not mistaken for an absent one. `failure`
-//! builds the error messages, and `delivery` chooses the connection. Commands are never retried
-//! here; the caller decides that.
+//! If the Redfish session has ended, it logs in again, at most one time per request. It retries GET
+//! requests after transient failures, so that a briefly unavailable resource is not mistaken for an
+//! absent one. The module `failure` builds the error messages, and the module `delivery` chooses
+//! the connection. Commands are never retried here; the caller decides that.
 
 use super::decode;
 use super::exchange::HttpResponse;
@@ -25,26 +25,29 @@ pub(super) const X_AUTH_TOKEN: HeaderName = HeaderName::from_static("x-auth-toke
 /// A name and value of the header that authenticates a request.
 pub(super) type Credentials = Option<(HeaderName, HeaderValue)>;
 
-/// The message that a session has ended, whatever the status it comes with (DSP0268, Base
+/// The message id which says that a session has ended, regardless of the HTTP status (DSP0268, Base
 /// registry).
 const NO_SESSION: &str = "NoValidSession";
 
-/// Delays before the retries of a GET after a transient failure. sushy tries up to ten times; here
-/// the caller decides after these retries.
+/// Delays before the retries of a GET after a transient failure. sushy tries up to ten times. baton
+/// retries only twice here, and then lets the caller decide whether to try again.
 const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(3)];
 
 /// Longest `Retry-After` that is waited for here. The wait blocks all other calls to the BMC.
 const RETRY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Timeout for each request in a call with many requests, as in Ironic. Lenovo's SR635 needs up to
-/// 30 s for its system (check_redfish issue 40), and changes of BIOS settings take longer.
+/// 30 s to return its ComputerSystem resource (check_redfish issue 40), and changes of BIOS
+/// settings take longer.
 const REQUEST_MAX: Duration = Duration::from_secs(60);
 
-/// Time that must remain until the deadline after a delay: enough for a slow response. Otherwise
-/// the call would end with a timeout instead of the BMC's error message.
+/// A retry is made only if at least this much time is left between the end of its delay and the
+/// call's deadline. That is enough for a slow response. With less time, the call would end with a
+/// timeout instead of the BMC's error message.
 const REMAINING_MIN: Duration = Duration::from_secs(2);
 
-/// The state of one call to one BMC. The link stays locked for as long as this value lives.
+/// The state of one call to one BMC. `link` is the state that is kept for the BMC between calls,
+/// such as its connection and session. It stays locked for as long as this value lives.
 pub(super) struct Conversation<'a> {
     pub(super) shared: &'a Shared,
     pub(super) link: &'a mut Link,
@@ -52,7 +55,7 @@ pub(super) struct Conversation<'a> {
     /// The operation, deadline and connection count of the call.
     pub(super) scope: &'a CallScope<'a>,
     /// Whether GET requests are retried after transient failures. Not set for reads of the power
-    /// state and of sensors, which are periodic anyway.
+    /// state, of sensors and of the event log, which are repeated periodically anyway.
     pub(super) retries_reads: bool,
     /// The BMC cannot open a session right now, so basic authentication is used for this call only.
     pub(super) basic_this_call: bool,
@@ -66,8 +69,8 @@ pub(super) struct Conversation<'a> {
     pub(super) body_max: usize,
     /// When the last response of this call arrived.
     pub(super) responded_at: Option<Instant>,
-    /// The URL of the image that this call uses. It may contain a secret, so it is masked in
-    /// errors.
+    /// The URL of the boot or firmware image that this call uses. The URL can contain a secret, so
+    /// it is masked in errors.
     pub(super) image: Option<Box<str>>,
 }
 
@@ -172,10 +175,11 @@ impl Conversation<'_> {
                     if Vendor::means_sessions_full(&message) {
                         return Err(self.busy(&response));
                     }
-                    // 403 means that an authenticated user lacks a permission (DSP0266 §Status
-                    // codes). If the user is not known to be authenticated, it is treated as a
-                    // failed login: with basic authentication the first request is the login, and a
-                    // session may have ended.
+                    // 403 normally means that an authenticated user lacks a permission (DSP0266
+                    // §Status codes), and is then returned to the caller. But if the BMC has not
+                    // yet accepted our credentials, a 403 is treated as a failed login. It can have
+                    // two other causes then: wrong credentials, because basic authentication has no
+                    // separate login, or a session that has ended.
                     let is_over =
                         status == StatusCode::UNAUTHORIZED || message.contains(NO_SESSION);
                     let is_authenticated =
@@ -199,8 +203,9 @@ impl Conversation<'_> {
                     }
                     self.link.basic_works = false;
                     if self.link.login == LoginMethod::Basic {
-                        // With a session service, the next attempt is one failed login instead of
-                        // two.
+                        // The BMC has refused basic authentication. If it has also refused a
+                        // session in this call, use only sessions from now on. The next call with a
+                        // wrong password then causes one failed login instead of two.
                         self.link.login = match self.link.sessions {
                             Some(_) if self.was_session_refused => LoginMethod::Session,
                             _ => LoginMethod::Unknown,
@@ -209,7 +214,8 @@ impl Conversation<'_> {
                     return Err(self.refused(&response));
                 }
                 StatusCode::NOT_ACCEPTABLE if !self.link.any_encoding => {
-                    // sushy: some BMCs insist on an encoding of their own.
+                    // Retry without `Accept-Encoding: identity`. According to sushy, some BMCs
+                    // refuse that header.
                     self.link.any_encoding = true;
                 }
                 StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {

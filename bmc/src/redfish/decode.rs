@@ -22,8 +22,8 @@ pub(super) const MEMBERS_MAX: usize = 1024;
 /// Maximum characters of text from a BMC that go into an error; a `last_error` should stay
 /// readable.
 pub(super) const TEXT_CHARS_MAX: usize = 300;
-/// Most extended messages of one error that are shown; the first names the cause, the others repeat
-/// it.
+/// Maximum entries of an error's `@Message.ExtendedInfo` that are shown. The first entry names the
+/// cause, and the others repeat it.
 const MESSAGES_MAX: usize = 3;
 
 /// Parses the power state and the health from a ComputerSystem.
@@ -146,8 +146,9 @@ pub(super) fn resource(body: &[u8]) -> Result<Value, String> {
     serde_json::from_str(&text_of(body)).map_err(|error| format!("not a JSON object: {error}"))
 }
 
-/// Converts a link into a path on the BMC that sent it. The host is dropped: behind a port forward
-/// it is wrong, and following it would send credentials elsewhere.
+/// Converts a link into a path on the BMC that sent it. Any host in the link is dropped, for two
+/// reasons. The host is wrong if the BMC is behind a port forward, and a request to another host
+/// would send the credentials there.
 #[must_use]
 pub(super) fn link(text: &str) -> Option<Uri> {
     let path = match text.split_once("://") {
@@ -163,7 +164,7 @@ pub(super) fn link(text: &str) -> Option<Uri> {
     if fits { path.parse().ok() } else { None }
 }
 
-/// The `@odata.id` at a pointer.
+/// Returns the link in the `@odata.id` of the object at the JSON `pointer`.
 #[must_use]
 pub(super) fn link_at(resource: &Value, pointer: &str) -> Option<Uri> {
     resource

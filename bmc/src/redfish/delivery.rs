@@ -1,8 +1,9 @@
 //! Chooses the connection for a request, and follows redirects.
 //!
-//! A connection is kept open between requests. The BMC may close it while the next request is in
-//! flight, and it is then unknown whether that request was carried out. So a request that must not
-//! run twice is sent only on a connection that was used a moment ago, or on a new one.
+//! A connection is kept open between requests. It can happen that the BMC closes it while the next
+//! request is in flight, and it is then unknown whether that request was carried out. So a request
+//! that must not run twice is sent only on a connection that was used a moment ago, or on a new
+//! one.
 
 use super::ConnectError;
 use super::conversation::{Conversation, Credentials};
@@ -25,13 +26,13 @@ use tokio::time::Instant;
 /// The header that names the OData version (DSP0266 §Request headers).
 const ODATA_VERSION: HeaderName = HeaderName::from_static("odata-version");
 
-/// A connection that delivered a response this recently is still open: HTTP servers wait five
-/// seconds or more for the next request (Apache httpd, `KeepAliveTimeout`).
+/// A connection that delivered a response less than this long ago is assumed to be still open. HTTP
+/// servers wait five seconds or more for the next request (Apache httpd, `KeepAliveTimeout`).
 const WARM: Duration = Duration::from_secs(2);
 
 /// If this many recently used connections break in a row, the BMC is assumed to serve only one
-/// request per connection (NVIDIA/libredfish `network.rs` of HPE; sushy release note
-/// disable-conn-pooling).
+/// request per connection. Such BMCs are known from `network.rs` in NVIDIA/libredfish, which names
+/// HPE, and from the sushy release note disable-conn-pooling.
 const BREAKS_MAX: u8 = 2;
 
 impl Conversation<'_> {
@@ -50,7 +51,8 @@ impl Conversation<'_> {
             return Ok(response);
         }
         let status = response.status;
-        // Only these two keep the method and the body (RFC 9110 §15.4).
+        // Only after 307 and 308 does a client repeat the same method and body (RFC 9110 §15.4).
+        // Other redirects are followed only for a GET.
         let keeps_all = matches!(
             status,
             StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT
@@ -122,7 +124,8 @@ impl Conversation<'_> {
         self.responded_at.is_some_and(|at| at.elapsed() < WARM)
     }
 
-    /// Whether a request may go over a connection that has carried another one.
+    /// Whether a request with this `safety` is allowed to use a connection that has already carried
+    /// a request.
     fn may_reuse(&self, safety: RepeatSafety) -> bool {
         match (self.link.reuse, safety) {
             (Reuse::Breaks(times), RepeatSafety::Harmless) => times < BREAKS_MAX,
@@ -132,8 +135,9 @@ impl Conversation<'_> {
         }
     }
 
-    /// Counts a connection that was closed when it was reused. It does not count if it had been
-    /// idle, because a BMC may close idle connections.
+    /// Counts a reused connection that turned out to be closed, towards `BREAKS_MAX`. A connection
+    /// that had been idle for `WARM` or longer is not counted, because it is normal for a BMC to
+    /// close idle connections.
     fn count_break(&mut self) {
         if self.is_warm() {
             let before = match self.link.reuse {
@@ -144,14 +148,16 @@ impl Conversation<'_> {
         }
     }
 
-    /// Keeps a connection for the next request, unless there are more than may be kept.
+    /// Keeps a connection for the next request, unless the limit of open connections is exceeded or
+    /// this BMC serves only one request per connection.
     fn keep(&mut self, stream: Option<Stream>) {
         self.responded_at = Some(Instant::now());
         let is_wanted = self.may_reuse(RepeatSafety::Harmless) && !self.shared.pool.is_over();
         self.link.stream = stream.filter(|_| is_wanted);
     }
 
-    /// The first use of a kept connection counts as one attempt.
+    /// Counts a kept connection as the call's first connection attempt. Further requests on it do
+    /// not increase the count.
     fn count_attempt_once(&self) {
         let attempts = &self.scope.attempts;
         if attempts.load(Ordering::Relaxed) == 0 {

@@ -48,7 +48,8 @@ pub(super) fn fitness(drive: &Value, kind: &str) -> Option<u8> {
         // Cisco's UCS has drives for DVDs only, and they take CDs (Ironic release note
         // handle-dvd-only-vmedia).
         "CD" if types.contains(&"DVD") => Some(1),
-        // Older MegaRACs of AMI name no types; the drive is called CD1.
+        // Older MegaRAC BMCs from AMI list no `MediaTypes`. Their CD drive is recognised by its id,
+        // `CD1`.
         "CD" if types.is_empty() => {
             let id = decode::text(drive, "Id")?;
             id.to_ascii_uppercase().starts_with("CD").then_some(2)
@@ -86,7 +87,7 @@ pub(super) fn complete(insertion: &mut Map<String, Value>, message: &str) -> boo
             json!({"TransferProtocolType": protocol}),
         ),
         ("TransferMethod", json!({"TransferMethod": "Stream"})),
-        // The image needs no login, but the DGX requires a user name anyway.
+        // The image needs no login, but the BMC of an NVIDIA DGX requires a user name anyway.
         ("UserName", json!({"UserName": "none", "Password": "none"})),
         ("Password", json!({"UserName": "none", "Password": "none"})),
     ] {

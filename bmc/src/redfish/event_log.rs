@@ -1,10 +1,13 @@
 //! Reads the hardware event log among the `LogServices` of a BMC. Sources: DSP2046; DSP0266 for
 //! `$top` and `$skip`.
 //!
-//! To detect new entries, it is enough to read the entry count and the first two entries. An
-//! addition changes one of them, because a log either has its newest entry first, or grows, or is
-//! full and drops its first entry. The order of the two entries also shows at which end the newest
-//! entries are.
+//! To detect new entries, it is enough to read the entry count and the first two entries:
+//!
+//! - If the log lists its newest entry first, a new entry changes the first entry.
+//! - If it lists its oldest entry first and has room, the count grows.
+//! - If it lists its oldest entry first and is full, the first entry is dropped.
+//!
+//! Comparing the first two entries also shows at which end of the log the newest entries are.
 
 use super::conversation::Conversation;
 use super::decode::{self, link_at};
@@ -19,7 +22,8 @@ use serde_json::{Value, json};
 const SEARCH_MAX: usize = 16;
 
 impl Conversation<'_> {
-    /// Reads one part of the log, and returns the source to read next.
+    /// Does one step of reading the log. The result has the entries that were read, and in `next`
+    /// the `LogSource` to pass to the next call.
     pub(super) async fn read_log(&mut self, source: &LogSource) -> Result<LogPart, BmcError> {
         let mut part = LogPart::default();
         match source {
@@ -54,7 +58,8 @@ impl Conversation<'_> {
         Ok(part)
     }
 
-    /// Clears the log that is read, and no other.
+    /// Clears the hardware event log, which is the log that `read_log` reads. Other logs of the BMC
+    /// are left alone.
     pub(super) async fn clear_log(&mut self) -> Result<(), BmcError> {
         let mut places = self.log_search_roots().await?;
         for _ in 0..SEARCH_MAX {
@@ -128,8 +133,9 @@ impl Conversation<'_> {
             let page = self
                 .resource(&self.parse_path(&format!("{path}?$top=2"))?)
                 .await?;
-            // The BMC has refused `$top`, or its count may cover only the two entries that it sent.
-            // Read without `$top` instead.
+            // Repeat the read without `$top` in two cases: the BMC has refused `$top`, or it
+            // reports a count of exactly 2. That count could be the size of this page instead of
+            // the whole log.
             match page.filter(|page| total(page) != 2) {
                 Some(page) => page,
                 None => return Ok(head(path, false, known).into()),
@@ -211,8 +217,9 @@ fn last_segment(path: &str) -> &str {
         .unwrap_or(path)
 }
 
-/// Returns a key that is greater for a later entry. Ids take precedence over times, because clocks
-/// jump. An id of OpenBMC can look like `1700000000_2`.
+/// Returns a sort key that is greater for a later entry. Ids take precedence over times, because
+/// BMC clocks jump. An id is compared as a list of numbers, because at OpenBMC it can look like
+/// `1700000000_2`.
 fn sort_key(entry: &Value) -> (Option<Vec<u64>>, Option<WallMs>) {
     let id = entry["Id"].as_str().or(entry["@odata.id"].as_str());
     let numbers = last_segment(id.unwrap_or_default()).split('_');

@@ -41,7 +41,8 @@ impl Conversation<'_> {
         Ok((path, collection))
     }
 
-    /// The collection as a client sees it, and each subscription by its id.
+    /// Reads the subscriptions, and returns a JSON object with two keys: `collection` is the list
+    /// that API clients see, and `by_id` has each subscription under its id.
     pub(super) async fn read_subscriptions(&mut self) -> Result<Json, BmcError> {
         let (path, collection) = self.subscriptions().await?;
         let members = decode::members(&collection);

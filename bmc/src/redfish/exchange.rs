@@ -1,9 +1,9 @@
 //! One HTTP/1.1 request and its response on one connection.
 //!
-//! The caller's own task drives hyper's connection, which is taken apart again after the response.
-//! So an idle connection is only a socket and its TLS state, without a task or buffers. Redirects,
-//! authentication and retries are handled elsewhere. Every part of a response has a size limit, and
-//! nothing is read beyond it.
+//! The caller's own task polls hyper's `Connection`. After the response, the stream is taken out of
+//! the `Connection` again. So an idle connection is only a socket and its TLS state, without a task
+//! or buffers. Redirects, authentication and retries are handled elsewhere. Every part of a
+//! response has a size limit, and nothing is read beyond that limit.
 
 use super::stream::Stream;
 use baton_model::causes::with_causes;
@@ -65,8 +65,8 @@ pub(super) async fn exchange(
     };
     let mut pending = pin!(sender.send_request(request));
     let response = poll_fn(|cx| {
-        // Poll twice: the first round may make the other future ready, which saves a trip through
-        // the scheduler.
+        // Poll the connection and the response twice. The first round can make progress possible
+        // for the other of the two, and a second round then saves a trip through the scheduler.
         for _ in 0..2 {
             driver.poll_io(cx);
             if let Poll::Ready(response) = pending.as_mut().poll(cx) {
@@ -156,7 +156,8 @@ struct Driver<B: Payload> {
 }
 
 impl<B: Payload> Driver<B> {
-    /// Polls the connection. If it ends, the pending response or body reports that.
+    /// Polls the connection. If the connection ends, the error is not returned here, but by the
+    /// future of the response or body.
     fn poll_io(&mut self, cx: &mut Context<'_>) {
         if let Some(connection) = &mut self.connection
             && connection.poll_without_shutdown(cx).is_ready()

@@ -46,7 +46,8 @@ impl Conversation<'_> {
                 hide(value.strip_prefix("Basic ").unwrap_or(value));
             }
         }
-        // The path of a ramdisk is a secret: it is all that is needed to download the ramdisk.
+        // The URL path of a ramdisk image is a secret: anyone who knows the path can download the
+        // ramdisk.
         let path = self.image.as_deref().and_then(decode::link);
         if let Some(path) = path.as_ref().and_then(Uri::path_and_query) {
             hide(path.as_str());
@@ -54,8 +55,8 @@ impl Conversation<'_> {
         decode::printable(&text).into()
     }
 
-    /// Returns the status and error message of a response, with a hint from the vendor data if one
-    /// matches.
+    /// Returns the status and error message of a response. If `bmc/vendors/*.toml` has a hint for
+    /// this message, the hint is appended.
     pub(super) fn error_text(&self, response: &HttpResponse) -> Box<str> {
         let message = decode::error_message(&response.body);
         let status = response.status.as_u16();

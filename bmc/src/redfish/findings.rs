@@ -11,14 +11,15 @@ use baton_model::machine::{BmcError, Findings};
 use baton_model::node::bios::as_text;
 use serde_json::{Map, Value, json};
 
-/// Most settings that are kept. The largest BIOS we know of shows some 1200.
+/// Maximum number of BIOS settings that are kept. The largest BIOS we know of has about 1200.
 const SETTINGS_MAX: usize = 2000;
 
 /// Maximum length of a setting's name and value together; longer settings are skipped. A Gigabyte
 /// H262 has one of 6 KiB, which lists all memory modules.
 const TEXT_BYTES_MAX: usize = 16 << 10;
 
-/// Maximum total size of all settings: half of the limit of a stored object.
+/// Maximum total size of all settings. They are stored as one object in the cluster's records, and
+/// this is half of the size limit of such an object.
 const ALL_BYTES_MAX: usize = 128 << 10;
 
 /// The settings in a Bios resource, each as `{"value": text}`: Ironic keeps every value as text.
@@ -27,7 +28,7 @@ fn settings(bios: &Value) -> Option<Json> {
     let mut room = ALL_BYTES_MAX;
     let mut all = Map::new();
     for (name, value) in attributes.iter().take(SETTINGS_MAX) {
-        // HPE Cray EX describes each setting in an object.
+        // At HPE Cray EX, each setting is a JSON object with the value in `current_value`.
         let Some(text) = as_text(value.get("current_value").unwrap_or(value)) else {
             continue;
         };

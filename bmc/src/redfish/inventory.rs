@@ -1,7 +1,7 @@
-//! Reads the resources that make up the hardware inventory. `parts` parses them.
+//! Reads the resources that make up the hardware inventory. The module `parts` parses them.
 //!
-//! Every collection is read up to a limit, and missing resources are skipped. Only the system
-//! itself is required.
+//! Every collection is read up to a limit, and missing resources are skipped. Only the
+//! ComputerSystem resource is required.
 
 use super::conversation::Conversation;
 use super::decode;
@@ -10,20 +10,22 @@ use super::resource::links;
 use baton_model::machine::{BmcError, Inventory};
 use serde_json::Value;
 
-/// Most processors that are read. Machines have up to eight, and some list as many GPUs before
-/// them.
+/// Maximum members of `Processors` that are read. Machines have up to eight CPUs, and some BMCs
+/// list up to eight GPUs before the CPUs.
 const PROCESSORS_MAX: usize = 32;
-/// Most network interfaces that are read, which is the number of ports that one inspection can
-/// create.
+/// Maximum network interfaces that are read. This equals the number of Ironic ports that one
+/// inspection can create.
 const INTERFACES_MAX: usize = 48;
-/// Most storage subsystems that are read. At HPE each NVMe drive is one of its own, and machines
-/// have up to 36 of them.
+/// Maximum storage subsystems that are read. HPE shows each NVMe drive as a separate subsystem, and
+/// machines have up to 36 such drives.
 const STORAGES_MAX: usize = 64;
-/// Most drives that are read, of all subsystems: a server with two full shelves.
+/// Maximum drives that are read, in total over all storage subsystems. This is enough for a server
+/// with two full disk shelves.
 const DRIVES_MAX: usize = 128;
 /// Most volumes that are read, of all subsystems.
 const VOLUMES_MAX: usize = 64;
-/// Most PCI devices that are read. A server with eight GPUs and their switches lists about fifty.
+/// Maximum PCI devices that are read. A server with eight GPUs and their PCIe switches lists about
+/// fifty.
 const PCI_DEVICES_MAX: usize = 64;
 /// Most functions of one PCI device that are read. Further ones are virtual functions, which are
 /// all alike.
@@ -91,8 +93,8 @@ impl Conversation<'_> {
         Ok(parts.inventory())
     }
 
-    /// Reads the functions of the PCI devices. Nothing else depends on them, so a device that the
-    /// BMC fails to serve is skipped.
+    /// Reads the functions of the PCI devices. No other part of the inventory depends on them, so a
+    /// device is skipped if the BMC returns a server error or invalid JSON for it.
     async fn read_pci_functions(&mut self, system: &Value) -> Result<Vec<Value>, BmcError> {
         let mut found = Vec::new();
         for path in links(system, "/PCIeDevices").iter().take(PCI_DEVICES_MAX) {

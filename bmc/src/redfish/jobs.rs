@@ -1,5 +1,6 @@
-//! Sending jobs, and reading their tasks. Sources: DSP0266 §Asynchronous operations; DSP2046
-//! UpdateService, Task, Manager and SecureBoot.
+//! Starts jobs, and reads the Redfish tasks that show their progress. A job is an operation that a
+//! BMC accepts at once and carries out later, such as a firmware update or a new RAID volume.
+//! Sources: DSP0266 §Asynchronous operations; DSP2046 UpdateService, Task, Manager and SecureBoot.
 
 use super::change::JobRequest;
 use super::conversation::Conversation;
@@ -24,9 +25,10 @@ fn message_id(message: &Value) -> Option<&str> {
     message["MessageId"].as_str()?.rsplit('.').next()
 }
 
-/// Whether a message reports that the BMC could not download the firmware file. DMTF's message is
-/// used for any URL, so it must mention that of the file. `TransferFailed` does not count, because
-/// it is about the transfer from the BMC to the component.
+/// Whether a message reports that the BMC could not download the firmware file. The standard
+/// message `CouldNotEstablishConnection` can be about any URL, so it counts only if it mentions a
+/// firmware URL. `TransferFailed` does not count, because it is about the transfer from the BMC to
+/// the component that is updated.
 fn is_not_fetched(message: &Value) -> bool {
     match message_id(message) {
         Some("CouldNotEstablishConnection") => message.to_string().contains("/firmware/"),
@@ -34,8 +36,8 @@ fn is_not_fetched(message: &Value) -> bool {
     }
 }
 
-/// Returns the path at which an accepted job can be polled. The task is preferred to its monitor,
-/// which may return the final result only once.
+/// Returns the path at which an accepted job can be polled. The Task resource is preferred to the
+/// task monitor in `Location`, because some monitors return the final result only one time.
 fn task_of(accepted: &HttpResponse) -> Option<Uri> {
     let body = decode::resource(&accepted.body).unwrap_or_default();
     let task = decode::link_at(&body, "").filter(|_| body["TaskState"].is_string());
@@ -88,7 +90,8 @@ fn task(resource: &Value) -> Option<Task> {
 /// the file.
 fn without_addresses(text: &str) -> String {
     let words = text.split(' ').map(|word| {
-        // A text that was shortened may end after the token and before `/firmware/`.
+        // A firmware URL has a secret token before `/firmware/`. If the text was truncated (`…`)
+        // between the two, the token must still be masked.
         let is_cut = word.contains('/') && word.contains('…');
         if is_cut || word.contains("/firmware/") {
             "***"
@@ -100,7 +103,7 @@ fn without_addresses(text: &str) -> String {
 }
 
 impl Conversation<'_> {
-    /// Starts a job, with one request that changes something.
+    /// Starts a job. Apart from reads, only a single request is sent.
     pub(super) async fn start_job(&mut self, number: u64, job: &Job) -> Result<Receipt, BmcError> {
         let start = self.prepare(job).await.map_err(|error| match error {
             // Only reads were sent, so the job has certainly not started and may be retried.
@@ -125,15 +128,16 @@ impl Conversation<'_> {
         let (response, at_restart) = match start {
             Start::Upload(form) => return Ok(uploads(self.plan_upload(number, form))),
             Start::FinishUpload(task) => match self.finish_upload(task).await? {
-                // OpenBMC may install a file even after a "busy" response, so return an error that
-                // is not retried.
+                // OpenBMC sometimes installs a file even after a "busy" response. So return
+                // `Garbled` instead of `Busy`, after which the caller would retry.
                 Some(response)
                     if matches!(self.check_change(&response), Err(BmcError::Busy { .. })) =>
                 {
                     return Err(self.garbled(&self.error_text(&response)));
                 }
                 Some(response) => (response, false),
-                // The next poll reports that the upload was interrupted.
+                // The upload has ended before its last bytes were sent. Return its task, so that
+                // the next poll reports the interruption.
                 None => return Ok(uploads(task.into())),
             },
             Start::Request(order) => {
@@ -198,8 +202,8 @@ impl Conversation<'_> {
         self.by_action(&service, "#UpdateService.SimpleUpdate", body)
     }
 
-    /// Reads what the job needs. The first read also shows whether the BMC session of the job was
-    /// ended.
+    /// Reads the resources that are needed to build the job's request. If the BMC session that the
+    /// job is bound to has been closed, the first read already fails.
     async fn prepare<'j>(&mut self, job: &'j Job) -> Result<Start<'j>, BmcError> {
         let system = self.read_system().await?;
         let (resource, action, body) = match job {
@@ -257,7 +261,8 @@ impl Conversation<'_> {
         self.by_action(&resource.unwrap_or_default(), action, body)
     }
 
-    /// Prepares an action of the vendor's resource that `parent` links to.
+    /// Prepares the request for a vendor-specific action. The action belongs to an OEM resource,
+    /// which `parent` links to.
     async fn by_oem_action(
         &mut self,
         parent: &Value,
@@ -309,8 +314,10 @@ impl Conversation<'_> {
                 state: match response.status.as_u16() {
                     202 => TaskState::Running,
                     404 | 410 => TaskState::Gone,
-                    // When the operation has ended, a monitor returns the response of the operation
-                    // itself. A task, in contrast, must always have a state.
+                    // The remaining arms are for task monitors, which are recognised by "mon" in
+                    // the path. When the operation has ended, a monitor returns the response of the
+                    // operation itself, without a `TaskState`. A Task resource must always have
+                    // one.
                     _ if !path.to_ascii_lowercase().contains("mon") => {
                         return Err(self.garbled("the task has no TaskState"));
                     }

@@ -1,9 +1,10 @@
 //! Inserts and ejects virtual media. Sources: DSP2046 VirtualMedia; Ironic `redfish/boot.py` for
-//! the device names, and for the BMCs whose first drive accepts no image, or which are still
-//! ejecting when the insert arrives.
+//! the device names, and for two quirks: on some BMCs the first drive accepts no image, and some
+//! are still ejecting when the insert request arrives.
 //!
-//! A BMC may need longer than one call to insert an image. The call then fails with "busy", and a
-//! retry of the same command resumes, because the pending insertion is stored in the `Link`.
+//! Inserting an image can take a BMC longer than the time limit of one call. The call then fails
+//! with "busy". A retry of the same command continues to wait for that insertion, because the
+//! pending insertion is stored in the `Link`, the state that is kept per BMC between calls.
 
 use super::conversation::Conversation;
 use super::decode;
@@ -24,8 +25,8 @@ const MEDIA_MAX: usize = 16;
 /// Most managers that are searched for drives; machines have one, or two identical ones.
 const MANAGERS_MAX: usize = 2;
 
-/// How long a BMC may take to insert an image that it has accepted: it reads the beginning of it
-/// first, and may check a certificate.
+/// Time limit for a BMC to insert an image after it has accepted the request. The BMC first
+/// downloads the beginning of the image, and possibly checks a TLS certificate.
 const INSERTION_MAX: Duration = Duration::from_secs(60);
 
 /// Interval for polling whether the image is inserted.
@@ -52,7 +53,7 @@ const fn is_about_the_drive(error: &BmcError) -> bool {
 }
 
 impl Conversation<'_> {
-    /// The virtual drives: the system's own, else those of its managers.
+    /// Reads the virtual drives of the Redfish system or, if it has none, those of its managers.
     async fn media(&mut self) -> Result<Vec<Value>, BmcError> {
         let system = self.read_system().await?;
         let mut media = self.members_of(&system, "/VirtualMedia", MEDIA_MAX).await?;
@@ -158,7 +159,8 @@ impl Conversation<'_> {
     async fn finish_insertion(&mut self, begun: &Insertion) -> Result<(), BmcError> {
         while !self.has_image(&begun.drive).await? {
             if begun.since.elapsed() >= INSERTION_MAX {
-                // The machine would boot its old disk.
+                // This must be an error, because without the image the machine would boot from its
+                // disk.
                 return Err(self.misconfigured(&format!(
                     "it accepted the image and did not insert it within {} s; check that the BMC reaches its address",
                     INSERTION_MAX.as_secs()
@@ -184,8 +186,8 @@ impl Conversation<'_> {
         }
     }
 
-    /// Tries the drives until one accepts the image. Some are reserved for the console, which only
-    /// their error response reveals.
+    /// Tries the drives until one accepts the image. Some drives are reserved for the BMC's
+    /// graphical console, and the only way to find that out is their error response.
     async fn begin_insertion(&mut self, image: &str) -> Result<Box<Insertion>, BmcError> {
         let media = self.media().await?;
         let fitness = |drive: &Value| drive::fitness(drive, "CD");

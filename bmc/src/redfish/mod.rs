@@ -1,10 +1,11 @@
 //! The native Redfish client.
 //!
 //! A read in steady state is one GET on a kept-alive connection, driven by the caller's own task.
-//! Each BMC has at most one connection, one session, and one call at a time. This state is kept in
-//! a bounded pool and closed when idle. Each call ends within its budget, including logins,
-//! reconnects and handshakes; a call that is dropped closes its connection. Only a firmware upload
-//! has a second connection, and outlasts its call.
+//! Each BMC has at most one connection, one Redfish session, and one call at a time. The state for
+//! one BMC is a `Link`. Links are kept in a bounded pool and closed when idle. Each call ends
+//! within its time limit (`budget`), including logins, reconnects and handshakes; a call that is
+//! dropped closes its connection. Only a firmware upload has a second connection, and outlasts its
+//! call.
 //!
 //! The layers, each using only the earlier ones: `decode` (JSON), `tls` and `stream` (a
 //! connection), `exchange` (one request), `pool` (state per BMC), `delivery` (choice of
@@ -12,7 +13,8 @@
 //! `resource` and `change` (reading and changing resources), `system`, `reset`, `boot` and the rest
 //! (Redfish operations).
 //!
-//! The sync pool, not this client, decides when and how often a call is retried.
+//! This client does not decide when and how often a call is retried. The sync pool, the conductor's
+//! scheduler for all BMC calls, does that.
 
 mod adapters;
 mod bios;
@@ -77,11 +79,11 @@ use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
-/// How long one logout may take. A BMC that needs longer ends the session by itself after some
-/// minutes.
+/// Time limit for one logout. If the logout does not finish, the BMC expires the session by itself
+/// after some minutes.
 const LOGOUT_BUDGET: Duration = Duration::from_secs(5);
-/// Maximum concurrent logouts, in the background or at a graceful stop. Enough when a whole rack
-/// changes, and too few to overload a network switch.
+/// Maximum concurrent logouts, in the background or at a graceful stop. This is enough to log out
+/// of all BMCs of a rack at once, and too few to overload a network switch.
 const LOGOUTS_MAX: usize = 256;
 
 /// Why no connection could be made.
@@ -99,7 +101,7 @@ enum ConnectError {
     Misconfigured(String),
 }
 
-/// What all conversations share.
+/// The state that is shared by all calls to all BMCs.
 struct Shared {
     /// The authentication type for nodes that do not set one.
     auth: RedfishAuth,
@@ -211,7 +213,7 @@ impl RedfishClient {
         }
     }
 
-    /// Logs out everywhere, within `budget`.
+    /// Logs out of all BMCs, within `budget`.
     pub async fn close(&self, budget: Duration) {
         let shared = &self.shared;
         let links = shared.pool.drain();
@@ -289,7 +291,8 @@ struct CallScope<'a> {
     deadline: Instant,
     /// Connections tried.
     attempts: AtomicU32,
-    /// The session that the call is bound to. If that session is not open, no request is sent.
+    /// The path of the only Redfish session in which this call is allowed to run. If that session
+    /// is not open, no request is sent.
     bound_to: Option<&'a str>,
     /// Whether GET requests are retried after transient failures.
     retries_reads: bool,
@@ -325,8 +328,9 @@ impl<'a> CallScope<'a> {
         }
     }
 
-    /// Runs the call until its deadline. This is not an `async fn`, which would store the call's
-    /// future twice: kilobytes that every read of every BMC would have to allocate and move.
+    /// Runs the call until its deadline. This is not an `async fn`, because that would store the
+    /// call's future twice. The copy would be several kilobytes, which every read of every BMC
+    /// would have to allocate and move.
     fn within<T>(
         &self,
         call: impl Future<Output = Result<T, BmcError>>,
@@ -363,8 +367,8 @@ mod tests {
     use baton_model::driver::redfish::parse;
     use baton_model::ids::NodeId;
 
-    /// Every read of every BMC allocates its future and moves it twice, so the rare parts (login,
-    /// handshakes) must be boxed.
+    /// The future of a power state read is allocated and moved twice for every read of every BMC.
+    /// To keep it small, the rarely needed parts (login, handshakes) must be boxed.
     #[test]
     fn a_read_carries_nothing_that_it_seldom_needs() {
         let client = RedfishClient::new(RedfishConfig::default());

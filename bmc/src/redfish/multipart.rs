@@ -22,11 +22,11 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Uploads of one conductor at a time. At 5 MB/s each, they leave a third of a gigabit link to
-/// power sync.
+/// Maximum concurrent uploads of one conductor. At 5 MB/s each, they use 640 Mbit/s, which leaves a
+/// third of a gigabit link for the periodic power state reads.
 const UPLOADS_MAX: usize = 16;
-/// An upload without progress for this long is aborted, which frees its permit. This is also the
-/// time limit of the command that finishes the upload.
+/// An upload without progress for this long is aborted, so that another upload can take its place
+/// among the `UPLOADS_MAX`. This is also the time limit of the command that finishes the upload.
 const STALL_MAX: Duration = Duration::from_secs(120);
 /// The multipart boundary. It is random, so that no firmware contains it.
 const BOUNDARY: &str = "baton6f1d0c9a47e3b8525ad07c41e9f3b26d";
@@ -34,7 +34,7 @@ const BOUNDARY: &str = "baton6f1d0c9a47e3b8525ad07c41e9f3b26d";
 /// The content of a file, with its exact size.
 pub(super) type File = UnsyncBoxBody<Bytes, io::Error>;
 
-/// Opens the file that the conductor serves at an address.
+/// A function that takes a URL at which this conductor serves a firmware file, and opens that file.
 pub(super) type Open =
     Box<dyn Fn(Box<str>) -> BoxFuture<'static, Result<File, String>> + Send + Sync>;
 
@@ -66,7 +66,7 @@ pub(super) struct Form {
 pub(super) struct Upload {
     pub(super) task: Box<str>,
     pub(super) form: Form,
-    /// `None` while the upload waits for a permit.
+    /// `None` while the upload waits because `UPLOADS_MAX` other uploads are running.
     pub(super) transfer: Option<Transfer>,
 }
 
@@ -127,7 +127,8 @@ impl Transfer {
         }
     }
 
-    /// Returns the progress in percent; `None` once the transfer only waits for the gate.
+    /// Returns the progress in percent; `None` when all but the last byte was sent, and the
+    /// transfer only waits for `gate`.
     pub(super) fn percent(&self) -> Option<u64> {
         let left = self.left.load(Ordering::Relaxed);
         (left > 1).then(|| (self.bytes - left) * 100 / self.bytes)

@@ -1,10 +1,12 @@
-//! Finds a machine's boot override, which is either in the system or in the settings resource for
-//! its next boot. Sources: DSP0266 §Settings resource; sushy `resources/system/system.py`
-//! (`BootField`, `set_system_boot_options`), which supports both.
+//! Finds a machine's boot override. It is either in the ComputerSystem resource ("the system"), or
+//! in the system's settings resource, which holds the values for the next boot. Sources: DSP0266
+//! §Settings resource; sushy `resources/system/system.py` (`BootField`, `set_system_boot_options`),
+//! which supports both places.
 //!
 //! Dell's iDRAC 10, Nokia, and newer MegaRACs of AMI (NVIDIA DGX, ASRock Rack, Lenovo TSM) accept
-//! changes only in the settings resource. Others have such a resource only for the boot order. So a
-//! property is changed in the resource that has it, and in the settings resource if both have it.
+//! changes only in the settings resource. Other BMCs have a settings resource only for the boot
+//! order. So a property is changed in the resource that has it, and in the settings resource if
+//! both have it.
 
 use super::change::version_in;
 use super::conversation::Conversation;
@@ -46,7 +48,7 @@ impl Overrides {
         }
     }
 
-    /// `Boot` of the system, and then that of its settings.
+    /// Returns the `Boot` object of the system, and then that of the settings resource.
     fn boot_objects(&self) -> impl Iterator<Item = &Value> {
         let settings = self.settings.as_ref().map(|settings| &settings.body);
         let all = [Some(&self.system), settings].into_iter().flatten();
@@ -86,7 +88,7 @@ impl Overrides {
             .collect()
     }
 
-    /// Whether a property is changed in the settings.
+    /// Whether the settings resource has this `Boot` property, so that a change must be sent there.
     fn is_in_settings(&self, key: &str) -> bool {
         let settings = self.settings.as_ref();
         settings.is_some_and(|settings| {

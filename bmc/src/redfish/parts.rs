@@ -10,7 +10,8 @@ use baton_model::json::Json;
 use baton_model::machine::{BootMode, Inventory};
 use serde_json::{Map, Value, json};
 
-/// A smaller device is treated as a boot stick and not as a disk, as in Ironic.
+/// As in Ironic, a device smaller than this is taken for a USB boot stick, and is ignored when
+/// `local_gb` is calculated.
 const DISK_BYTES_MIN: u64 = 4 << 30;
 
 /// Maximum entries of one list of strings, such as the protocols of a controller.
@@ -226,7 +227,8 @@ impl Storage {
 
 // --- PCI -----------------------------------------------------------------------------------------
 
-/// A function of a PCI device, with the names that the deploy agent gives to the same things.
+/// Converts a function of a PCI device. The JSON keys are those of the inventory that the deploy
+/// agent (ironic-python-agent) reports.
 pub(super) fn pci_function(function: &Value) -> Option<Value> {
     let mut shown = Map::new();
     for (key, field) in [
@@ -246,8 +248,6 @@ pub(super) fn pci_function(function: &Value) -> Option<Value> {
 fn smallest(sizes: impl Iterator<Item = u64>) -> Option<u64> {
     sizes.filter(|bytes| *bytes >= DISK_BYTES_MIN).min()
 }
-
-// --- All of it -----------------------------------------------------------------------------------
 
 /// All that was read of a machine.
 #[derive(Default)]

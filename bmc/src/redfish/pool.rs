@@ -1,11 +1,15 @@
 //! The state that is kept per BMC between calls, and its expiry.
 //!
-//! A [`Link`] holds at most one connection, the session, and cached facts about the BMC. Its lock
-//! ensures that only one call to a BMC runs at a time. Expiry uses the clock algorithm: each call
-//! advances a "hand" by one entry, which closes idle connections and drops links that were idle for
-//! longer. So the pool is bounded without a background task. Invariant: a link is marked `retired`
-//! at the moment it leaves the table, so that no call logs in on it afterwards, and a call that
-//! still holds it closes its session.
+//! A [`Link`] holds at most one connection, the Redfish session, and cached facts about the BMC.
+//! Its lock ensures that only one call to a BMC runs at a time.
+//!
+//! Expiry uses the clock algorithm. The links form a ring, and each call advances a "hand" by one
+//! entry. If that entry has been idle for `connection_idle`, its connection is closed. If it has
+//! been idle for `target_idle`, the link is dropped. So the pool is bounded without a background
+//! task.
+//!
+//! Invariant: a link is marked `retired` at the moment it leaves the table. So no call logs in on
+//! it afterwards, and a call that still holds the link closes its session.
 
 use super::config::Period;
 use super::decode::ResetAction;
@@ -24,8 +28,8 @@ use std::time::Duration;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
 
-/// Entries that the clock hand advances per call. If each BMC is called once, each link is checked
-/// once.
+/// Entries that the clock hand advances per call. With one step per call, the hand checks every
+/// link in the time in which every BMC is called one time.
 const HAND_STEPS: usize = 1;
 /// Maximum entries that the hand checks to find one to evict. After that, the first one that it
 /// checked is evicted.
@@ -36,7 +40,7 @@ const EVICTION_STEPS: usize = 256;
 pub(super) enum LoginMethod {
     /// Not tried yet.
     Unknown,
-    /// A session worked here; nothing weaker is tried any more.
+    /// A session has worked with this BMC, so baton no longer falls back to basic authentication.
     Session,
     /// The BMC does not give us a session; basic authentication works or is being tried.
     Basic,
@@ -56,9 +60,9 @@ pub(super) struct Link {
     pub(super) target: Arc<RedfishTarget>,
     pub(super) stream: Option<Stream>,
     pub(super) tickets: Arc<TicketSlot>,
-    /// `Host`.
+    /// The value of the `Host` header.
     pub(super) host: HeaderValue,
-    /// `Authorization` for basic, made when first needed.
+    /// The `Authorization` header for basic authentication, built when first needed.
     pub(super) basic: Option<HeaderValue>,
     pub(super) login: LoginMethod,
     /// The last response showed that the BMC accepts our basic credentials.
@@ -73,15 +77,16 @@ pub(super) struct Link {
     /// The reset action of the system; known after the first full read.
     pub(super) reset: Option<Box<ResetAction>>,
     pub(super) vendor: &'static Vendor,
-    /// After the BMC has accepted a restart, a reading of "on" is not trusted until this time.
+    /// After the BMC has accepted a restart of the machine, a power state of "on" is not trusted
+    /// until this time, because it can still be the state from before the restart.
     pub(super) settles_until: Option<Instant>,
     /// The BMC refused `Accept-Encoding: identity`.
     pub(super) any_encoding: bool,
-    /// Whether its connections carry more than one request.
+    /// Whether connections to this BMC can be reused for more than one request.
     pub(super) reuse: Reuse,
     /// An image that the BMC is inserting.
     pub(super) insertion: Option<Box<Insertion>>,
-    /// Firmware that is being sent to it.
+    /// The firmware upload to this BMC that is waiting or in progress.
     pub(super) upload: Option<Box<Upload>>,
     /// Shared with the link's `Entry` in the table.
     retired: Arc<AtomicBool>,
@@ -138,7 +143,7 @@ impl Link {
 pub(super) struct Entry {
     pub(super) link: Arc<AsyncMutex<Link>>,
     target: Arc<RedfishTarget>,
-    /// Milliseconds since the pool was made.
+    /// The time of the last use, in milliseconds since the pool was created.
     used_ms: AtomicU64,
     /// Set by every use and cleared by the clock hand (second-chance eviction).
     used_since_hand: AtomicBool,
@@ -185,8 +190,8 @@ pub(super) struct Pool {
 #[derive(Default)]
 struct Table {
     entries: HashMap<Arc<RedfishTarget>, Arc<Entry>>,
-    /// Every entry once; the clock hand is at the front. May still contain entries that have left
-    /// the map.
+    /// The ring of the clock algorithm: it contains every entry exactly one time, and the hand
+    /// points at its front. It can still contain entries that were removed from `entries`.
     ring: VecDeque<Arc<Entry>>,
 }
 
@@ -267,8 +272,8 @@ impl Pool {
         }
     }
 
-    /// Retires the first entry of the ring that nobody used since the hand was last there; if all
-    /// were used, the first.
+    /// Retires the first entry of the ring that was not used since the hand last passed it. If all
+    /// checked entries were used, retires the first one that was checked.
     fn make_room(&self, table: &mut Table, retired: &mut Vec<Retired>) {
         let mut spare = None;
         for _ in 0..EVICTION_STEPS.min(table.ring.len()) {
@@ -295,13 +300,14 @@ impl Pool {
         self.open.load(Ordering::Relaxed) >= self.limits.connections_max
     }
 
-    /// Whether the limit of open connections is exceeded, which calls in flight can cause.
+    /// Whether the limit of open connections is exceeded. That can happen because a running call
+    /// opens its connection even if no idle one could be closed.
     pub(super) fn is_over(&self) -> bool {
         self.open.load(Ordering::Relaxed) > self.limits.connections_max
     }
 
-    /// Closes one connection that nobody used lately. Its link, and so its session and TLS ticket,
-    /// stay.
+    /// Closes one connection that was not used recently. The link stays in the pool, with its
+    /// Redfish session and TLS ticket.
     pub(super) fn close_one(&self) {
         let mut table = self.lock();
         let mut spare = None;

@@ -21,7 +21,7 @@ enum ResetOutcome {
     Done,
     /// The BMC does not support this reset type; the next alternative may work.
     UnsupportedType(BmcError),
-    /// The action has moved.
+    /// The URL of the reset action returned 404, so it has to be looked up again.
     Gone,
 }
 

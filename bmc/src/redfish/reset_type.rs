@@ -68,7 +68,8 @@ impl fmt::Display for ResetType {
     }
 }
 
-/// The reset types that a BMC allows, in two bytes, because every machine keeps one.
+/// The reset types that a BMC allows. It is a bit set of two bytes, because one is cached for every
+/// machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResetSet(u16);
 

@@ -1,8 +1,9 @@
-//! Sensors and the health of parts, one resource per call. Source: DSP2046, the schemas that are
-//! named below.
+//! Reads sensors and the health of hardware components, one resource per call. Source: DSP2046, the
+//! schemas that are matched in `of_resource`.
 //!
-//! `Thermal` and `Power` return in two requests what their successors return in one request per
-//! sensor, so they are preferred if a chassis has both.
+//! The older resources `Thermal` and `Power` return all sensors in two requests. Their successors
+//! (`ThermalSubsystem`, `PowerSubsystem`, `Sensors`) need one request per sensor. So the older
+//! resources are preferred if a chassis has both.
 
 use super::conversation::Conversation;
 use super::decode::{self, link_at};
@@ -114,8 +115,8 @@ fn of_resource(resource: &Value) -> SensorPart {
                 name: decode::text(one, "Name").unwrap_or_else(|| "Consumption".into()),
                 id: None,
                 measure: measure(one, Unit::Watts, &["/PowerConsumedWatts"]),
-                // Its status is that of the power limit: `Critical` on a Gigabyte H262 that has
-                // none.
+                // The `Status` of a `PowerControl` describes the power limit, not the hardware, so
+                // it is ignored. A Gigabyte H262 without a power limit reports `Critical`.
                 health: None,
             }));
             let supply = |one| {
@@ -175,7 +176,8 @@ fn of_chassis(chassis: &Value) -> Vec<Uri> {
                 .into_iter()
                 .filter_map(link),
         );
-        // In this model each board is a chassis with its own sensors.
+        // BMCs with these newer schemas show each board as a contained chassis with its own
+        // sensors.
         more.extend(links(chassis, "/Links/Contains"));
     }
     more
@@ -231,8 +233,8 @@ fn value_sensor(part: &Value, unit: Unit, pointers: &[&str]) -> Sensor {
     }
 }
 
-/// Like `health_sensor`, but appends the id to the name. The name may be only the model, and the id
-/// shows which part to replace.
+/// Like `health_sensor`, but appends the part's `Id` to the name. Some BMCs give only the model as
+/// the name, and the id shows which part to replace.
 fn with_id(part: &Value, kind: SensorKind) -> Sensor {
     let mut sensor = health_sensor(part, kind);
     if let Some(id) = decode::text(part, "Id").filter(|id| *id != sensor.name) {

@@ -1,6 +1,8 @@
-//! Logging in and out. Sources: DSP0266 §Sessions; the order of what is tried is Ironic's
-//! (`redfish_auth_type`) and sushy's (`auth.py`): `auto` tries a session, then basic, and never
-//! goes back to basic once a session worked.
+//! Logging in and out. Source: DSP0266 §Sessions.
+//!
+//! The authentication methods are tried in the same order as in Ironic (`redfish_auth_type`) and
+//! sushy (`auth.py`). `auto` tries a Redfish session first, and then basic authentication. After a
+//! session has worked with a BMC, basic authentication is never tried again.
 
 use super::Counters;
 use super::conversation::{Conversation, Credentials, X_AUTH_TOKEN};
@@ -30,12 +32,14 @@ const SESSIONS_SEGMENT: &str = "/Sessions/";
 /// are kept for weeks (check_redfish issue 166).
 const SESSION_AGE_MAX: Duration = Duration::from_hours(24);
 
-/// The accounts that have had a session. Unlike a link, this outlasts a change of the password.
+/// Hashes of the BMC accounts (address and user name) for which a session login has succeeded. This
+/// is not kept in the BMC's `Link`, because a change of the password replaces the `Link`.
 #[derive(Default)]
 pub(super) struct Accounts(Mutex<HashSet<u64>>);
 
 impl Accounts {
-    /// Ten times the nodes of the largest cluster, in 18 MiB at most. A full set is cleared.
+    /// Maximum number of accounts: ten times the nodes of the largest cluster. They take 18 MiB at
+    /// most. A full set is cleared.
     const MAX: usize = 1 << 20;
 
     fn key(known: &HashSet<u64>, target: &RedfishTarget) -> u64 {
@@ -58,7 +62,8 @@ impl Accounts {
 }
 
 impl Conversation<'_> {
-    /// The header for the next request; logs in if there is no session yet.
+    /// Returns the authentication header for the next request. Logs in if a session is needed and
+    /// none is open.
     pub(super) async fn credentials(&mut self) -> Result<Credentials, BmcError> {
         if let Some(session) = self.scope.bound_to
             && self.link.session_path() != Some(session)
@@ -101,7 +106,8 @@ impl Conversation<'_> {
         Ok(basic)
     }
 
-    /// Opens a session, or settles on basic where `auto` allows it.
+    /// Opens a session. If that fails and the authentication type is `auto`, can fall back to basic
+    /// authentication.
     async fn log_in(&mut self) -> Result<(), BmcError> {
         let may_fall_back =
             self.auth() == RedfishAuth::Auto && self.link.login != LoginMethod::Session;
@@ -131,15 +137,17 @@ impl Conversation<'_> {
                 self.is_authenticated = true;
                 Ok(())
             }
-            // Fall back to basic only if the session table is full. A BMC that is busy for another
-            // reason must not get a basic request either.
+            // The BMC is busy. Fall back to basic authentication only if the reason is that all its
+            // sessions are in use. A BMC that is busy for another reason should get no further
+            // request.
             Err(BmcError::Busy { .. }) if may_fall_back && is_out_of_sessions(&response) => {
                 self.basic_this_call = true;
                 Ok(())
             }
             Err(busy @ BmcError::Busy { .. }) => Err(busy),
-            // Basic authentication would be a second failed login, and BMCs lock accounts after
-            // three.
+            // Sessions have worked for this account before, so the refusal means wrong credentials.
+            // Trying basic authentication would be a second failed login, and BMCs lock accounts
+            // after three.
             Err(refused @ BmcError::Refused { .. }) if has_had_session => Err(refused),
             Err(error) if may_fall_back => {
                 self.was_session_refused = matches!(error, BmcError::Refused { .. });
@@ -178,8 +186,8 @@ impl Conversation<'_> {
             }
             _ => return Err(self.unexpected(response)),
         }
-        // Copied, because a header value of a response keeps hyper's whole read buffer of 8 KiB
-        // alive.
+        // Copy the token. A `HeaderValue` from a response points into hyper's read buffer, and
+        // would keep all 8 KiB of that buffer allocated.
         let copy = |token: &HeaderValue| HeaderValue::from_bytes(token.as_bytes()).ok();
         let token = response.headers.get(X_AUTH_TOKEN).and_then(copy);
         let mut token = token.ok_or_else(|| {

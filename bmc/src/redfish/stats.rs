@@ -9,7 +9,7 @@ pub struct RedfishStats {
     pub requests: u64,
     /// Connections made.
     pub connections: u64,
-    /// TLS handshakes in full.
+    /// Full TLS handshakes, without session resumption.
     pub handshakes_full: u64,
     /// TLS handshakes that resumed an earlier session.
     pub handshakes_resumed: u64,
@@ -19,7 +19,7 @@ pub struct RedfishStats {
     pub logouts: u64,
     /// Connections open now.
     pub connections_open: u64,
-    /// BMCs remembered now.
+    /// BMCs for which state is cached now.
     pub targets: u64,
 }
 

@@ -1,8 +1,8 @@
 //! RAID controllers with their disks and volumes. Sources: DSP2046 Storage, Drive and Volume;
 //! DSP0266 §Operation apply time.
 //!
-//! Unlike for an inventory, unreadable resources are errors and are not skipped: the disks of a
-//! skipped volume would look free.
+//! A resource that cannot be read is an error here, whereas hardware inspection skips it. If a
+//! volume were skipped, its disks would look free.
 
 use super::change::JobRequest;
 use super::conversation::Conversation;
@@ -66,8 +66,9 @@ fn drive((path, found): &(Uri, Value)) -> Drive {
 fn volume((path, found): &(Uri, Value)) -> Volume {
     let mut drives: Vec<_> = links(found, "/Links/Drives").iter().map(plain).collect();
     drives.sort();
-    // If any link is unusable, list no disks. A volume without disks is assumed to use any of them,
-    // whereas a partial list would make the others look free.
+    // If any link to a disk is unusable, list no disks at all. baton assumes that a volume without
+    // a disk list can be using every disk of its controller. With a partial list, the missing disks
+    // would look free.
     if found["Links"]["Drives"].as_array().map(Vec::len) != Some(drives.len()) {
         drives.clear();
     }
@@ -92,8 +93,8 @@ fn volume((path, found): &(Uri, Value)) -> Volume {
     }
 }
 
-/// Returns the apply time for changes of this collection, preferably `Immediate`; `None` if the
-/// collection lists no usable one.
+/// Returns the `@Redfish.OperationApplyTime` to request for changes of this collection: `Immediate`
+/// if the collection supports it, otherwise `OnReset`. Returns `None` if it lists neither.
 fn apply_time(collection: &Value) -> Option<&'static str> {
     let times = collection["@Redfish.OperationApplyTimeSupport"]["SupportedValues"].as_array()?;
     ["Immediate", "OnReset"]
@@ -138,7 +139,8 @@ impl Conversation<'_> {
         self.every(&collection, "/Members").await
     }
 
-    /// Reads the controllers that list RAID levels that they can create.
+    /// Reads the RAID controllers. A controller that lists no supported RAID level other than JBOD
+    /// is left out.
     pub(super) async fn read_storage(&mut self) -> Result<Vec<Controller>, BmcError> {
         let system = self.read_system().await?;
         let mut found = Vec::new();

@@ -18,7 +18,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// Most addresses of one host name that are tried; two families with one spare each.
+/// Maximum addresses of one host name that are tried: enough for IPv4 and IPv6, with one spare
+/// address each.
 const ADDRESSES_MAX: usize = 4;
 
 /// An open connection. Counts itself among the open ones for as long as it lives.
@@ -115,7 +116,8 @@ impl Connector<'_> {
                     self.timeout.as_millis()
                 ))
             })??;
-        // A power command is one small packet; it must not wait for the next one.
+        // Disable Nagle's algorithm. A power command is one small packet, which must not wait for
+        // more data.
         tcp.set_nodelay(true)
             .map_err(|error| ConnectError::Unreachable(error.to_string()))?;
         let counted = Counted::new(self.open);
@@ -137,7 +139,8 @@ impl Connector<'_> {
         let name = ServerName::try_from(endpoint.host)
             .map_err(|error| ConnectError::Misconfigured(format!("redfish_address: {error}")))?
             .to_owned();
-        // Cloning shares everything but the place where this BMC's ticket is kept.
+        // Clone the shared configuration to give it this BMC's own store for TLS session tickets.
+        // All its other parts stay shared.
         let mut config = (*shared).clone();
         let store: Arc<TicketSlot> = Arc::clone(self.tickets);
         config.resumption = Resumption::store(store);

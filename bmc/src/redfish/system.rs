@@ -1,8 +1,10 @@
-//! Finds the system to manage, and reads it. Sources: DSP0266 §Service root; DSP2046
-//! ComputerSystem. The rule that the only member is the default, and its error text, are sushy's.
+//! Finds the ComputerSystem resource ("the system") to manage, and reads it. Sources: DSP0266
+//! §Service root; DSP2046 ComputerSystem. If the node names no system, the only member of `Systems`
+//! is used; this rule and its error text are from sushy.
 //!
-//! A read in steady state is one GET, of which only two fields are parsed. The first read of a BMC
-//! parses the whole resource, so that a later command needs no read before it.
+//! A power state read in steady state is one GET, of which only two fields are parsed. The first
+//! read of a BMC parses the whole resource and caches the reset action, so that a later power
+//! command needs no read before it.
 
 use super::conversation::Conversation;
 use super::decode::{self, ResetAction};
@@ -164,7 +166,8 @@ impl Conversation<'_> {
 
     /// The `Systems` collection.
     async fn systems_path(&mut self) -> Result<Uri, BmcError> {
-        // A login also reads the service root, if that is public, and caches the path.
+        // Log in first. A login reads the service root if that needs no authentication, and caches
+        // the path of `Systems`, which saves the read below.
         self.credentials().await?;
         if self.link.systems.is_none() {
             let root = self.root_path()?;
@@ -209,9 +212,9 @@ impl Conversation<'_> {
             .ok_or_else(|| self.misconfigured("redfish_address has an unusable path"))
     }
 
-    /// Returns the managers of a system, its own first. Huawei's 1288H lists them under another key
-    /// (sushy release note retry-on-missing-managedby). If the system lists none, returns the BMC's
-    /// manager if it has exactly one.
+    /// Returns the managers that a system links to in `Links.ManagedBy`. Huawei's 1288H lists them
+    /// in `Links.Managers` instead (sushy release note retry-on-missing-managedby). If the system
+    /// lists none, returns the BMC's manager if the BMC has exactly one.
     pub(super) async fn managers(&mut self, system: &Value) -> Result<Vec<Uri>, BmcError> {
         for pointer in ["/Links/ManagedBy", "/Links/Managers"] {
             let found = links(system, pointer);

@@ -1,13 +1,14 @@
 //! TLS to BMCs: certificate verification, session resumption, and error messages for failed
 //! handshakes.
 //!
-//! All BMCs with the same verify mode share one client configuration. Each BMC has its own
-//! [`TicketSlot`], so resumption does not depend on address and port, and dropping a BMC's state
-//! drops its ticket.
+//! All BMCs with the same verify mode (CA setting and minimum TLS version) share one client
+//! configuration. Each BMC has its own [`TicketSlot`] for its TLS session ticket. So resumption
+//! does not depend on address and port, and dropping a BMC's state drops its ticket.
 //!
-//! CA files are reloaded periodically. A new configuration is built only if they changed. That
-//! invalidates all tickets of the old configuration (rustls compares the verifiers), so a removed
-//! CA is no longer trusted through resumed sessions.
+//! CA files are reloaded periodically. A new configuration is built only if the files changed. A
+//! new configuration invalidates all tickets of the old one, because rustls resumes a session only
+//! with the same certificate verifier. So a removed CA is no longer trusted through resumed
+//! sessions.
 
 use super::ConnectError;
 use baton_config::tls::{AnyCertificate, SYSTEM_BUNDLES};
@@ -33,7 +34,8 @@ use tokio::time::Instant;
 /// Most client configurations that are kept; fleets have one CA, or one per vendor.
 const CONFIGS_MAX: usize = 64;
 /// How long loaded CA files are used before they are reloaded. A removed CA stays trusted for
-/// connections made within this time. Reading a system's whole bundle takes a millisecond.
+/// connections made within this time. Reloading is cheap: reading the operating system's whole CA
+/// bundle takes a millisecond.
 const CA_RELOAD_AFTER: Duration = Duration::from_secs(10);
 /// Most files of a CA directory that are read. `/etc/ssl/certs` has about 300.
 const CA_FILES_MAX: usize = 4096;
@@ -45,7 +47,7 @@ const TOO_OLD: &str = "the BMC seems to support only TLS 1.0 or 1.1, or RSA key 
 
 /// The client configurations, one per verify mode, made when first needed.
 pub(super) struct TlsConfigs {
-    /// `[redfish]verify_ca`: what `redfish_verify_ca: true` means here.
+    /// `[redfish]verify_ca`: the CA file or directory for nodes with `redfish_verify_ca: true`.
     default_ca: Option<Box<str>>,
     /// `[redfish]tls_minimum_version`, for nodes that do not set one.
     default_minimum: TlsMinimum,
@@ -173,7 +175,7 @@ fn client_config(trust: &Trust, minimum: TlsMinimum) -> Result<ClientConfig, Str
     Ok(config)
 }
 
-/// The CA certificates of this system.
+/// Loads the CA certificates of the operating system.
 async fn load_system() -> Result<Vec<CertificateDer<'static>>, String> {
     for path in SYSTEM_BUNDLES {
         if let Ok(certificates) = load_file(Path::new(path)).await
@@ -185,8 +187,9 @@ async fn load_system() -> Result<Vec<CertificateDer<'static>>, String> {
     Err("this system has no CA certificates; install the package ca-certificates, or name the CA in redfish_verify_ca".into())
 }
 
-/// Loads the certificates of a CA file, or of every file in a CA directory. Any API user can set
-/// any path, so the error is always the same: it must not reveal which files exist.
+/// Loads the certificates of a CA file, or of every file in a CA directory. An API user can put any
+/// path into `redfish_verify_ca`. So the error is the same for every cause, and does not reveal
+/// which files exist on the conductor's host.
 async fn load_path(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     let found = match load_any(path).await {
         Ok(found) => found,
@@ -215,7 +218,8 @@ async fn load_any(path: &str) -> io::Result<Vec<CertificateDer<'static>>> {
         if files > CA_FILES_MAX {
             return Err(io::Error::other(format!("more than {CA_FILES_MAX} files")));
         }
-        // Directories, keys and notes may lie beside the certificates.
+        // Skip what cannot be loaded: a CA directory can also contain subdirectories, private keys
+        // and other files.
         if let Ok(found) = load_file(&entry.path()).await {
             certificates.extend(found);
         }
@@ -238,11 +242,13 @@ async fn load_file(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
         .collect())
 }
 
-/// Accepts a chain to a configured CA, or exactly a configured certificate.
+/// Accepts a certificate that has a chain to a configured CA, or that is itself among the
+/// configured certificates.
 ///
-/// Most BMCs have a self-signed certificate that is marked as a CA and contains no address.
-/// Operators put that certificate itself into `redfish_verify_ca`; a byte-for-byte match is
-/// stronger than a check of the name.
+/// Most BMCs have a self-signed certificate that is marked as a CA and does not contain the BMC's
+/// address, so normal verification rejects it. Operators put that certificate itself into
+/// `redfish_verify_ca`. The name is then not checked, because a byte-for-byte match is the stronger
+/// check.
 #[derive(Debug)]
 struct CaCheck {
     chain: Arc<WebPkiServerVerifier>,

@@ -1,6 +1,8 @@
 //! Uploads firmware to BMCs that cannot download it. An upload takes minutes, so it is not a single
-//! call. It is presented as a task of the BMC, and is started and checked by polling that task.
-//! Only its completion is a command (ADR 33).
+//! call. To the rest of baton, the upload looks like a Redfish task of the BMC. The first poll of
+//! that task starts the transfer, and later polls report its progress. The last bytes are held back
+//! until a separate command, `Job::FinishUpload`, so that only this command makes the BMC install
+//! the file (ADR 33).
 
 use super::RedfishClient;
 use super::conversation::Conversation;
@@ -17,8 +19,9 @@ use std::io;
 use std::sync::Arc;
 
 impl RedfishClient {
-    /// Sets the function that opens the firmware file that this conductor serves at an address.
-    /// Only the first call has an effect. The returned body must report its exact size.
+    /// Sets the function that takes a URL at which this conductor serves a firmware file, and opens
+    /// that file. The returned body must report its exact size. Only the first call of
+    /// `set_firmware` has an effect.
     pub fn set_firmware<F, B>(&self, open: impl Fn(Box<str>) -> F + Send + Sync + 'static)
     where
         F: Future<Output = Result<B, String>> + Send + 'static,
@@ -32,8 +35,8 @@ impl RedfishClient {
     }
 }
 
-/// Returns the upload path of an update service if the service cannot download files with this
-/// protocol.
+/// Returns the path to upload firmware to (`MultipartHttpPushUri`), but only if the update service
+/// cannot download the file itself over `protocol`.
 pub(super) fn needed(service: &Value, protocol: &str) -> Option<Uri> {
     let action = &service["Actions"]["#UpdateService.SimpleUpdate"];
     let protocols = action["TransferProtocol@Redfish.AllowableValues"].as_array();
@@ -61,8 +64,8 @@ impl Conversation<'_> {
         system: &Value,
         targets: Option<&[Box<str>]>,
     ) -> Result<Value, BmcError> {
-        // Some BMCs require their manager as the target. For the others, an empty list means all
-        // components that the file applies to.
+        // Some BMCs require their own Manager resource in `Targets`. For other BMCs the list stays
+        // empty, which means all components that the file applies to.
         let managers = self.managers(system).await?;
         let paths = managers.iter().map(Uri::path);
         let usual: Vec<Box<str>> = paths
@@ -76,7 +79,8 @@ impl Conversation<'_> {
         )
     }
 
-    /// Stores the upload of the job with this number, and returns the name of its task.
+    /// Records an upload for the job with this `number`, without starting it. Returns the name of
+    /// the task under which the upload is polled.
     pub(super) fn plan_upload(&mut self, number: u64, form: Form) -> Box<str> {
         let task: Box<str> = format!("{}{number}", Receipt::UPLOAD).into();
         self.link.upload = Some(Box::new(Upload {
@@ -87,7 +91,8 @@ impl Conversation<'_> {
         task
     }
 
-    /// Returns the state of an upload, and starts the upload if a permit is free.
+    /// Returns the state of an upload. If the upload has not started, starts it, unless the
+    /// conductor already runs its maximum number of uploads.
     pub(super) async fn read_upload(&mut self, name: &str) -> Result<Task, BmcError> {
         let Some(upload) = self
             .link
@@ -150,7 +155,8 @@ impl Conversation<'_> {
             let text = format!("the file has {bytes} bytes, and the BMC takes at most {max}");
             return Ok(task(TaskState::Failed, &text));
         }
-        // The BMC session may have expired during the wait.
+        // The Redfish session can have expired while the upload waited for its turn. This read logs
+        // in again if needed.
         self.read_system().await?;
         let credentials = self.credentials().await?;
         let stream = self.connect().await?;
@@ -167,8 +173,8 @@ impl Conversation<'_> {
         Ok(task(TaskState::Running, "Uploading, 0 %"))
     }
 
-    /// Sends the held-back last bytes and returns the response. Returns `None` if the upload has
-    /// already ended without them.
+    /// Sends the last bytes of the upload, which were held back, and returns the BMC's response.
+    /// Returns `None` if the upload has already ended without those bytes.
     pub(super) async fn finish_upload(
         &mut self,
         name: &str,

@@ -1,6 +1,7 @@
-//! Boots from the virtual CD drive on BMCs where the standard target `Cd` means the physical drive.
-//! Such a BMC selects the virtual drive through attributes of its manager. The vendor file defines
-//! which BMCs these are, and the attributes.
+//! Boots from the virtual CD drive on BMCs where the standard boot target `Cd` means the physical
+//! drive. Such a BMC selects the virtual drive through attributes of its Manager resource. The
+//! table `[virtual_cd]` in `bmc/vendors/*.toml` defines which BMCs these are, and names the
+//! attributes.
 
 use super::conversation::Conversation;
 use super::decode;
@@ -21,8 +22,8 @@ pub(super) struct FirstDevice {
 }
 
 impl FirstDevice {
-    /// Returns `None` unless the virtual drive is the first boot device; otherwise whether that
-    /// applies to all boots or only the next.
+    /// If the virtual drive is the first boot device, returns `true` if that applies to all boots
+    /// and `false` if only to the next one. Otherwise returns `None`.
     pub(super) fn is_persistent(&self) -> Option<bool> {
         let text = |key: &str| self.attributes.get(key).and_then(Value::as_str);
         let [device, word] = &self.names.device;

@@ -18,7 +18,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 const BUDGET: Duration = Duration::from_secs(20);
-/// The budget for a BMC that does not respond: enough for several sends.
+/// The time limit of a call to a BMC that does not respond: enough for several sends.
 const SHORT: Duration = Duration::from_millis(1200);
 const TABLE: &str = include_str!("../../../docs/reference/bad-bmcs.md");
 

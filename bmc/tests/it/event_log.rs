@@ -21,7 +21,8 @@ pub(crate) async fn walk(
     all
 }
 
-/// A BMC with these events: sensor type, event type, first byte of the data.
+/// Starts `ipmi_sim` with these events in its log. Each event is the sensor type, the event type,
+/// and the first data byte.
 async fn with_events(events: &[[u8; 3]]) -> Sim {
     let lines = events.iter().map(|[sensor, event, data]| {
         format!("sel_add 0x20 2 0 0 0 0 0x20 0 4 {sensor} 7 {event} {data} 255 3\n")
@@ -88,11 +89,13 @@ async fn the_end_of_a_long_log_is_read_and_the_log_is_cleared() {
     );
     assert_eq!(walk(watch.clone(), &call_bmc).await, LogPart::default());
 
-    // Each call reads one entry, so a slow BMC has the whole budget for it.
+    // Each call reads only one log entry, so a slow BMC has the call's whole time limit for that
+    // entry.
     let result = call_bmc(Call::ReadLog(Box::new(LogSource::Record(0)))).await;
     assert!(matches!(result, Ok(CallResponse::LogPart(part)) if part.entries.len() == 1));
 
-    // Delete the record at which the newest entries are estimated to begin.
+    // Delete record 171, where the client estimates that the newest 30 of the 200 entries begin.
+    // The client must then read from the first record.
     let delete = BmcCommand::SendRaw("0x0a 0x46 0 0 171 0".into());
     send(&client, &target, delete).await.expect("deleted");
     let read = walk(watch.clone(), &call_bmc).await;

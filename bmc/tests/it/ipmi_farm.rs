@@ -14,9 +14,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Budget of one call. Everything is local; the margin is for a host that also runs other tests.
+/// Time limit of one call. Everything is local; the margin is for a host that also runs other
+/// tests.
 const BUDGET: Duration = Duration::from_secs(10);
-/// Budget of a call that must fail.
+/// Time limit of a call that is expected to fail.
 const SHORT: Duration = Duration::from_millis(900);
 
 async fn farm(machines: u32) -> Farm {

@@ -25,7 +25,8 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-/// Budget of one call. Everything is local; the margin is for a host that also runs other tests.
+/// Time limit of one call. Everything is local; the margin is for a host that also runs other
+/// tests.
 pub(crate) const BUDGET: Duration = Duration::from_secs(10);
 /// Timeout for waiting on a condition.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -57,14 +58,15 @@ pub(crate) struct Sim {
 
 impl Drop for Sim {
     fn drop(&mut self) {
-        // It may have ended by itself; there is nothing to do then.
+        // `ipmi_sim` can have exited by itself, so errors are ignored.
         drop(self.child.kill());
         drop(self.child.wait());
     }
 }
 
-/// Called as `<script> 0x20 get power`, `… set power 0`, `… set reset 1` and so on; keeps the state
-/// in a file and a log of all calls.
+/// Returns the shell script that plays the machine for `ipmi_sim`, which calls it as
+/// `<script> 0x20 get power`, `… set power 0`, `… set reset 1` and so on. The script keeps the
+/// machine's state in files, and logs all calls.
 fn control_script(dir: &Path) -> String {
     let dir = dir.display();
     format!(
@@ -301,7 +303,7 @@ async fn wrong_credentials_are_refused() {
         );
         assert!(!error.to_string().contains("wrong"), "{error}");
     }
-    // The right ones work at once, on the same sockets.
+    // The right credentials work at once, on the same sockets.
     assert_eq!(
         client.power_state(&sim.target(), BUDGET).await,
         Ok(PowerReading::On)
@@ -340,8 +342,8 @@ async fn a_successor_ends_the_session_of_its_predecessor() {
         new.close_session_by_id(&target, ids.bmc, BUDGET).await,
         Ok(true)
     );
-    // The BMC ignores the previous owner's next request in the closed session, so that client opens
-    // a new one.
+    // The BMC ignores the next request of the client `old`, because its session is closed. So `old`
+    // opens a new session.
     assert_eq!(old.power_state(&target, BUDGET).await, Ok(PowerReading::On));
     assert_ne!(old.session_ids(&target), Some(ids));
 }
@@ -499,7 +501,8 @@ async fn blades_share_a_session_and_each_gets_only_its_own_commands() {
             .power_action_in_session(target, action, session, budget)
             .await
     };
-    // The satellite controllers of `ipmi_sim` do not forward requests.
+    // Both commands must fail. No controller has the address 0x86, and in `ipmi_sim` a controller
+    // behind the BMC (0x82) does not forward requests to another one.
     for (target, expected) in [
         (behind(None, 0x86), "no controller"),
         (behind(Some(0x82), 0x84), "not passed on"),

@@ -247,7 +247,8 @@ async fn a_blade_has_its_own_sensors_and_log() {
             sensor(number, name, 8, None)
         )
     };
-    // The owner in a record is in decimal.
+    // Move the sensor from the BMC (0x20) to the blade (0x82). The bytes of the sensor record are
+    // written in decimal, so its owner address has to be replaced separately: 32 becomes 130.
     let of_blade = parts("Blade", 2)
         .replace("0x20", "0x82")
         .replace(" 32 0 2 ", " 130 0 2 ");

@@ -1,5 +1,5 @@
-//! Conversations with slow BMCs, on a simulated clock. The client must wait for the response
-//! however slow it is, and must not cause failed logins that lock the account.
+//! Tests of the IPMI `Conversation` with slow BMCs, on a simulated clock. The client must wait for
+//! the response however slow it is, and must not cause failed logins that lock the account.
 
 use baton_bmc::ipmi::session::{Conversation, Io, Job, Progress, Reply};
 use baton_bmc::ipmi::wire::command::{ChassisStatus, ControlAction};
@@ -21,7 +21,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// The budget that the sync pool gives a BMC without any history.
+/// The time limit that the sync pool (the scheduler for BMC calls) gives a call to a BMC whose
+/// response time it has not measured yet.
 const BUDGET: Duration = Duration::from_secs(15);
 
 struct World {
@@ -177,8 +178,8 @@ fn a_bmc_that_carries_out_each_repeated_request_can_be_read() {
     }
 }
 
-/// The BMC responds to the retransmission with CFh, and to the original request when it has
-/// finished.
+/// The BMC responds to the retransmission with the completion code CFh ("duplicate request"), and
+/// to the original request when it has finished that request.
 #[test]
 fn the_refusal_of_a_repeated_request_is_not_its_answer() {
     let refused = Fault::SlowCommands {

@@ -1,7 +1,8 @@
-//! Invariants that hold for a machine and its node, however their work is interrupted.
+//! Invariants that hold for a machine and its node, however their work is interrupted. A flow is a
+//! provisioning operation, such as a deployment or a cleaning.
 //!
-//! The checks read the machine's own journal and state. They take from the record only baton's
-//! claims, such as that the node is `available`.
+//! The checks read the fake machine's own journal (its list of events) and state. From the node
+//! record they take only baton's claims, such as that the node is `available`.
 
 use crate::machine::{Connections, ERASE_STEP, Edge, Event, Machine, System};
 use baton_model::hardware::DeployInterface;
@@ -19,7 +20,8 @@ use std::fmt;
 pub enum Invariant {
     /// A machine that held an instance becomes `available` only after its disks were erased.
     Cleaned,
-    /// `active` means: image written, medium ejected, token gone, and started from the disk.
+    /// `active` means: the image is written, the virtual medium is ejected, the token of the deploy
+    /// agent is gone, and the machine has booted from its disk.
     Active,
     /// A firmware or RAID job is sent at most once.
     JobOnce,
@@ -78,7 +80,9 @@ pub struct Checker {
     has_image: bool,
     /// The jobs that the BMC has accepted during the current flow.
     jobs: BTreeSet<String>,
-    /// Set if a person has switched the machine off. Holds the node's latest request at that time.
+    /// `Some` if a person switched the machine off while the node was in a waiting state. The inner
+    /// value is the ID of the node's latest request at that time, which shows later whether a new
+    /// request has arrived.
     switched_off: Option<Option<RequestId>>,
     /// Somebody other than baton has changed the power.
     was_switched: bool,
@@ -199,7 +203,8 @@ impl Checker {
             self.has_image = false;
         }
         if from == State::Deleting && node.provision_state != State::Error {
-            // Only a node of no project may keep a medium that its BMC refuses to eject.
+            // If the BMC refused to eject the medium, the medium is allowed to stay, but only if no
+            // project owns or leases the node.
             let may_keep = self.eject_was_refused && node.owner.is_none() && node.lessee.is_none();
             let is_empty = machine.medium().is_none() || may_keep;
             Invariant::NothingLeft.ensure(is_empty, "a medium has outlasted the undeployment")?;
@@ -277,7 +282,8 @@ impl Checker {
         let (state, found) = (node.provision_state, machine.connections());
         let mut wanted = Connections::of(node);
         if Ramdisk::of(node).is_some() {
-            // Fast track keeps the agent, with its medium and its port.
+            // With fast track, the agent keeps running between flows, so its medium and its network
+            // port stay too.
             let is_free = matches!(state, State::Manageable | State::Available);
             ensure(is_free, "the token is still valid")?;
             ensure(
@@ -286,7 +292,8 @@ impl Checker {
             )?;
             wanted.ramdisk = found.ramdisk;
         } else {
-            // A BMC that may still run a job gets no command.
+            // baton sends no command to a BMC that might still run a job, so the medium can still
+            // be inserted.
             let is_ejected = !self.has_medium(machine) || node.unfinished.job;
             ensure(is_ejected, "the ramdisk is still inserted")?;
         }

@@ -54,7 +54,8 @@ pub fn run_steps(verb: Verb, steps: Vec<Value>) -> NodeRequest {
     provision(verb, &json!({format!("{verb}_steps"): steps}))
 }
 
-/// The request that runs steps without arguments. In a deployment they come before the image.
+/// The request that runs the named steps without arguments. In a deployment, these steps run before
+/// the image is written.
 #[must_use]
 pub fn with_steps(verb: Verb, names: &[&str]) -> NodeRequest {
     let steps = names.iter().map(|name| step(name, &json!({}), 90));

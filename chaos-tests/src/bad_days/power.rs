@@ -1,4 +1,7 @@
-//! Many machines are off at once: by hand, for planned work, or after an outage.
+//! Scripts in which many machines are off at once: by hand, for planned work, or after an outage.
+//!
+//! A correction is power sync switching a machine back to its recorded power state. When too many
+//! machines need one, the brake stops the corrections, and the nodes await an operator's decision.
 
 use super::script::{Nodes, Script, expect};
 use crate::workload::ClientRequest;
@@ -31,7 +34,7 @@ pub(super) fn switched_off(script: &mut Script<'_>) -> Result<(), String> {
     expect("overheated and commanded", &commanded, &Nodes::new())
 }
 
-/// The operator holds all corrections, and then the machines are switched off.
+/// The operator suspends all corrections, and then the machines are switched off.
 pub(super) fn planned_work(script: &mut Script<'_>) -> Result<(), String> {
     let running = start_most(script)?;
     let hold = CorrectionsCommand::Hold {
@@ -75,7 +78,8 @@ pub(super) fn long_outage(script: &mut Script<'_>) -> Result<(), String> {
     script.press(&running);
     script.set_silent(true);
     script.pass(SHORT_OUTAGE_MS);
-    // Each takeover resets the count of failed reads.
+    // Each takeover of a node by another conductor resets the count of failed BMC reads, so the
+    // kills must stop for the nodes to get a fault.
     script.stop_kills();
     script.wait_until("all nodes have a fault", |script| {
         script.recorded(|node| node.fault.is_none()).is_empty()
@@ -108,8 +112,9 @@ const fn is_switching(node: &NodeRecord) -> bool {
     node.target_power_state.is_some()
 }
 
-/// Lets time pass without an operator. Each machine in `ran` must be corrected or await a decision.
-/// Returns the corrected nodes; the invariant `braked` limits their number.
+/// Lets time pass without an operator. Each machine in `ran` (those that were running before) must
+/// be corrected or await a decision. Returns the corrected nodes; the invariant `braked` limits
+/// their number.
 fn unattended(script: &mut Script<'_>, ran: &Nodes, since: u64) -> Result<Nodes, String> {
     let awaiting = |script: &Script<'_>| script.recorded(|node| node.awaiting_decision().is_some());
     script.wait_until("each machine runs or awaits a decision", |script| {

@@ -1,4 +1,5 @@
-//! The passwords of all BMCs change, in both orders, while clients send power requests.
+//! The passwords of all BMCs change while clients send power requests. For half of the nodes the
+//! password changes first in baton, and for the other half first on the BMC.
 
 use super::script::{Nodes, Script, expect};
 use crate::workload::ClientRequest;
@@ -9,12 +10,13 @@ use std::collections::BTreeMap;
 
 const NEW_PASSWORD: &str = "rotated";
 
-/// The most logins that one BMC may refuse. Two are expected: the new password and the previous
-/// one, or the previous one and a request's retry. The third is a refusal that a killed conductor
-/// could not record.
+/// The most logins that one BMC is allowed to refuse. Two refusals are expected: either one of the
+/// new password and one of the previous password, or one of the previous password and one when a
+/// request retries. The third allows for a refusal that a conductor could not record before it was
+/// killed.
 const REFUSED_MAX: usize = 3;
 
-/// Two checks of the previous password, and a takeover.
+/// Enough time for two checks of the previous password, and for one takeover by another conductor.
 const NOTICED_WITHIN_MS: u64 = 12_000;
 
 fn change_in_baton(script: &mut Script<'_>, nodes: &Nodes) -> Result<(), String> {

@@ -1,4 +1,5 @@
-//! One conductor loses its route to the BMCs, or all do.
+//! One conductor loses its route to the BMCs, or all conductors do. The owner of a node is here the
+//! conductor that manages it.
 
 use super::script::{Nodes, Script, expect};
 use crate::workload::ClientRequest;
@@ -38,7 +39,8 @@ fn repair(script: &mut Script<'_>, host: Host) -> Result<(), String> {
     })
 }
 
-/// Clients go on with their power requests. One node is pinned to the conductor that is cut off.
+/// One conductor is cut off from the BMCs while clients keep sending power requests. One node is
+/// pinned (assigned by an operator) to that conductor, and so must stay there.
 pub(super) fn broken_route(script: &mut Script<'_>) -> Result<(), String> {
     let (cut, none) = (first_owner(script)?, Nodes::new());
     let name = format!("conductor-{cut}");
@@ -70,8 +72,8 @@ pub(super) fn broken_route(script: &mut Script<'_>) -> Result<(), String> {
     expect("moved more than once", &flapped, &none)
 }
 
-/// No conductor reaches the BMCs, so no node moves, and the conductors that do not own a node add
-/// few calls.
+/// No conductor reaches the BMCs. No node must move to another conductor, and the conductors that
+/// do not manage a node must make only a few calls to its BMC.
 pub(super) fn dead_rack(script: &mut Script<'_>) -> Result<(), String> {
     let none = Nodes::new();
     script.set_silent(true);

@@ -11,12 +11,13 @@ use baton_model::machine::PowerReading;
 use baton_model::node::record::NodeRecord;
 use std::collections::BTreeSet;
 
-/// The timeout of one wait in a script: enough for forty paced starts, with takeovers among them.
+/// The timeout of one wait in a script: enough to power on forty machines at a limited rate, with
+/// some takeovers by other conductors in between.
 const STEP_LIMIT_MS: u64 = 90_000;
 
-/// How long conductors are killed during one wait. At a BMC without sessions, the next conductor
-/// waits half a minute for a command of the previous conductor to expire, and each takeover
-/// restarts that wait.
+/// Conductors are killed only for this long at the start of each wait. The reason: at a BMC without
+/// sessions, a node's new conductor waits half a minute for any command of the previous conductor
+/// to expire. Each takeover restarts that half minute, so endless kills would prevent progress.
 const KILLS_MS: u64 = 20_000;
 
 /// The ranges for how long a killed conductor stays down, and how long all conductors run until the
@@ -61,7 +62,7 @@ impl<'a> Script<'a> {
         }
     }
 
-    /// Lets time pass in which nothing may be written to the log.
+    /// Lets time pass, and fails if anything is written to the Raft log meanwhile.
     pub(super) fn pass_without_writes(&mut self, span_ms: u64) -> Result<(), String> {
         let before = self.world.oracle().last_index();
         self.pass(span_ms);

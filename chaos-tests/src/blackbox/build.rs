@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The cargo feature of a build with planted bugs.
+/// The cargo feature of a build with deliberate bugs, which the checks should detect.
 const PLANTED: &str = "planted-bugs";
 /// The cargo feature of a build whose power commands can be held back.
 const HOLDABLE: &str = "baton-actors/testkit";

@@ -11,7 +11,8 @@ use std::time::Duration;
 
 /// The number of concurrent clients. Each waits for its responses, so this bounds the load.
 pub(super) const CLIENTS: u64 = 6;
-/// The timeout of a client's request. A takeover takes two seconds.
+/// The timeout of a client's request. It leaves room for another conductor to take over the node,
+/// which takes two seconds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// The most nodes that one client has created and not yet deleted.
 const OWN_MAX: usize = 3;

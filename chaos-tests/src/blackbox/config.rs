@@ -10,8 +10,9 @@ use std::path::Path;
 /// round.
 pub(super) const SYNC_S: u64 = 5;
 
-/// The callback timeout in seconds, half of it for each of two boots. A machine whose conductor
-/// dies during a boot waits for this timeout; a boot itself takes a second.
+/// The timeout for the deploy agent's callback, in seconds. baton tries two boots and allows half
+/// of this time for each. A boot itself takes a second, but if the conductor dies during a boot,
+/// the machine waits for this timeout.
 const CALLBACK_S: u64 = 40;
 
 /// Returns the configuration for flows: options in `[DEFAULT]`, options in `[conductor]`, and
@@ -42,8 +43,9 @@ fn for_flows(number: usize, plan: &Plan) -> [String; 3] {
     );
     let own = plan.dir.join(format!("c{number}"));
     let own = own.display();
-    // With the usual 5 s between two IPMI commands, one deployment would take most of a round. The
-    // image store leaves 2 GiB free, which the small disk of a member does not have.
+    // `min_command_interval` is 0 because with the usual 5 s between two IPMI commands, one
+    // deployment would take most of a round. `instance_master_path` is outside the member's small
+    // data disk because the image store needs 2 GiB to remain free.
     let sections = format!(
         "[deploy]\nlisten = \"{}:{FILES_PORT}\"\nfast_track = {}\n\
          [agent]\nrequire_tls = false\ndeploy_logs_local_path = \"{own}/agent-logs\"\n\

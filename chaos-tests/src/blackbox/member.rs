@@ -17,7 +17,7 @@ use tokio::process::{Child, Command};
 /// The restart delay of the service manager. systemd's default is 100 ms, but operators tend to
 /// configure a second.
 const START_AGAIN_MS: Ms = 1000;
-/// The name of the fault that blocks power commands right before they are sent.
+/// The name of the injected fault that blocks power commands right before they are sent.
 pub(super) const HOLD: &str = "hold";
 /// The exit code after which the runbook's systemd unit does not restart the process.
 pub(super) const NEEDS_OPERATOR: i32 = 78;
@@ -29,8 +29,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Faults to inject into one start of the process.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StartFaults {
-    /// The number of the file system call that fails, counted from the start of the process, and
-    /// the failure: `eio`, `enospc` or `kill`.
+    /// Which file system call fails (the n-th since the process started), and how: `eio`, `enospc`
+    /// or `kill`.
     pub(super) call: Option<(u64, &'static str)>,
     /// The most file descriptors that it may have.
     pub(super) files_max: Option<u64>,
@@ -43,7 +43,7 @@ pub(super) struct Member {
     dir: PathBuf,
     /// The fault injection library.
     faults: PathBuf,
-    /// The name of the bug that is planted in the process.
+    /// The name of the deliberate bug that is enabled in the process.
     plant: Option<String>,
     process: Mutex<Process>,
 }

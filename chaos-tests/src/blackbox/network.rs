@@ -19,7 +19,7 @@ pub(super) const BMC_PORT: u16 = 7000;
 
 /// Returns the address of a member. Members are numbered from 1.
 pub(super) fn address(member: usize) -> IpAddr {
-    // There are five members.
+    // There are at most five members, so the number fits into a `u8`.
     let last = u8::try_from(member).unwrap_or(0);
     IpAddr::V4(Ipv4Addr::new(10, 213, 0, last))
 }

@@ -151,8 +151,8 @@ async fn start_cluster(plan: &Plan) -> anyhow::Result<World> {
     Ok(World::new(members, services, fleet))
 }
 
-/// Enrolls all machines. Returns the names of the nodes that are only switched, which are then
-/// `available`.
+/// Enrolls all machines. Returns the names of the nodes that get power requests but run no
+/// provisioning flows. Those nodes are then `available`.
 async fn enroll(world: &Arc<World>) -> anyhow::Result<Vec<String>> {
     while !world.all_up().await {
         if world.now() > START_LIMIT_MS {
@@ -334,7 +334,8 @@ async fn stale(world: &World, quiet_ms: Ms) -> Option<String> {
     (!is_fresh).then(|| format!("the power state of {name} is {age} ms old; ever read: {is_read}"))
 }
 
-/// Reads every node from every member, which also ends each register's history.
+/// Reads every node from every member. The reads are also added to the request history, as the
+/// final reads for the `linearizable` check.
 async fn read_all(world: &World) -> BTreeMap<usize, BTreeMap<String, Value>> {
     let mut all = BTreeMap::new();
     for member in &world.members {

@@ -154,7 +154,7 @@ async fn must(port: SocketAddr, method: &str, path: &str, body: &Value) -> anyho
     }
 }
 
-/// Sends a control request to the simulator of the machines that are only switched.
+/// Sends a control request to the simulator of the machines that run no provisioning flows.
 pub(super) async fn control(method: &str, path: &str, body: &Value) -> anyhow::Result<Value> {
     control_at(CONTROL_PORT, method, path, body).await
 }

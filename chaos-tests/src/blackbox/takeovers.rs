@@ -1,5 +1,5 @@
-//! Measures how long the nodes of an unavailable member had no live owner, as the other members
-//! report it.
+//! Measures how long the nodes of an unavailable member had no live conductor (owner), according to
+//! the other members.
 
 use super::history::Ms;
 use super::world::{Injection, Records, Sample};

@@ -14,7 +14,8 @@ const SUPERVISE_MS: Ms = 100;
 const SAMPLE_MS: Ms = 300;
 /// The interval at which the nodes' owners and locks are read from each member.
 const VIEW_MS: Ms = 80;
-/// How often journals are read: a machine keeps 64 entries.
+/// The interval at which journals are read. It is short because a simulated machine keeps only 64
+/// entries.
 const JOURNAL_MS: Ms = 500;
 
 /// Restarts members that have exited.
@@ -44,9 +45,9 @@ pub(super) async fn poll_status(world: &World, number: usize) {
     }
 }
 
-/// Polls a member for the owners and lock holders of the machines' nodes. The interval is short
-/// because a returning member owns its nodes again within 100 ms, and its commands before that must
-/// not look legitimate.
+/// Polls a member for the conductors (owners) and lock holders of the machines' nodes. The interval
+/// is short because a member that returns after a fault owns its nodes again within 100 ms. A
+/// command that the member sends before then must not look legitimate.
 pub(super) async fn view(world: &World, number: usize) {
     loop {
         let start = world.now();

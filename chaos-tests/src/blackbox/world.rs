@@ -133,7 +133,7 @@ impl World {
 
     /// Milliseconds since the round began.
     pub(super) fn now(&self) -> Ms {
-        // A round takes minutes.
+        // A round takes only minutes, so the value fits into a `u64`.
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(Ms::MAX)
     }
 

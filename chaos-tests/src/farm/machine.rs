@@ -32,8 +32,8 @@ pub struct Received {
     pub arrived: u64,
     /// The process that sent the command.
     pub from: ProcessId,
-    /// The node's epoch at the sender's last lease check; `None` if the sender never checked its
-    /// lease.
+    /// The node's epoch (which increases with each new conductor of the node) when the sender last
+    /// checked its lease, that is, its right to act. `None` if the sender never checked its lease.
     pub epoch: Option<Epoch>,
     /// The requested power action.
     pub action: PowerAction,

@@ -1,9 +1,12 @@
-//! The simulated machines and their BMCs, which are the ground truth about power.
+//! The farm: the simulated machines and their BMCs, which are the ground truth about power.
 //!
-//! Every command that reaches a machine goes into its ledger, with the sender and the epoch. Every
-//! power change is traced with its cause. Requests and responses are delayed, a silent BMC does not
-//! respond, and a conductor may be cut off from all BMCs. A command is in flight no longer than the
-//! two margins between the end of a lease and a takeover.
+//! Every command that reaches a machine goes into the machine's ledger, with the sender and the
+//! node's epoch (a number that increases with each new conductor of the node). Every power change
+//! is traced with its cause. Requests and responses are delayed, a silent BMC does not respond, and
+//! a conductor can be cut off from all BMCs.
+//!
+//! A conductor's lease (its right to act) ends two safety margins before another conductor can take
+//! over. No command is in flight for longer than those two margins.
 
 mod account;
 mod machine;
@@ -27,8 +30,8 @@ use tokio::sync::oneshot;
 /// Usual delay between a conductor and a BMC, in milliseconds, one way.
 const DELAY_MS: (u64, u64) = (2, 12);
 
-/// One packet in fifty finds the BMC busy and is delayed by `SLOW_MS`, which is less than twice the
-/// margin of a session.
+/// One packet in fifty finds the BMC busy and is delayed by `SLOW_MS`. That delay is less than the
+/// two safety margins between the end of a conductor's lease and a takeover.
 const SLOW_ONE_IN: u64 = 50;
 const SLOW_MS: (u64, u64) = (50, 250);
 
@@ -105,7 +108,8 @@ struct Inner {
     cut: BTreeSet<Host>,
 }
 
-/// All simulated machines that are only switched. Clones share their state.
+/// All simulated machines that are only switched on and off, and run no provisioning flows. Clones
+/// share their state.
 #[derive(Clone)]
 pub struct Farm(Arc<Mutex<Inner>>);
 

@@ -1,4 +1,4 @@
-//! The farm as one conductor process sees it.
+//! The farm (the simulated machines and their BMCs) as one conductor process sees it.
 
 use super::{BmcRequest, BmcResponse, Farm, ProcessId};
 use crate::plant::Plant;
@@ -19,7 +19,8 @@ use std::time::Duration;
 pub struct FarmPort {
     farm: Farm,
     me: ProcessId,
-    /// The epoch of each node at the last lease check, which comes right before a command.
+    /// The epoch of each node when this conductor last checked its lease (its right to act). That
+    /// check comes right before each command.
     checked: Mutex<BTreeMap<NodeId, Epoch>>,
     /// The open session with each BMC.
     sessions: Mutex<BTreeMap<Box<str>, Session>>,

@@ -1,4 +1,5 @@
-//! One machine that runs flows, with the committed record of its node and an invariant checker.
+//! One machine that runs provisioning flows, with the committed record of its node and the
+//! `Checker` that tests the invariants.
 
 use super::{Kind, Reply, Request, Response};
 use crate::farm::{ProcessId, address};
@@ -23,7 +24,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Short, so that a minute has several flows. A job still outlasts two rounds of power sync.
+/// The durations are short, so that several flows fit into a minute. A job still outlasts two
+/// rounds of power sync.
 const DURATIONS: Durations = Durations {
     self_test: Duration::from_millis(1500),
     step: Duration::from_secs(1),
@@ -77,7 +79,8 @@ pub struct FlowMachine {
     address: Box<str>,
     machine: Machine,
     checker: Checker,
-    /// The open session of each process, by host and start.
+    /// The open BMC session of each conductor process, by its host and the number of its start on
+    /// that host.
     sessions: BTreeMap<(Host, u64), Option<u32>>,
     /// How much of the journal is in the trace.
     traced: usize,
@@ -148,7 +151,7 @@ impl FlowMachine {
         &self.node
     }
 
-    /// Whether its node is in the log.
+    /// Whether the creation of its node has been committed to the Raft log.
     #[must_use]
     pub const fn is_enrolled(&self) -> bool {
         self.versions > 0

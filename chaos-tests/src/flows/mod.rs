@@ -46,7 +46,8 @@ type Response = Box<dyn FnOnce() + Send>;
 /// A moment at which a conductor can be paused. A pause at a random time rarely hits it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Breakpoint {
-    /// After the last check of its lease, and before it sends a request to Neutron or Cinder.
+    /// After the conductor has last checked its lease (its right to act), and before it sends a
+    /// request to Neutron or Cinder.
     BeforeConnect,
     /// After it has sent a firmware or RAID job, and before it has stored the response.
     AfterJob,
@@ -58,7 +59,7 @@ struct Inner {
     machines: Vec<FlowMachine>,
     /// The next conductor that reaches one of these points is paused for the given milliseconds.
     breakpoints: BTreeMap<Breakpoint, u64>,
-    /// The pauses that the nemesis has yet to start.
+    /// The pauses that the fault injector (`Nemesis`) has yet to start.
     pauses: Vec<(Host, u64)>,
 }
 

@@ -12,7 +12,7 @@ const LOST_JOB: &str = "the response to the command was lost";
 /// An action of a user.
 #[derive(Clone, Debug)]
 pub(super) enum Action {
-    /// A request to the owner of the node.
+    /// A request to the conductor that manages the node.
     Request(NodeRequest),
     /// An enrolment, or an edit of the revision that the user has read.
     Propose(Box<Command>),

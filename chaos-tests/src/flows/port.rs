@@ -21,8 +21,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 /// The timeout of a call to an agent or a service: as long as that of the slowest BMC command.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// A connect consists of several requests, and only the last one changes the machine. A conductor
-/// that is paused or loses its lock during this time sends that last request late.
+/// How long an `AgentCall::Connect` takes. It consists of several requests, and only the last one
+/// changes the machine. A conductor that is paused or loses its lock during this time sends that
+/// last request late.
 const CONNECT_TAKES: Duration = Duration::from_millis(500);
 
 /// The BMC and agent client of one conductor process. Calls for machines that run no flows go to

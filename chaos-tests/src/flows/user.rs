@@ -32,15 +32,16 @@ const TIMEOUT_MS: u64 = 9_000;
 /// Attempts of one request: enough to outlast a takeover and an election.
 const ATTEMPTS_MAX: u32 = 6;
 
-/// The probability of an interruption at each poll of running work: about a third of the flows get
-/// one.
+/// The probability of an interruption each time the user polls a node whose work is running. With
+/// this value, about a third of the flows are interrupted.
 const INTERRUPTS_PERCENT: u64 = 3;
 
-/// The minimum duration of a maintenance: longer than a previous holder of the lock can still send
-/// a job.
+/// The minimum duration of a maintenance. It is longer than the time in which a previous holder of
+/// the lock can still send a job to the BMC.
 const MAINTENANCE_MS: u64 = 2_000;
 
-/// Without a job or a new record for so long, a job may be lost. baton polls at least every 10 s.
+/// If no job has been writing and the record has not changed for this long, the user suspects that
+/// a job never reached the BMC. The value is above 10 s because baton polls at least every 10 s.
 const LOST_JOB_MS: u64 = 12_000;
 
 /// A request that has not succeeded yet.
@@ -55,9 +56,9 @@ struct Pending {
 
 struct User {
     randomness: Rng,
-    /// Whether the next flow waits until the last one has left nothing behind, and a late request
-    /// has arrived and is repaired. A next flow would change the networks, and so hide a missing
-    /// repair.
+    /// Whether this user starts the next flow only after the previous flow has left nothing behind,
+    /// and any delayed request has arrived and its effect is repaired. Starting earlier would
+    /// change the networks, and so hide a missing repair.
     is_patient: bool,
     next_at: u64,
     pending: Option<Pending>,
@@ -247,7 +248,8 @@ impl User {
     }
 
     fn interruption(&mut self, node: &NodeRecord) -> Decision {
-        // Other states refuse most requests.
+        // Outside the waiting states, baton refuses most requests, so only the first four choices
+        // are used there.
         let choices = if node.provision_state.is_waiting() {
             8
         } else {
@@ -296,7 +298,7 @@ impl User {
             return Some(edit("instance", &node, vec![tenant, instance]));
         }
         if node.instance_info == Json::EMPTY && !node.interfaces.has_volumes() {
-            // An adoption needs it.
+            // An adoption needs `instance_info`.
             return Some(edit("instance", &node, vec![instance]));
         }
         let possible = Kind::ALL.into_iter().filter(|kind| kind.is_possible(&node));

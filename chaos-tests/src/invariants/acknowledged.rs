@@ -76,7 +76,8 @@ const fn responded_at(call: &Call) -> u64 {
     }
 }
 
-/// The entry in which each text was written. Every text is written once.
+/// Returns the index of the Raft log entry that wrote each description text. Every text is written
+/// only once.
 fn written(world: &World) -> BTreeMap<(NodeId, String), u64> {
     let mut written = BTreeMap::new();
     for (node, versions) in world.oracle().nodes() {

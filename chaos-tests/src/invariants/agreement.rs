@@ -1,4 +1,4 @@
-//! Members that applied the same entry hold the same state, also across restarts.
+//! Members that have applied the same Raft log entry hold the same state, also across restarts.
 
 use super::moment;
 use crate::world::World;

@@ -1,5 +1,6 @@
-//! Every power change has a cause: each command belongs to an open intent of its sender, and each
-//! intent belongs to a client's request or restores the recorded state of a machine.
+//! Every power change has a cause. An intent is the lock on a node, together with a description of
+//! the work. Each command must belong to an intent that its sender holds. Each intent must belong
+//! to a client's request, or restore the recorded power state of a machine.
 
 use super::{moment, short};
 use crate::farm::Received;
@@ -97,8 +98,9 @@ fn unfounded_intents(
     wrong
 }
 
-/// Whether a power change whose caller does not wait has a reason: a bulk action that is queued,
-/// the recorded state, or a held correction that an operator has resumed.
+/// Whether there is a reason for a power change that no client is waiting for. The possible reasons
+/// are: a bulk action has queued it, it restores the recorded state, or it is a suspended
+/// correction that an operator has resumed.
 fn is_due(
     record: &NodeRecord,
     request: PowerRequest,

@@ -1,5 +1,5 @@
-//! Power sync corrects no more machines than its limit allows, and power-ons keep their minimum
-//! interval.
+//! Power sync corrects (switches back to the recorded state) no more machines than its limit
+//! allows, and power-ons keep their minimum interval.
 
 use super::{moment, short};
 use crate::world::World;
@@ -52,8 +52,9 @@ fn changes(world: &World) -> Vec<Change> {
     changes
 }
 
-/// Checks the limit on automatic corrections. One count over the whole run suffices: a run is
-/// shorter than the window of the brake, and no script causes differences after a resume.
+/// Checks the limit on automatic corrections. One count over the whole run suffices, for two
+/// reasons. A run is shorter than the time window to which the limit applies. And after an operator
+/// has resumed corrections, no script makes a machine differ from its record again.
 pub(super) fn braked(world: &World) -> Vec<String> {
     let max = Safeguards::default().limit.map_or(0, |limit| limit.max);
     let automatic = changes(world).into_iter().filter(|one| one.is_automatic);

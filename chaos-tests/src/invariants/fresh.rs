@@ -1,4 +1,5 @@
-//! Once everything has healed, the owner of every node reads its machine at its interval again.
+//! After everything has healed, each node's conductor again reads the machine's power state at the
+//! sync interval.
 
 use super::short;
 use crate::settings::SYNC_INTERVAL;

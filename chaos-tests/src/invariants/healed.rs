@@ -1,5 +1,5 @@
-//! After the faults have ended, everything heals: every conductor is alive, every node is owned,
-//! has its actor and no open intent, and its machine is in the recorded state.
+//! After the faults have ended, everything heals: every conductor is alive; every node has a
+//! conductor, an actor and no lock (`intent`); and every machine is in its recorded power state.
 
 use super::short;
 use crate::world::World;

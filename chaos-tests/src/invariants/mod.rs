@@ -1,8 +1,8 @@
 //! The invariants of every run, one property in each file.
 //!
-//! Each check runs after the world has healed. It reads the oracle's history, the farm's ledgers
-//! and the clients' history, and returns messages that name the machine, the conductor and the time
-//! of each violation.
+//! Each check runs after the simulated world has healed. It reads the history of commits (the
+//! oracle), the commands that each machine received (its ledger) and the clients' requests. It
+//! returns messages that name the machine, the conductor and the time of each violation.
 
 mod acknowledged;
 mod agreement;

@@ -1,5 +1,5 @@
-//! No machine is commanded by two owners: once an epoch has ended, no command of that epoch reaches
-//! the machine.
+//! No machine is commanded by two conductors. A node's epoch increases when another conductor first
+//! changes the node. After that, no command of an older epoch reaches the machine.
 
 use super::{moment, short};
 use crate::oracle::Version;

@@ -1,4 +1,6 @@
-//! No lease outlives its session: a conductor that may act is recorded as alive.
+//! No lease outlives its session. The lease is the time for which a conductor believes that it is
+//! allowed to act. During that time, the cluster must still record the conductor's session as
+//! alive.
 
 use super::moment;
 use crate::world::World;

@@ -146,7 +146,8 @@ async fn request_work(
     match nodes.request(node, request_id(number), request).await {
         Ok(_) => ClientResult::Done(None),
         Err(NodeError::Refused(refused)) => ClientResult::Refused(refused.text.into()),
-        // The owner may have proposed the work before it lost the node or the log.
+        // The node's conductor might have proposed the work before it lost the node or its access
+        // to the Raft log.
         Err(error) => ClientResult::Unknown(error.to_string()),
     }
 }

@@ -38,8 +38,8 @@ impl World {
         }
     }
 
-    /// Cuts the power of a host. Its peers get no reset, and only the `kept` oldest unsynced writes
-    /// survive.
+    /// Cuts the power of a host. Its peers get no TCP reset, and only the `kept` oldest unsynced
+    /// writes survive.
     pub fn cut_power(&mut self, host: Host, kept: usize) {
         if self.processes.contains_key(&host) {
             self.shared.net.kill(host, false);

@@ -1,6 +1,7 @@
-//! Checks that no lease outlives its session: once the entry that ends a session is committed, the
-//! session's lease must have expired. Machines refuse a late command anyway, so no other check
-//! would detect this.
+//! Checks that no lease outlives its session. The lease is the time for which a conductor believes
+//! that it is allowed to act; the session is the cluster's record of that right. When the Raft log
+//! entry that ends a session is committed, the lease must already have expired. Machines refuse a
+//! late command anyway, so no other check would detect a violation.
 
 use super::net::Host;
 use super::process::Process;

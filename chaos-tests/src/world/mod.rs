@@ -1,10 +1,10 @@
-//! The world: hosts with conductors, the network between them, machines, clients and a nemesis, all
-//! on one clock.
+//! The simulated world: hosts with conductors, the network between them, machines, clients and a
+//! fault injector (the nemesis), all on one clock.
 //!
-//! Time advances in ticks of a millisecond. In each tick the network and the farm deliver the
-//! packets that are due, the nemesis and the clients act, and then every running process executes
-//! for one millisecond, one after another on the same thread. Nothing else runs, so the seed
-//! determines everything.
+//! Time advances in ticks of a millisecond. In each tick the network and the farm (the simulated
+//! BMCs) deliver the packets that are due, the nemesis and the clients act, and then every running
+//! process executes for one millisecond, one after another on the same thread. Nothing else runs,
+//! so the seed determines everything.
 
 mod backup;
 pub mod clock;

@@ -213,7 +213,8 @@ impl Drop for Process {
     }
 }
 
-/// Wraps the last lease check, and passes the epoch of each command on to the farm's ledger.
+/// Wraps the check of the conductor's lease (its right to act) that comes right before a command is
+/// sent. Passes the node's epoch on, so that the simulated machine records it with the command.
 struct RecordingLeaseCheck {
     lease: Arc<Lease>,
     port: Arc<FarmPort>,

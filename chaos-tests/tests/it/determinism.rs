@@ -1,5 +1,5 @@
-//! The same seed gives the same trace. The system reseeds tokio's own random source for every
-//! runtime, so a run that depended on that source would differ from its repetition.
+//! The same seed gives the same trace. tokio seeds its own random source anew for every runtime, so
+//! a run that depended on that source would differ from its repetition.
 
 use baton_chaos_tests::scenario::{Plan, run};
 use baton_chaos_tests::trace::first_difference;

@@ -47,7 +47,8 @@ const STATES: [&str; 8] = [
     "DHCPv4",
 ];
 
-/// Shorter values are not treated as identifiers, because they would match inside other words.
+/// Minimum length of a value that is replaced wherever it occurs. A shorter value would also match
+/// inside unrelated words.
 const LENGTH_MIN: usize = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -186,8 +187,8 @@ impl Redactor {
     }
 }
 
-/// Whether a value is also replaced inside other properties. A value without a digit is not,
-/// because it may be a common word.
+/// Whether the sensitive value `text` is also replaced where it occurs inside other properties. A
+/// value that is short or has no digit is not, because it could be a common word.
 fn is_replaced_everywhere(text: &str) -> bool {
     text.len() >= LENGTH_MIN && text.contains(|c: char| c.is_ascii_digit())
 }

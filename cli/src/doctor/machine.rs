@@ -62,7 +62,8 @@ pub(super) async fn examine(
     ];
     for (key, default) in defaults {
         let own = node["driver_info"][key].as_str();
-        // A missing file setting was already reported by the validation of the boot interface.
+        // If neither the node nor the configuration names the file, the validation of the boot
+        // interface above has already reported that.
         if let Some(url) = own.or_else(|| default?.as_deref()) {
             found.push(fetch(key, url).await);
         }
@@ -131,7 +132,8 @@ pub(crate) async fn fetch(what: &str, url: &str) -> CheckResult {
     let client = Client::new(base);
     match client.send(Method::HEAD, path, None).await {
         Ok((200..=299 | 405, _)) => Ok(shown),
-        // A deployment follows redirects, and may have a login.
+        // A redirect or a 401 is not a failure: a real deployment follows redirects and can have
+        // credentials for the server, unlike this check.
         Ok((300..=399 | 401, _)) => Ok(format!(
             "{shown}: the server responds; the file was not checked"
         )),

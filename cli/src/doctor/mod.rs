@@ -34,8 +34,9 @@ use tokio::time::{Instant, timeout};
 /// The message of a check: `Ok` describes what passed, `Err` the problem and its remedy.
 type CheckResult = Result<String, String>;
 
-/// Loads the policy file of a configuration, and returns the problem with it. The program supplies
-/// this function, because the policy language belongs to `api`.
+/// A function that loads the policy file of a configuration and returns an error message if the
+/// file is unusable. The `baton` binary supplies the function, because the policy language is
+/// implemented in the `api` crate.
 pub type CheckPolicy = fn(&Config) -> Result<(), String>;
 
 /// Prefix of the line of a failed check.
@@ -44,11 +45,12 @@ const WRONG: &str = "WRONG";
 /// A certificate that expires within this time is reported, which leaves enough time to renew it.
 const RENEW_BEFORE: Duration = Duration::from_secs(14 * 24 * 3600);
 
-/// The log and the snapshots of 100,000 nodes need less than half of this.
+/// Minimum free space in the data directory. The Raft log and the snapshots for 100,000 nodes need
+/// less than half of this space.
 const FREE_BYTES_MIN: u64 = 2 << 30;
 
-/// Maximum duration of a synchronous write. Each change waits until two conductors have written it
-/// to disk.
+/// Longest acceptable duration of a synchronous disk write. The duration matters because a change
+/// of the records is committed only after two conductors have written it to disk.
 const WRITE_MAX: Duration = Duration::from_millis(20);
 
 /// Number of measured writes. The median is used.
@@ -168,8 +170,8 @@ fn certificates_of(config: &Config) -> Vec<CheckResult> {
     found
 }
 
-/// Checks that the key matches, that the certificate is valid for two more weeks and, if `ca` is
-/// given, that this CA issued it for `host`.
+/// Checks that the private key matches the certificate, that the certificate is valid for two more
+/// weeks and, if `ca` is given, that this CA issued the certificate for `host`.
 fn certificate(cert: &Path, key: &Path, ca: Option<&Path>, host: &str) -> Result<(), String> {
     let describe = |error: CertificateError| with_causes(&error);
     let chain = certificates(cert).map_err(describe)?;

@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 /// The Redfish service root.
 const ROOT: &str = "/redfish/v1";
 
-/// Maximum number of resources to read, with one request each. The largest of about fifty recorded
-/// machines has 1,100.
+/// Maximum number of resources to read, with one request each. Among the recordings of about fifty
+/// machines, the largest has 1,100 resources.
 const RESOURCES_MAX: usize = 4000;
 
 /// Number of consecutive failed requests after which the recording stops.

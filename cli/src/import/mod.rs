@@ -1,9 +1,10 @@
 //! `baton import`: moves nodes from a running Ironic, so that baton and Ironic never control the
 //! same BMC at the same time.
 //!
-//! The node is first put into maintenance in Ironic, which stops managing it. baton then gets its
-//! records, logs in to the BMC, and brings the node to its previous state without cleaning or
-//! restarting the machine. If that fails, the node is returned to Ironic.
+//! Each node is first put into maintenance in Ironic, so that Ironic stops managing it. baton then
+//! copies the node's records, logs in to the BMC, and brings the node to the provision state that
+//! it had in Ironic, without cleaning or restarting the machine. If one of these steps fails, the
+//! node is returned to Ironic.
 
 mod draft;
 mod records;
@@ -27,7 +28,7 @@ use tokio::time::Instant;
 /// The `maintenance_reason` in Ironic of a node that was moved.
 const REASON: &str = "moved to baton";
 /// The `maintenance_reason` in Ironic during a move. If the node was already in maintenance,
-/// `BEFORE` and the previous reason follow.
+/// `BEFORE` and the previous reason are appended to this text.
 const BEGUN: &str = "being moved to baton";
 const BEFORE: &str = "; before: ";
 /// Timeout for a node to reach a stable state. It allows for retries of requests to unresponsive
@@ -99,16 +100,18 @@ fn name(node: &Value) -> &str {
     name.unwrap_or_default()
 }
 
-/// Returns the request body that restores a maintenance set by an operator. Returns `None` for a
-/// maintenance caused by a fault, which ends automatically.
+/// If an operator has put `node` into maintenance, returns the request body that sets this
+/// maintenance again. Returns `None` for a maintenance caused by a fault, because such a
+/// maintenance ends automatically.
 fn maintenance(node: &Value) -> Option<Value> {
     let by_hand = node["maintenance"] == true && node["fault"].is_null();
     let reason = node["maintenance_reason"].as_str().unwrap_or_default();
     by_hand.then(|| json!({"reason": reason}))
 }
 
-/// Detects an interrupted move. Returns `None` if there is none, or else the maintenance that the
-/// node was in before the move, if any.
+/// Detects an interrupted move from the `maintenance_reason` of Ironic's `node`. Returns `None` if
+/// no move was interrupted. Otherwise the inner value is the request body that restores the
+/// maintenance from before the move, or `None` if the node was not in maintenance.
 fn interrupted_move(node: &Value) -> Option<Option<Value>> {
     let rest = node["maintenance_reason"].as_str()?.strip_prefix(BEGUN)?;
     let reason = rest.strip_prefix(BEFORE);
@@ -276,7 +279,8 @@ impl Move<'_> {
                 draft.notes.extend(fetch(key, url).await.err());
             }
         }
-        // The login was tested from one conductor only.
+        // The BMC login above was tested from one conductor only, so the other conductors could
+        // lack the CA file.
         let file = info["redfish_verify_ca"]
             .as_str()
             .filter(|text| text.starts_with('/'));
@@ -384,7 +388,8 @@ impl Move<'_> {
         Ok(())
     }
 
-    /// Returns baton's node if its provision state and instance are still those recorded in Ironic.
+    /// Returns baton's copy of Ironic's `node`. Fails if the copy is missing, or if its provision
+    /// state or instance differs from Ironic's record.
     async fn unchanged(&self, node: &Value) -> Result<Value, ClientError> {
         let uuid = node["uuid"].as_str().unwrap_or_default();
         if !self.baton.has("nodes", uuid).await? {
@@ -490,7 +495,8 @@ impl Move<'_> {
             return self.return_to_ironic(uuid, was).await;
         }
         let mut was = None;
-        // Ironic must not consider a machine free on which baton has deployed an instance.
+        // `unchanged` fails if baton has deployed an instance since the move. Such a node must not
+        // be returned, because Ironic would consider the machine free.
         if self.baton.has("nodes", uuid).await? {
             let here = self.unchanged(node).await?;
             self.update_ironic_power_state(uuid, &here, node).await?;
@@ -500,9 +506,11 @@ impl Move<'_> {
         self.return_to_ironic(uuid, was).await
     }
 
-    /// Updates Ironic's recorded power state, which its power sync would otherwise restore. When
-    /// Ironic gets a request for the state that the machine already has, it records the state and
-    /// sends no command.
+    /// Makes Ironic's record of the node (`there`) show the power state in baton's record (`here`).
+    /// Otherwise Ironic's power sync would switch the machine back to the old state.
+    ///
+    /// The update is an ordinary power request: if the machine already has the requested state,
+    /// Ironic records the state and sends no command to the BMC.
     async fn update_ironic_power_state(
         &self,
         uuid: &str,

@@ -1,5 +1,6 @@
-//! `baton power` with a conductor of a version without bulk actions, as during an upgrade: one
-//! request for each machine.
+//! The fallback of `baton power` for an older conductor, as during an upgrade. Such a conductor
+//! cannot switch many machines with one request (a bulk action), so this module sends one request
+//! for each machine.
 
 use super::super::batch::BatchLimits;
 use super::super::nodes::Node;

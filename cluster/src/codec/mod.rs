@@ -2,11 +2,13 @@
 //! imports bincode.
 //!
 //! A value is encoded as a *frame*: magic, schema, length, CRC-32, payload. The schema identifies
-//! the record family and the feature level of its layout, so a record of another family or from a
-//! newer baton can be distinguished from a damaged record. bincode is not self-describing: the
-//! payload types are baton's own structs and enums, which may only be extended as
-//! [`baton_model::level`] describes. Golden files in `tests/it/format/` freeze the bytes. If such a
-//! test fails, fix the code, not the test.
+//! the record's family (its type, such as log entry or vote) and its feature level (the version of
+//! the data format). So a record of another family or from a newer baton can be distinguished from
+//! a damaged record.
+//!
+//! bincode is not self-describing: the payload types are baton's own structs and enums, which must
+//! only be extended in the ways that [`baton_model::level`] describes. Golden files in
+//! `tests/it/format/` freeze the bytes. If such a test fails, fix the code, not the test.
 
 pub mod blob;
 pub mod peer;
@@ -24,15 +26,16 @@ const MAGIC: [u8; 2] = *b"bt";
 /// The header size in bytes: magic 2, schema 2, length 4, checksum 4.
 pub const HEADER_LEN: usize = 12;
 
-/// Spare capacity after a frame, so that the store can append its chunk count without reallocating.
+/// Spare capacity after a frame. The store splits large values into chunks and appends a two-byte
+/// chunk count to each value; this lets it do so without reallocating.
 const SPARE: usize = 2;
 
-/// No payload may be longer: sixteen times the largest proposal, and small enough to hold in memory
-/// a few times over.
+/// The maximum size of a payload: sixteen times the largest proposal, and small enough to hold
+/// several copies in memory.
 pub const PAYLOAD_MAX: usize = 16 << 20;
 
-/// The family of a record (high byte) and the feature level of its layout (low byte). The constants
-/// have the first level.
+/// The family of a record (high byte) and the feature level of its layout (low byte). The
+/// associated constants all have feature level 1.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Schema(pub u16);
 
@@ -56,7 +59,8 @@ impl Schema {
     pub const VOTE: Self = Self(0x0201);
     /// A log id: the last committed one, or the last purged one.
     pub const LOG_ID: Self = Self(0x0301);
-    /// The metadata of the state tree: last applied entry, membership and generation.
+    /// The metadata stored with the replicated state: last applied entry, membership, and the
+    /// generation of the valid records (installing a snapshot starts a new generation).
     pub const STATE_META: Self = Self(0x0401);
     /// One record of the replicated state.
     pub const STATE_RECORD: Self = Self(0x0501);
@@ -107,7 +111,7 @@ pub enum CodecError {
         /// The schema being read.
         schema: u16,
     },
-    /// The payload is larger than any record may be.
+    /// The payload is larger than `PAYLOAD_MAX`.
     #[error(
         "a record of schema {schema:#06x} would have {found} bytes, at most {PAYLOAD_MAX} are allowed"
     )]
@@ -150,7 +154,8 @@ fn options() -> impl Options {
         .reject_trailing_bytes()
 }
 
-/// Encodes `value` as a frame of `schema`, in the layout of the oldest level that can hold it.
+/// Encodes `value` as a frame of `schema`, in the layout of the lowest feature level that can
+/// represent the value.
 ///
 /// # Errors
 /// [`CodecError::TooLarge`] or [`CodecError::Payload`].
@@ -350,8 +355,8 @@ mod tests {
         Fan(u8),
     }
 
-    /// `Old` at later feature levels. A field may be added at any position, because its position is
-    /// the same in all versions that have it.
+    /// `Old` at later feature levels. A new field can be inserted anywhere in the struct: older
+    /// layouts omit the field, and all versions that have it agree on its position.
     #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
     struct New {
         name: String,

@@ -46,7 +46,7 @@ pub struct Process {
     pub nonce: u64,
     /// The index of the last log entry on disk when the process started.
     pub log_end: u64,
-    /// The feature level of its version.
+    /// The feature level (version of the data format) that the process supports.
     pub level: u32,
 }
 
@@ -76,7 +76,7 @@ pub struct Hello {
     pub from: RaftId,
     /// The caller's process.
     pub process: Process,
-    /// The caller's host name; with TLS, its certificate must be for it.
+    /// The caller's host name; with TLS, its certificate must be issued for this name.
     pub host: String,
     /// The id of the conductor that the caller expects to reach. Zero for a non-member, which
     /// accepts any conductor.
@@ -104,9 +104,10 @@ pub enum HelloResponse {
     },
 }
 
-/// What a refused caller has to do. `Twin` and `Outdated` are sent only by the leader, or by a
-/// follower of the calling conductor. Other members send [`Refusal::Now`], because otherwise both
-/// processes of a duplicated conductor might exit.
+/// What a refused caller has to do. `Twin` and `Outdated` make the caller exit, so only an
+/// authoritative member sends them: the leader, or, if the calling conductor is itself the leader,
+/// one of its followers. Other members send [`Refusal::Now`]. Otherwise, if two processes ran as
+/// the same conductor, different members might each tell a different process to exit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Refusal {
     /// Try again later.
@@ -241,8 +242,8 @@ pub struct VoteResult {
 }
 
 impl VoteResult {
-    /// Converts openraft's response. `lease_kept` is whether the voter honoured the lease of the
-    /// previous leader.
+    /// Converts openraft's response. `lease_kept` is whether the voter honoured the leader lease,
+    /// that is, had not heard from the previous leader for an election timeout before it voted.
     pub(crate) fn new(response: VoteResponse<TypeConfig>, lease_kept: bool) -> Self {
         Self {
             vote: response.vote.into(),
@@ -448,7 +449,8 @@ pub enum Request {
         /// How many records there were in all.
         records: u64,
     },
-    /// Proposals for the leader, one or more frames of [`Schema::COMMAND`]; they become one entry.
+    /// Proposals for the leader, as one or more frames of [`Schema::COMMAND`]. Together they become
+    /// one Raft log entry.
     Propose(Blob),
     /// Asks the leader for the read index: the index that a reader must have applied to see
     /// everything committed so far.
@@ -466,12 +468,12 @@ pub enum Request {
     },
     /// Asks the leader to transfer leadership to this member; zero lets the leader choose.
     HandOver(RaftId),
-    /// A conductor renews its session at the leader.
+    /// A conductor renews its session (its right to manage nodes) at the leader.
     Renew(Session),
     /// Discovery: asks the receiver to identify itself. A founder includes its `FounderInfo`.
     Look(Option<FounderInfo>),
-    /// Reserves an id under which a non-member can join. The cluster does not store for which
-    /// conductor.
+    /// Reserves an id under which a non-member can join. The cluster does not record which
+    /// conductor the id was reserved for.
     Reserve(Member),
 }
 
@@ -513,8 +515,8 @@ pub enum Response {
     ReadIndex(u64),
     /// To [`Request::Call`].
     Called(Blob),
-    /// To [`Request::Membership`] and [`Request::HandOver`]: the index of the last entry written
-    /// for it.
+    /// To [`Request::Membership`] and [`Request::HandOver`]: the index of the last log entry
+    /// written for the request.
     Changed(u64),
     /// To [`Request::Reserve`] and [`Request::Join`].
     Joined {
@@ -542,7 +544,7 @@ pub enum Response {
 /// end, because members of two versions communicate during an upgrade.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum PeerCall {
-    /// A request for a node that the receiver owns.
+    /// A request for a node that the receiving conductor manages.
     Node(Forwarded),
     /// Requests a report on how fresh the power states of the receiver's nodes are.
     Power { worst: u32 },

@@ -1,8 +1,8 @@
 //! The storage formats of Raft's log ids, votes, memberships and entries.
 //!
-//! openraft's types change between its releases, so baton has its own, which are encoded by
-//! position and frozen by golden files. Proposals stay opaque bytes here: a follower stores and
-//! forwards them without decoding.
+//! openraft's types change between its releases, so baton stores its own types instead. Their
+//! fields are encoded by position, and golden-file tests keep the bytes from changing. Proposals
+//! stay opaque bytes here: a follower stores and forwards them without decoding.
 
 use super::blob::Blob;
 use super::{CodecError, Schema, decode, encode};

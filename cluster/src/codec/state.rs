@@ -9,15 +9,16 @@ use baton_model::object::Kind;
 use baton_model::state::{Change, ClusterState, Replied, Stored};
 use serde::{Deserialize, Serialize};
 
-/// The metadata of the state tree. It is written in the same batch as the records that it
-/// describes.
+/// The metadata of the state tree, the key-value tree that stores the replicated state. The
+/// metadata is written in the same batch as the records that it describes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StateMeta {
     /// The last entry that the records include.
     pub last_applied: Option<LogId>,
     /// The membership as of that entry.
     pub membership: StoredMembership,
-    /// The generation of the valid records. Installing a snapshot starts a new generation.
+    /// The generation of the valid records, which is a prefix of their storage keys. Installing a
+    /// snapshot starts a new generation.
     pub generation: u32,
 }
 
@@ -133,12 +134,13 @@ const fn kind_byte(kind: Kind) -> u8 {
 /// The first byte of the key of a group of replies.
 pub const REPLIES_KIND: u8 = 4;
 
-/// The number of replies stored under one key. Every proposal stores a reply of about 50 bytes;
-/// written individually, they would be half of all writes. A group of this size takes a few KiB.
+/// The number of replies stored under one key. Every proposal stores its reply, about 50 bytes, so
+/// that a retry of the proposal can be answered without applying it again. With one key per reply,
+/// replies would be half of all writes. A group of this size takes a few KiB.
 pub const REPLIES_GROUP: u64 = 64;
 
-/// Encodes the group of replies that contains `slot` of `conductor`. Returns `None` if the group is
-/// empty.
+/// Encodes the group of stored replies to the proposals of `conductor` that contains the reply
+/// number `slot`. Returns `None` if the group is empty.
 ///
 /// # Errors
 /// [`CodecError::TooLarge`].

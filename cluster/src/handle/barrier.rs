@@ -1,5 +1,6 @@
-//! Batches read barriers: all readers that arrive during one `ReadIndex` round trip share the next
-//! round trip.
+//! Batches read barriers. A read barrier makes a reader wait until this member has applied
+//! everything committed so far, which takes a `ReadIndex` round trip to the leader. All readers
+//! that arrive during one round trip share the next round trip.
 
 use super::unavailable;
 use super::{Cluster, Inner};

@@ -49,8 +49,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
-/// Largest encoded proposal. The largest sensible one carries a node with a config drive reference
-/// and its `driver_info`, some tens of KiB.
+/// Maximum size of an encoded proposal. The largest realistic proposal, a node with a config drive
+/// reference and its `driver_info`, takes some tens of KiB.
 pub const PROPOSAL_BYTES_MAX: usize = 1 << 20;
 
 /// Timeout of one attempt to reach the leader. Longer than an election, so that a slow disk is not
@@ -159,8 +159,8 @@ impl Cluster {
         Self(inner)
     }
 
-    /// Returns the monitor of vital tasks. If such a task ends, the failure is published in
-    /// [`Cluster::fatal`].
+    /// Returns the monitor of vital tasks, those that must run as long as the process. If such a
+    /// task ends, the failure is published in [`Cluster::fatal`].
     #[must_use]
     pub fn vitals(&self) -> Vitals {
         self.0.vitals.clone()
@@ -224,7 +224,7 @@ impl Cluster {
         &self.0.member.address
     }
 
-    /// The replicated state as applied here, possibly behind the leader's; see
+    /// The replicated state as applied on this member, which may lag behind the leader's state; see
     /// [`Cluster::linearizable`].
     #[must_use]
     pub fn state(&self) -> StateView {
@@ -350,9 +350,10 @@ impl Cluster {
 
     // --- Proposals -------------------------------------------------------------------------------
 
-    /// Proposes `command` and waits until it is applied here.
+    /// Proposes `command` and waits until it is applied on this member.
     ///
-    /// # Errors [`ProposeError::Unavailable`] if it was certainly not applied,
+    /// # Errors
+    /// [`ProposeError::Unavailable`] if the command was certainly not applied,
     /// [`ProposeError::Unknown`] otherwise.
     pub async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {
         let inner = &*self.0;
@@ -513,8 +514,8 @@ impl Cluster {
             {
                 tracing::info!(%error, "stopping as the leader without a successor; the other conductors will elect one");
             }
-            // Unpersisted state can be rebuilt from the log; persisting it only saves the next
-            // start from applying the entries again.
+            // Persist the state machine. A failure is harmless, because the state can be rebuilt
+            // from the log; persisting only saves the next start from applying the entries again.
             drop(
                 inner
                     .raft

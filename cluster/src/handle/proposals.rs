@@ -1,7 +1,7 @@
-//! Batches proposals: those that arrive while earlier entries are in flight share the next log
-//! entry.
+//! Batches proposals: all proposals that arrive while earlier Raft log entries are in flight share
+//! the next entry.
 //!
-//! The cost of an entry (a round trip, a sync on each member, openraft's bookkeeping) hardly
+//! The cost of an entry (a round trip, an fsync on each member, openraft's bookkeeping) hardly
 //! depends on its content, so batching is what makes throughput grow with the number of writers. A
 //! single proposal is sent immediately.
 
@@ -19,17 +19,17 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Proposals that may wait for the next entry: as many as the window lets one conductor have in
-/// flight.
+/// Maximum of proposals that wait for the next entry. This equals the number of proposals that one
+/// conductor can have in flight; see the module `window`.
 pub(crate) const WAITING_MAX: usize = 4096;
 
 /// Maximum of entries that one member has in flight: one is written to disk while the next is being
 /// sent.
 const ENTRIES_IN_FLIGHT: usize = 2;
 
-/// Maximum of proposal bytes in one entry, unless a single proposal is larger: some hundred typical
-/// proposals. A follower stores this much in about a millisecond, so a small proposal does not wait
-/// long behind a large entry.
+/// Maximum of proposal bytes in one entry, unless a single proposal is larger. That is a few
+/// hundred typical proposals. A follower stores an entry of this size in about a millisecond, so a
+/// small proposal does not wait long behind a large entry.
 const ENTRY_BYTES: usize = 64 << 10;
 
 /// An encoded proposal in the queue, with its caller.
@@ -144,7 +144,7 @@ pub(crate) async fn serve(
         let Some(first) = next else {
             return;
         };
-        // Proposals that arrive while this waits for a permit join the batch.
+        // Proposals that arrive during the wait for a permit join the batch.
         let permit = tokio::select! {
             biased;
             () = stop.cancelled() => return,

@@ -1,5 +1,6 @@
-//! Conductor sessions: a member renews its own session, and the leader marks conductors as down
-//! whose sessions have expired.
+//! Conductor sessions. A session is a conductor's right to manage nodes, and expires unless the
+//! conductor keeps renewing it at the Raft leader. Here a member renews its own session, and the
+//! leader marks conductors as down whose sessions have expired.
 
 use super::unavailable;
 use super::{Cluster, Inner};
@@ -18,7 +19,8 @@ use std::sync::Weak;
 /// Checks for expired sessions for as long as the member runs. Acts only while this member is the
 /// leader.
 pub(crate) async fn watch(inner: Weak<Inner>) {
-    // Without a quorum every check fails, 40 times a second; only the first failure is logged.
+    // The sessions whose end could not be committed in the last check. Without a quorum this fails
+    // in every check, 40 times a second, so only the first failure is logged.
     let mut failed = Vec::new();
     loop {
         let Some(strong) = inner.upgrade() else {
@@ -68,9 +70,9 @@ pub(crate) async fn watch(inner: Weak<Inner>) {
     }
 }
 
-/// Proposes `ConductorDown` locally, and only while `term` lasts. The proposal must not be
-/// forwarded: the next leader may have renewed the session meanwhile, and this leader may have seen
-/// it expire only because it was partitioned.
+/// Proposes `ConductorDown` to the local Raft instance, and only while `term` lasts. The proposal
+/// must not be forwarded to the next leader. This member may have missed the renewals only because
+/// it was partitioned, and the next leader may have renewed the session meanwhile.
 async fn declare_down(inner: &Inner, term: u64, session: Session) -> Result<(), String> {
     let limit = inner.service.sessions.periods().ttl;
     let written = async {

@@ -1,8 +1,9 @@
 //! Assigns sequence numbers to proposals, so that a retry is always recognised as a duplicate.
 //!
-//! `apply` stores the last [`RETRY_SLOTS`] replies of each conductor. A proposal that is still
-//! being retried must not fall further than that behind the newest sequence number, or its retry
-//! would be applied as a new proposal.
+//! The state machine recognises a retry by its stored reply, and keeps the replies to only the last
+//! [`RETRY_SLOTS`] proposals of each conductor. So the sequence number of a proposal that is still
+//! being retried must stay within that distance of the newest number. Otherwise its reply would be
+//! forgotten, and the retry would be applied as a new proposal.
 
 use baton_model::state::RETRY_SLOTS;
 use std::collections::BTreeSet;

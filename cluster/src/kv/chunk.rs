@@ -1,15 +1,17 @@
 //! Splits large values into chunks for the storage engine, and joins them again when loading.
 //!
-//! sled puts any page larger than a quarter of a segment into a separate file that it never syncs,
-//! so no value above [`CHUNK_MAX`] may reach it. A stored key is the caller's key followed by a
-//! two-byte chunk number; the first chunk ends with the number of chunks. The checksum of the frame
-//! verifies the joined value.
+//! sled puts any page larger than a quarter of a segment (the unit in which it allocates its data
+//! file) into a separate file that it never fsyncs. So no value above [`CHUNK_MAX`] must reach
+//! sled. A stored key is the caller's key followed by a two-byte chunk number; the first chunk ends
+//! with the number of chunks. Chunks have no checksums of their own: the joined value is a frame of
+//! `crate::codec`, whose checksum verifies it.
 
 use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
 use std::collections::BTreeMap;
 
-/// Maximum chunk size: 64 KiB including the chunk count. With 8 MiB segments, sled's limit is about
-/// 120 KiB per value; using half of it leaves space for keys.
+/// Maximum chunk size: 64 KiB including the two-byte chunk count. With 8 MiB segments, values of up
+/// to about 120 KiB keep sled's pages small enough. Using about half of that leaves space for the
+/// keys.
 pub const CHUNK_MAX: usize = (64 << 10) - 2;
 
 /// Maximum of chunks per value: enough for the largest frame (16 MiB), plus one for its header.
@@ -108,7 +110,7 @@ fn damaged(what: &str) -> KvError {
     }
 }
 
-/// A value of several pieces while it is being joined.
+/// A value of several chunks while it is being joined.
 struct Partial {
     count: u16,
     next: u16,

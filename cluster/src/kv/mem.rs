@@ -20,7 +20,8 @@ struct Content {
     current: Pairs,
     /// Buffered writes, oldest first.
     buffered: Vec<Vec<Op>>,
-    /// Which attachment may still write; an older one belongs to a process that is gone.
+    /// The number of the latest call of `attach`. Only the engine with this number is allowed to
+    /// write; an older engine belongs to a process that is gone.
     attachment: u64,
     fail_sync: bool,
     full: bool,
@@ -53,7 +54,7 @@ impl MemDisk {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Opens the disk. An earlier attachment can no longer write.
+    /// Opens the disk. Engines from earlier calls can no longer write.
     #[must_use]
     pub fn attach(&self) -> MemEngine {
         let mut content = self.content();

@@ -1,4 +1,4 @@
-//! The storage port: two ordered key-value trees, written in batches and synced on demand.
+//! The storage interface: two ordered key-value trees, written in batches and fsynced on demand.
 //!
 //! [`Engine`] is the only interface that the log store and the state machine need from a disk.
 //! [`sled`] implements it with files, and [`mem`] in memory with fault injection; a write-ahead log
@@ -83,7 +83,8 @@ pub enum KvError {
         "the store was written by a newer version of baton; start that version again, or a later one ({detail})"
     )]
     Newer {
-        /// The error from decoding the record, or the feature level that this version lacks.
+        /// The error from decoding the record, or the feature level (version of the data format)
+        /// that this baton does not support.
         detail: String,
     },
     /// The store is encrypted with a key that this conductor does not have.
@@ -112,10 +113,10 @@ pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), KvError> + 'a;
 /// A store of two trees. Calls come from one thread at a time, in the order that the caller wants
 /// on disk.
 pub trait Engine: Send {
-    /// Visits every pair of `tree` in the order of keys.
+    /// Calls `visit` for every key and value of `tree`, in the order of the keys.
     ///
     /// # Errors
-    /// [`KvError::Damaged`] or [`KvError::Io`], or whatever `visit` refuses.
+    /// [`KvError::Damaged`], [`KvError::Io`], or any error that `visit` returns.
     fn load(&mut self, tree: Tree, visit: &mut Visit<'_>) -> Result<(), KvError>;
 
     /// Applies `ops` in order, atomically within each tree, the log tree first.

@@ -1,9 +1,9 @@
-//! A copy of the store that protects it while it is being opened.
+//! A copy of the store that protects the store while it is being opened.
 //!
-//! sled repairs a store while opening it, and treats a failed read as a torn tail, overwriting what
-//! follows. So one failed read, or a kill during a repair, could lose acknowledged writes. After a
-//! failed start, that start or the next restores the copy. The copy is removed once the whole store
-//! has been read.
+//! sled repairs a store while opening it. It treats a failed read as the incomplete end of its log,
+//! and overwrites what follows. So one failed read, or a kill during a repair, could lose
+//! acknowledged writes. If opening fails, the same process restores the copy; if the process is
+//! killed, the next one does. The copy is removed when the whole store has been read.
 //!
 //! - `<data>/store.copying/`: a copy that is incomplete or no longer needed
 //! - `<data>/store.before/`: the store as it was before a start that has not succeeded
@@ -34,9 +34,9 @@ fn remove(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Copies a directory recursively and syncs the files. All files stay open until the last is
-/// copied, so that a shortage of file descriptors fails here; the engine would report it as a
-/// damaged store.
+/// Copies a directory recursively and syncs the files. All files stay open until the last one is
+/// copied, so that a shortage of file descriptors causes an error here. If the shortage hit sled
+/// instead, it would be reported as a damaged store.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
     let mut open = Vec::new();

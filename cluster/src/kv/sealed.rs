@@ -1,4 +1,4 @@
-//! Encrypts the values of an engine.
+//! Encrypts the values that are written to a storage engine, and decrypts them when loading.
 
 use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
 use crate::keys::{KeyError, Keys};
@@ -6,11 +6,11 @@ use crate::keys::{KeyError, Keys};
 /// Values re-encrypted per batch after a key rotation.
 const BATCH: usize = 1000;
 
-/// An engine whose values are encrypted, if there are keys.
+/// An engine whose values are encrypted, if encryption keys are configured.
 pub(crate) struct Sealed<E> {
     engine: E,
     keys: Keys,
-    /// Whether a loaded value was not encrypted with the first key.
+    /// Whether a loaded value was not encrypted with the first (newest) encryption key.
     is_outdated: bool,
 }
 
@@ -34,8 +34,8 @@ impl<E: Engine> Sealed<E> {
         }
     }
 
-    /// Re-encrypts all values that do not use the first key, so that older keys can be removed.
-    /// Both trees must have been loaded.
+    /// Re-encrypts all values that do not use the first (newest) encryption key, so that older
+    /// encryption keys can be removed. The log tree and the state tree must both have been loaded.
     pub(crate) fn reencrypt(&mut self) -> Result<(), KvError> {
         if !std::mem::take(&mut self.is_outdated) {
             return Ok(());

@@ -3,21 +3,22 @@
 //!
 //! - `flush()` writes but does not fsync on Linux, so a second handle on the data file is synced
 //!   after each flush.
-//! - Pages above a quarter of a segment become files that nothing syncs, so segments are 8 MiB,
-//!   values are capped at 64 KiB by [`super::Chunked`], and the directory of such files must stay
-//!   empty.
+//! - sled allocates its data file in segments. It stores a page larger than a quarter of a segment
+//!   as a separate file in `blobs/`, and never syncs that file. So segments are 8 MiB, values are
+//!   capped at 64 KiB by [`super::Chunked`], and `blobs/` must stay empty.
 //! - The segment size of a store can never change; it is recorded in the `FORMAT` file and checked
 //!   before opening.
-//! - Opening a damaged store may fail or panic. sled treats a failed read during recovery as a torn
-//!   tail and overwrites what follows. So the caller keeps a copy of the store until it has been
-//!   read ([`super::safety_copy`]).
-//! - sled would treat a snapshot that was being written at a crash as the newest, so such a file is
-//!   removed first.
+//! - Opening a damaged store may fail or panic. sled treats a failed read during recovery as the
+//!   incomplete end of its log, and overwrites what follows. So the caller keeps a copy of the
+//!   store until the store has been read ([`super::safety_copy`]).
+//! - If a crash interrupts sled while it writes one of its own snapshot files, sled would later use
+//!   the incomplete file as the newest snapshot. So such a file is removed before opening.
 //! - A batch is atomic within one tree only.
 //! - Only the writer thread flushes; sled's own timer is off.
-//! - A log-structured store treats a damaged or truncated tail as writes that never happened. So
-//!   every synced write stores a counter, and the newest durable counter is also written, unsynced,
-//!   to the `MARK` file. A store that opens with a lower counter has lost acknowledged writes.
+//! - A log-structured store treats a damaged or truncated tail as writes that never happened. To
+//!   detect this, every synced write increments a counter in the store. After the sync, the counter
+//!   is also written to the `MARK` file, without syncing that file. If a store opens with a lower
+//!   counter than `MARK` has, it has lost acknowledged writes.
 
 use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
 use std::fs::{self, File, OpenOptions};
@@ -28,22 +29,24 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Sixteen times the default: a page, and with it a value, may then be 2 MiB before sled stops
-/// syncing it.
+/// Sixteen times sled's default. sled does not sync pages larger than a quarter of a segment, so
+/// this size allows pages, which contain the values, of up to 2 MiB.
 const SEGMENT_SIZE: usize = 8 << 20;
 
-/// With this size, engine-only runs used 56 to 70 MiB of resident memory. baton keeps the live data
-/// in its own memory anyway.
+/// The size of sled's cache. With this size, test runs of the engine alone used 56 to 70 MiB of
+/// resident memory. A larger cache is not needed, because baton keeps the live data in its own
+/// memory.
 const CACHE_BYTES: u64 = 64 << 20;
 
 /// The number of syncs between two checks that the `blobs` directory is empty. About a minute under
 /// light load.
 const BLOB_CHECK_EVERY: u32 = if cfg!(debug_assertions) { 1 } else { 1024 };
 
-/// The unit of `st_blocks`, whatever the file system's own is (`stat(2)`).
+/// The unit of `st_blocks` in bytes, regardless of the file system's block size (`stat(2)`).
 const BLOCK: u64 = 512;
 
-/// Attempts to take sled's lock: ten seconds, many times what its threads need to end.
+/// Attempts to take sled's file lock: ten seconds in total. That is many times what the threads of
+/// a just-closed sled instance need to end and release the lock.
 const LOCK_ATTEMPTS: u32 = 500;
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
 
@@ -51,11 +54,11 @@ const LOCK_PAUSE: Duration = Duration::from_millis(20);
 const FORMAT: &str = "baton-store 1\nengine sled 0.34\nsegment_size 8388608\n";
 const FORMAT_FILE: &str = "FORMAT";
 const BLOBS: &str = "blobs";
-/// Holds the count of the newest write known to be durable, and its checksum.
+/// The file that holds the write counter as of the last sync, and a checksum of the counter.
 const MARK_FILE: &str = "MARK";
 const COUNT_KEY: &[u8] = b"count";
 
-/// Largest stored value: a piece and its count.
+/// Largest stored value: one chunk plus the two-byte chunk count.
 const VALUE_MAX: usize = super::chunk::CHUNK_MAX + 2;
 
 /// A store in a directory.
@@ -92,10 +95,11 @@ fn from_sled(attempt: &'static str) -> impl FnOnce(::sled::Error) -> KvError {
 }
 
 impl SledEngine {
-    /// Opens the store in `dir`, creating it if the directory is empty or not there.
+    /// Opens the store in `dir`, creating it if the directory is empty or missing.
     ///
-    /// # Errors [`KvError::Damaged`] if what is there cannot be opened, [`KvError::Busy`] if
-    /// another process has it.
+    /// # Errors
+    /// [`KvError::Damaged`] if the existing store cannot be opened, [`KvError::Busy`] if another
+    /// process has it open.
     pub fn open(dir: &Path) -> Result<Self, KvError> {
         prepare(dir)?;
         // sled's threads may still hold a store that this process has just closed. The lock on the
@@ -184,7 +188,7 @@ impl SledEngine {
         };
         let mut noted = [0; 12];
         match self.mark.read_exact_at(&mut noted, 0) {
-            // Too short: the checksum fails.
+            // The file is too short. Use zeros, which fail the checksum test below.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => noted = [0; 12],
             read => read.map_err(failed("read its MARK file"))?,
         }
@@ -269,7 +273,8 @@ impl SledEngine {
                 Op::Remove { key, .. } => batches[place].remove(key),
             }
         }
-        // The log first: the state on disk is never ahead of the log that it came from.
+        // Write the log tree first, so that the state on disk is never ahead of the log that it
+        // came from.
         for ((tree, batch), used) in [Tree::Log, Tree::State].into_iter().zip(batches).zip(used) {
             if used {
                 self.tree(tree)
@@ -309,7 +314,8 @@ fn open_trees(dir: &Path) -> Result<Trees, ::sled::Error> {
     Ok((db, log, state, count))
 }
 
-/// Removes snapshots that a process did not finish writing; sled would take one for the newest.
+/// Removes sled's snapshot files that a process did not finish writing. sled would use such a file
+/// as the newest snapshot.
 fn remove_unfinished(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
@@ -343,7 +349,7 @@ fn prepare(dir: &Path) -> Result<(), KvError> {
                     detail: format!("its {FORMAT_FILE} file is missing"),
                 });
             }
-            // The format comes last: a directory that has one is complete.
+            // Write the `FORMAT` file last, so that a directory that has this file is complete.
             File::create(dir.join(MARK_FILE))
                 .and_then(|mut file| file.write_all(&mark(0)).and_then(|()| file.sync_all()))
                 .map_err(failed("create its MARK file"))?;
@@ -362,7 +368,8 @@ fn prepare(dir: &Path) -> Result<(), KvError> {
 
 /// Makes the names in a directory durable.
 pub(crate) fn sync_dir(dir: &Path) -> Result<(), KvError> {
-    // The parent of a relative name of one part is the empty path, which means here.
+    // For a relative path with one component, `Path::parent` returns the empty path, which means
+    // the current directory.
     let dir = if dir.as_os_str().is_empty() {
         Path::new(".")
     } else {
@@ -394,7 +401,8 @@ fn guarded<T>(attempt: impl FnOnce() -> Result<T, KvError>) -> Result<T, KvError
 /// Syncs the `MARK` file when the store is closed.
 impl Drop for SledEngine {
     fn drop(&mut self) {
-        // If this fails the mark is older, which weakens the check and breaks nothing.
+        // If this fails, `MARK` may keep an older counter. That detects fewer lost writes, but
+        // never causes a false alarm.
         self.mark.sync_data().ok();
     }
 }

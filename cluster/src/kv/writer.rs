@@ -19,14 +19,14 @@ use tokio::sync::{mpsc, oneshot};
 /// Queue capacity. Raft has few submissions in flight; if the queue is full, the submitter waits.
 const QUEUE_MAX: usize = 1024;
 
-/// Operations in one group. A batch this size takes about 40 ms, which bounds what one sync can
-/// delay.
+/// Maximum of operations in one group commit. A batch of this size takes about 40 ms, which bounds
+/// how long one group can delay the next.
 const GROUP_OPS_MAX: usize = 4096;
 
 /// Called once with the outcome of a durable write.
 pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// Why the process must end: its storage or its consensus core can no longer be trusted.
+/// Why the process must exit: its storage or its Raft instance can no longer be trusted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what}{}", if *expelled { "" } else { "; exit, and let the service manager start the conductor again" })]
 pub struct Fatal {
@@ -125,13 +125,14 @@ enum Message {
 pub struct Opening(Owned);
 
 impl Opening {
-    /// Begins with an engine just opened, whose values are encrypted with the first of these keys.
+    /// Wraps an engine that was just opened. Its values will be encrypted with the first of `keys`.
     #[must_use]
     pub fn new(engine: Box<dyn Engine>, keys: Keys) -> Self {
         Self(Sealed::new(Chunked::new(engine), keys))
     }
 
-    /// Re-encrypts all values that do not use the first key. Both trees must have been loaded.
+    /// Re-encrypts all values that do not use the first (newest) encryption key. Both trees must
+    /// have been loaded.
     ///
     /// # Errors
     /// As [`Engine::write`].
@@ -291,7 +292,8 @@ impl Store {
                 drop(queue.send(Message::Stop).await);
                 let handle = thread.lock().unwrap_or_else(PoisonError::into_inner).take();
                 if let Some(handle) = handle {
-                    // The thread is at its last sync; waiting for it must not hold up this runtime.
+                    // The thread is doing its last fsync, so join it without blocking the async
+                    // runtime.
                     let joined = tokio::task::spawn_blocking(move || handle.join()).await;
                     if !matches!(joined, Ok(Ok(()))) {
                         self.0
@@ -318,7 +320,7 @@ struct Worker {
     failed: bool,
 }
 
-/// Callbacks to call once no lock is held.
+/// The callbacks of a group commit, and its result. They are called after all locks are released.
 struct Outcome {
     dones: Vec<Done>,
     error: Option<String>,

@@ -13,8 +13,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{ChangeMembers, Instant as _, ServerState};
 use std::collections::BTreeMap;
 
-/// Reserves a member id that is unique for all time. The cluster does not store for which
-/// conductor, so a conductor that dies before it has stored the id leaves nothing to clean up.
+/// Reserves a member id that is unique for all time. The cluster does not record which conductor
+/// the id is for, so a conductor that dies before it has stored the id leaves nothing to clean up.
 pub(crate) async fn reserve(
     raft: &Raft,
     state: &StateView,
@@ -41,7 +41,8 @@ pub(crate) async fn reserve(
 }
 
 /// Adds a new member as a learner under its reserved id. Idempotent. An existing member with the
-/// same host name is removed first if it is down: its disk was lost, or the host was reinstalled.
+/// same host name is removed first if it is down, because the host has evidently lost its disk or
+/// was reinstalled.
 pub(crate) async fn admit(
     raft: &Raft,
     state: &StateView,
@@ -125,8 +126,8 @@ fn same_host_members(
         .collect())
 }
 
-/// Whether a member has a session or has recently acknowledged a heartbeat. Valid only on the
-/// leader.
+/// Whether a member has a conductor session (is not marked as down in the replicated state) or has
+/// recently acknowledged a heartbeat. Valid only on the leader.
 fn is_alive(raft: &Raft, state: &StateView, id: RaftId) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();

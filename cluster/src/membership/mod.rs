@@ -69,9 +69,10 @@ pub(crate) async fn change(raft: &Raft, change: MembershipChange) -> Result<u64,
 }
 
 /// Completes a membership change that was left in joint consensus, because the leader died between
-/// its two phases or the caller stopped waiting. Until then, each write also needs a majority of
-/// the old voters; with two old voters, neither may fail. The joint configuration does not record
-/// whether a departing voter was to be removed entirely, so it stays as a learner.
+/// the two phases of the change or the caller stopped waiting. Until the change is completed, each
+/// write also needs a majority of the old voters; if there were two old voters, the failure of
+/// either one blocks all writes. The joint configuration does not record whether a departing voter
+/// was to be removed entirely, so that voter stays as a learner.
 pub(crate) async fn finish(raft: &Raft) -> Result<(), LeaderError> {
     let voters = {
         let metrics = raft.metrics();

@@ -1,11 +1,11 @@
 //! Automatic maintenance of the membership.
 //!
-//! The leader promotes learners if there are too few voters, replaces lost voters, and removes new
-//! members that never connected and the records of conductors that are not members. It makes one
-//! change at a time and logs each.
+//! The leader promotes learners if there are too few voters, and replaces voters that have been
+//! unreachable for too long. It removes new members that never connected. It also removes the
+//! records of conductors that are no longer members. It makes one change at a time and logs each.
 //!
 //! Every member stores the addresses of its peers, reports a change of its own address, and exits
-//! if the leader reports that it was removed.
+//! if the leader reports that the member was removed.
 
 use crate::codec::peer::MembershipChange;
 use crate::handle::{Cluster, Inner, MEMBERSHIP_LIMIT};
@@ -46,8 +46,8 @@ const NEWCOMER_LIMIT: Duration = Duration::from_secs(600);
 /// Interval at which a follower or learner asks the leader whether it is still a member.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-/// The shorter interval for a member whose address has changed, which is unreachable until it has
-/// informed the leader.
+/// The shorter interval for a member whose address has changed. Such a member is unreachable until
+/// it has told the leader its new address.
 const MOVED_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The leader's view of one member.
@@ -58,7 +58,8 @@ struct MemberHealth {
     silent: Duration,
     /// Whether the member's log lags by at most `LAG_MAX` entries.
     caught_up: bool,
-    /// Whether the member has neither acknowledged an entry to this leader nor ever had a session.
+    /// Whether the member has neither acknowledged a log entry to this leader nor ever registered
+    /// as a conductor in the replicated state.
     new: bool,
 }
 
@@ -87,7 +88,8 @@ fn plan(
     } else {
         let candidates: Vec<RaftId> = candidates.collect();
         let possible = (voters.len() + candidates.len()).min(VOTERS_MAX);
-        // An even number of voters tolerates no more failures than one voter fewer.
+        // Round down to an odd number: four voters, for example, tolerate no more failures than
+        // three.
         let wanted = possible - usize::from(possible.is_multiple_of(2));
         if wanted > voters.len() {
             let next = candidates.into_iter().take(wanted - voters.len());
@@ -172,7 +174,8 @@ impl MembershipUpkeep {
         commit_own_address(cluster).await;
         let finished = cluster.inner().service.finish_change(cluster.raft());
         let finished = tokio::time::timeout(MEMBERSHIP_LIMIT, finished).await;
-        // During joint consensus, `plan` could not distinguish the old voters from the new voters.
+        // Plan a change only if no earlier change is still in joint consensus, where `plan` could
+        // not distinguish the old voters from the new voters.
         if let Ok(Ok(())) = finished
             && let Some(change) = plan(&self.member_health(cluster), self.lost_after)
         {
@@ -227,8 +230,8 @@ impl MembershipUpkeep {
                 voter: voters.contains(id),
                 silent,
                 caught_up: matched.is_some_and(|matched| matched.index + LAG_MAX >= last),
-                // The replication progress is lost when leadership changes, but the conductor
-                // record is not.
+                // `matched` alone is not enough, because a new leader starts without the
+                // replication progress. The conductor record survives a change of leader.
                 new: matched.is_none() && state.conductor(ConductorId(*id)).is_none(),
             };
             sights.insert(*id, sight);
@@ -304,7 +307,8 @@ impl MembershipUpkeep {
     }
 }
 
-/// Raises the feature level of the cluster to the highest level that all members support.
+/// Raises the feature level of the cluster (the version of the data format that it uses) to the
+/// highest level that all members support.
 async fn raise_level(cluster: &Cluster) {
     let common = {
         let metrics = cluster.raft().metrics();

@@ -24,7 +24,8 @@ const DAY: Duration = Duration::from_secs(86_400);
 pub struct CertsRequest {
     /// Host names of the conductors, as in their `[DEFAULT] host`.
     pub hosts: Vec<String>,
-    /// Names and addresses under which clients reach all of them, such as that of a load balancer.
+    /// Names and addresses under which clients reach any of the conductors, such as the name of a
+    /// load balancer. Every conductor's certificate includes them.
     pub shared: Vec<String>,
     /// The output directory. If it already contains `ca.pem` and `ca.key`, that authority signs.
     pub dir: PathBuf,
@@ -40,8 +41,8 @@ pub enum CertsError {
     /// The host name cannot be used as a file name.
     #[error("`{0}` is no host name")]
     Host(String),
-    /// A shared name is also a conductor's host name, so other conductors could impersonate that
-    /// conductor.
+    /// A shared name, which goes into every certificate, is also a conductor's host name. Other
+    /// conductors could then impersonate that conductor.
     #[error("`{0}` is the name of a conductor, which the others must not have too")]
     Shared(String),
     /// The output file already exists.
@@ -168,8 +169,8 @@ fn authority(pair: &KeyPair) -> Result<CertificateParams, CertsError> {
     let mut params = CertificateParams::new(Vec::new())?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    // Give each authority a distinct name; otherwise a mix-up of clusters would be reported as a
-    // bad signature.
+    // Give each authority a distinct name. With equal names, a certificate from another cluster
+    // would be reported as having a bad signature instead of an unknown issuer.
     let tail = pair.public_key_raw().iter().rev().take(4);
     let tail: String = tail.map(|byte| format!("{byte:02x}")).collect();
     params
@@ -218,7 +219,7 @@ fn member(
     Ok(params)
 }
 
-/// Writes a new file; a key is for its owner only.
+/// Writes a new file. If `secret` is set, only the file's owner can read it.
 fn write(path: &Path, text: &str, secret: bool) -> Result<(), CertsError> {
     OpenOptions::new()
         .write(true)

@@ -6,7 +6,7 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 
-/// Largest body: the largest frame of the codec.
+/// Maximum size of a body: the largest value that `crate::codec` can encode, with its header.
 pub const BODY_MAX: usize = PAYLOAD_MAX + HEADER_LEN;
 
 /// A numbered message.
@@ -21,7 +21,7 @@ pub struct Message {
 /// Reads the next message.
 ///
 /// # Errors
-/// The stream's, or `InvalidData` for a length that no message has.
+/// An I/O error of the stream, or `InvalidData` if the announced length exceeds `BODY_MAX`.
 pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Message> {
     let length = stream.read_u32().await? as usize;
     if length > BODY_MAX {
@@ -43,7 +43,7 @@ pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Message> 
 /// Writes a message; the caller flushes.
 ///
 /// # Errors
-/// The stream's, or `InvalidInput` for a body that is too large.
+/// An I/O error of the stream, or `InvalidInput` for a body that is too large.
 pub async fn write(stream: &mut (impl AsyncWrite + Unpin), message: &Message) -> io::Result<()> {
     let length = u32::try_from(message.body.len())
         .ok()

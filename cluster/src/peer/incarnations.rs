@@ -1,18 +1,20 @@
 //! Tracks the current process of each peer, to ensure that a conductor runs in only one process at
 //! a time.
 //!
-//! The established process stays current as long as it may be alive. A new process is accepted
-//! immediately if this member has seen no other process of that conductor. Otherwise the
-//! conductor's registered address must be probed ([`Handshake::Unsure`]): after a restart the new
-//! process responds there, whereas for a second process on a copy of the data the first process
-//! responds. A replaced process is never accepted again.
+//! The process that was accepted first stays current as long as it might be alive. A new process is
+//! accepted immediately if this member has seen no other process of that conductor. Otherwise this
+//! member must probe the conductor's registered address ([`Handshake::Unsure`]). After a normal
+//! restart, the new process responds there. If the new process is a duplicate that runs on a copy
+//! of the data, the first process responds. A replaced process is never accepted again.
 //!
-//! A process started on an old copy of the data is detected by its start count or its last log
-//! index, which are compared with this member's information ([`PeerRequirements`]). It must not
-//! participate, because it has lost votes and entries that the conductor had acknowledged.
+//! A process that was started on an old copy of the data is detected by its start count or its last
+//! log index, which are lower than what this member knows of the conductor ([`PeerRequirements`]).
+//! That process must not participate in Raft, because it has lost votes and entries that the
+//! conductor had acknowledged.
 //!
-//! Neither a closed connection nor silence proves that a process is gone: a process starved of CPU
-//! time is silent, and closes connections whose responses it sees too late.
+//! Neither a closed connection nor silence proves that a process is gone. A process that is starved
+//! of CPU time is silent too, and it closes connections because their responses appear to have
+//! timed out.
 
 use crate::codec::peer::{Process, Refusal};
 use crate::raft::types::RaftId;
@@ -23,9 +25,9 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A process on an unreachable machine is considered gone after this time without a message.
-/// Sessions are renewed seven times a second and expire after 0.6 s, but a network outage may last
-/// a second or two.
+/// A process on an unreachable machine is considered gone after this time without a message. A
+/// conductor renews its session at the leader seven times a second, and the session expires after
+/// 0.6 s. This limit is longer than that, because a network outage may last a second or two.
 pub const SILENCE: Duration = Duration::from_secs(3);
 
 struct PeerProcess {
@@ -41,7 +43,7 @@ pub struct PeerRequirements {
     /// The last log index that the conductor has acknowledged to this leader; zero if this member
     /// is not the leader.
     pub log_end: u64,
-    /// The feature level that the cluster uses.
+    /// The feature level (version of the data format) that the cluster uses.
     pub level: u32,
 }
 
@@ -84,8 +86,8 @@ pub enum AddressProbe {
 }
 
 impl AddressProbe {
-    /// Decides whether the process with `nonce` may replace the current process, whose last message
-    /// was `silent` ago.
+    /// Decides whether the new process, identified by `nonce`, is allowed to replace the current
+    /// process. `silent` is the time since the last message of the current process.
     ///
     /// # Errors
     /// The reason for refusing the new process.
@@ -166,9 +168,9 @@ impl PeerProcesses {
         }
     }
 
-    /// Makes `process` the conductor's current process, unless it is outdated. Call this if it
-    /// responded at the conductor's registered address, or if the previous process was found to be
-    /// gone.
+    /// Makes `process` the conductor's current process, unless `process` is outdated. Call this if
+    /// `process` responded at the conductor's registered address, or if the previous process was
+    /// found to be gone.
     ///
     /// # Errors
     /// The reason for refusing the process.
@@ -206,9 +208,10 @@ impl PeerProcesses {
         })
     }
 
-    /// Checks whether a new process may become the conductor's current process. Must be called with
-    /// the lock held, so that entries which the process acknowledges after it is accepted are not
-    /// compared with its initial log end.
+    /// Checks whether a new process is allowed to become the conductor's current process. Must be
+    /// called with the lock on `seen` held. Otherwise another connection could accept the same
+    /// process meanwhile, and the process could acknowledge new entries. Its `log_end`, which dates
+    /// from its start, would then wrongly look outdated.
     fn judge(
         &self,
         id: RaftId,
@@ -253,8 +256,8 @@ impl PeerProcesses {
         self.seen().get(&id).map(|seen| seen.last_contact.elapsed())
     }
 
-    /// Waits until a process other than the process with `nonce` is the conductor's current
-    /// process.
+    /// Waits until the process with `nonce` has been replaced as the current process of conductor
+    /// `id`.
     pub async fn replaced(&self, id: RaftId, nonce: u64) {
         /// The maximum extra time that a request to the replaced process stays pending.
         const POLL_INTERVAL: Duration = Duration::from_secs(1);

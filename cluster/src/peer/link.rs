@@ -1,5 +1,5 @@
-//! The client side of a peer connection: one connection per peer and purpose, opened on demand and
-//! reopened when lost.
+//! The client side of a peer connection. There is one connection per peer and purpose (kind of
+//! traffic, such as heartbeats or snapshots), opened on demand and reopened when lost.
 
 use super::Local;
 use super::frame::{self, Message};
@@ -104,8 +104,8 @@ pub struct Dialer {
     pub processes: Arc<PeerProcesses>,
     /// Looks up the host name and address of a member. Set once the Raft instance is running.
     pub member_lookup: OnceLock<MemberLookup>,
-    /// Retires this member if a peer refuses it permanently. `None` if this process is not a
-    /// member.
+    /// Stops this member, and if necessary marks its data as unusable, when a peer refuses it
+    /// permanently. `None` if this process is not a member.
     pub(crate) retirement: Option<Retirement>,
     /// Owns the connections' tasks.
     pub tasks: TaskTracker,
@@ -211,7 +211,9 @@ impl Link {
             Ok(Err(_)) => Err(self.unanswered("the connection was lost")),
             Err(_) => {
                 if connection.received.load(Ordering::Relaxed) == before {
-                    // Reconnect, because after a partition TCP may take minutes to retransmit.
+                    // No response at all arrived on this connection during the wait. Close it so
+                    // that the next request reconnects, because after a partition TCP may take
+                    // minutes to retransmit.
                     connection.close();
                 }
                 Err(self.unanswered(late()))
@@ -248,8 +250,9 @@ impl Link {
             tokio::select! {
                 biased;
                 () = run_connection(stream, queue, open.clone()) => {}
-                // The peer has a new process, for example after a power loss. TCP would not notice
-                // that while this side only waits for a response.
+                // The peer has restarted, for example after a power loss, so this connection is
+                // dead. TCP would not notice that while this side sends nothing and only waits for
+                // a response.
                 () = processes.replaced(peer, nonce) => open.close(),
             }
         });

@@ -1,12 +1,12 @@
-//! The connections between conductors: one TCP or mutual TLS connection per peer and purpose, each
-//! with many concurrent requests.
+//! The connections between conductors: one TCP or mutual TLS connection per peer and purpose (kind
+//! of traffic), each with many concurrent requests.
 //!
 //! [`transport`] opens and accepts streams, over TCP in production and over the simulated network
 //! in simulation. [`frame`] splits streams into messages of bounded size. [`link`] is the client
 //! side and [`server`] the server side. The handshake refuses a peer of another cluster, a peer
-//! with an unexpected identity, the second of two processes with the same identity, and a process
-//! on an old copy of its data ([`incarnations`]). [`certs`] creates the certificates with which
-//! conductors authenticate.
+//! with an unexpected id or host name, a second process that claims to be the same conductor, and a
+//! process that runs on an old copy of its data ([`incarnations`]). [`certs`] creates the
+//! certificates with which conductors authenticate.
 
 pub mod certs;
 pub mod frame;

@@ -18,7 +18,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Maximum of open connections: five purposes for each of about 200 peers.
+/// Maximum of open connections: enough for about 200 peers, each with one connection for each of
+/// the five kinds of traffic (`Purpose`).
 const CONNECTIONS_MAX: usize = 1024;
 
 /// Maximum of concurrent requests on one connection. At the limit, the server stops reading from
@@ -47,10 +48,11 @@ pub struct Caller {
 
 /// Handles the handshakes and requests that a `Server` receives.
 pub trait RequestHandler: Send + Sync {
-    /// Accepts or refuses a caller. May probe the caller's registered address.
+    /// Accepts or refuses a caller. To decide, the handler might connect to the caller's registered
+    /// address.
     fn greet<'a>(&'a self, hello: &'a Hello) -> BoxFuture<'a, HelloResponse>;
 
-    /// Handles one request. It runs to completion even if the caller disconnects.
+    /// Handles one request. The handling runs to completion even if the caller disconnects.
     fn handle(&self, caller: Caller, request: Request) -> BoxFuture<'_, Response>;
 }
 

@@ -1,5 +1,5 @@
-//! Streams between conductors, as a port: [`super::tcp`] in production, the simulator's network in
-//! simulation.
+//! The traits for streams between conductors. [`super::tcp`] implements them in production, and the
+//! simulator's network in simulation.
 
 use baton_model::port::BoxFuture;
 use rustls::client::verify_server_name;
@@ -58,7 +58,7 @@ pub enum Proof {
 }
 
 impl Proof {
-    /// Checks that the peer may use the host name `host`.
+    /// Checks that the peer is entitled to the host name `host`.
     ///
     /// # Errors
     /// A message for the operator of either end.

@@ -84,9 +84,9 @@ pub(crate) async fn transfer_leadership(raft: &Raft, to: RaftId) -> Result<u64, 
     Ok(last.unwrap_or(0))
 }
 
-/// Returns the last leader before `term` that has an entry in this log. A leader between that
-/// leader and `term` never confirmed its leadership: that needs a committed entry, which would be
-/// in this log too.
+/// Returns the last leader before `term` that has an entry in this member's log. Any leader between
+/// that one and `term` can be ignored, because it never confirmed its leadership. To do so it would
+/// have had to commit an entry, and that entry would be in this log too.
 pub(crate) async fn leader_before(raft: &Raft, term: u64) -> Option<RaftId> {
     let found = raft.with_raft_state(move |state| {
         let ids = &state.log_ids;

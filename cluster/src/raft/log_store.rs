@@ -1,8 +1,8 @@
 //! Stores the Raft log, the vote, and the last committed and last purged log ids.
 //!
 //! The unpurged log, a few thousand entries, is kept in memory; the disk is read only at startup.
-//! Votes and entries go to the single writer in the order in which openraft issues them, because a
-//! vote that overtook an entry could lose a commit.
+//! Votes and entries go to the store's single writer thread in the order in which openraft issues
+//! them. If a vote reached the disk before an earlier entry, a crash could lose a committed entry.
 
 use crate::codec::CodecError;
 use crate::codec::raft::{
@@ -25,11 +25,12 @@ const PURGED_KEY: &[u8] = &[0x02];
 const COMMITTED_KEY: &[u8] = &[0x03];
 const ENTRY_PREFIX: u8 = 0x10;
 
-/// Keys removed in one batch. A batch stalls the writer; 2000 of them take some 20 ms.
+/// Maximum of log entries removed in one batch. A batch blocks the writer thread; removing 2000
+/// entries takes about 20 ms.
 const REMOVE_CHUNK: usize = 2000;
 
-/// Bytes of entries in one message to a follower, unless a single entry is larger. Well under the
-/// 16 MiB of a frame.
+/// Maximum bytes of entries in one message to a follower, unless a single entry is larger. This is
+/// well under the limit of 16 MiB for an encoded message.
 const SEND_BYTES_MAX: usize = 4 << 20;
 
 fn entry_key(index: u64) -> Vec<u8> {
@@ -81,8 +82,9 @@ struct Content {
 /// The content of the log tree, loaded at startup.
 pub struct LoadedLog {
     content: Content,
-    /// A number written into both the store and the identity at creation. Detects a store that was
-    /// emptied or replaced.
+    /// A random number that is written into both the store and the conductor's identity file
+    /// (`member.json`) when they are created. A mismatch reveals a store that was emptied or
+    /// replaced.
     pub anchor: Option<u64>,
 }
 
@@ -100,7 +102,7 @@ impl LoadedLog {
     }
 }
 
-/// Reads the log tree, and removes what an interrupted purge left.
+/// Reads the log tree, and removes the entries that an interrupted purge left behind.
 ///
 /// # Errors
 /// [`KvError::Damaged`] if an entry is unreadable or missing.
@@ -190,7 +192,7 @@ pub struct LogStore {
 }
 
 impl LogStore {
-    /// Begins with what was loaded.
+    /// Creates the log store from the content loaded at startup.
     #[must_use]
     pub fn new(loaded: LoadedLog, store: Store) -> Self {
         Self {
@@ -200,7 +202,8 @@ impl LogStore {
     }
 
     fn read(&self) -> RwLockReadGuard<'_, Content> {
-        // Nothing under this lock can panic half way.
+        // Ignoring poisoning is safe: no code that holds this lock can panic in the middle of an
+        // update.
         self.content.read().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -297,8 +300,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        // The commit index is written with the next entries, to save a write. It may lag, because
-        // it only limits how far a restarted member applies before a leader contacts it.
+        // To save a write, the commit index is stored together with the next entries. A stale value
+        // on disk is harmless: it only limits how many entries a restarted member applies before a
+        // leader contacts it.
         let mut content = self.write();
         content.committed = committed;
         content.committed_moved = true;
@@ -337,7 +341,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let from = last_log_id.map_or(0, |id| id.index + 1);
         let removed = self.write().entries.split_off(&from);
-        // From the end backward: a crash between two batches leaves no hole.
+        // Remove the entries from the end backward, so that a crash between two batches leaves no
+        // hole in the log.
         self.remove(removed.into_keys().rev().map(entry_key).collect())
             .await
     }
@@ -349,8 +354,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let kept = content.entries.split_off(&(log_id.index + 1));
             std::mem::replace(&mut content.entries, kept)
         };
-        // The state that includes these entries was queued earlier, and must be durable before they
-        // are removed.
+        // The replicated state that includes these entries was queued for writing earlier. It must
+        // be durable before the entries are removed, hence `write_after_sync`.
         let value = encode_log_id(Some(log_id))?;
         self.store
             .write_after_sync(vec![put(PURGED_KEY.to_vec(), value)])

@@ -27,13 +27,13 @@ use std::time::Duration;
 const PART_BYTES: usize = 1 << 20;
 
 /// Maximum of proposal bytes in one `AppendEntries` request, unless a single entry is larger. The
-/// follower must store a request within the election timeout; this size takes on the order of ten
-/// milliseconds.
+/// follower must store the entries of a request within the election timeout; storing this many
+/// bytes takes on the order of ten milliseconds.
 const MESSAGE_BYTES: usize = 4 << 20;
 
-/// How long a follower may take to store entries. Its disk may be briefly slow, and a timeout only
-/// makes the leader back off and resend. A dead follower is detected through its connection or the
-/// heartbeats.
+/// Timeout for a follower to store entries. It is generous, because the follower's disk may be
+/// briefly slow, and a timeout would only make the leader back off and resend. A dead follower is
+/// detected through its connection or the heartbeats instead.
 const STORE_LIMIT: Duration = Duration::from_secs(1);
 
 /// Timeout for one part of a snapshot; the receiver has to decode 1 MiB.
@@ -43,7 +43,7 @@ pub(crate) const PART_LIMIT: Duration = Duration::from_secs(10);
 /// slow disk.
 pub const INSTALL_LIMIT: Duration = Duration::from_secs(120);
 
-/// Every link of this process, opened on demand.
+/// All links (connections to peers) of this process, opened on demand.
 #[derive(Clone)]
 pub struct Peers {
     dialer: Arc<Dialer>,

@@ -1,8 +1,9 @@
-//! The async runtime for openraft: tokio, without hidden sources of randomness.
+//! The async runtime for openraft: tokio, without hidden sources of randomness, so that simulations
+//! are reproducible.
 //!
 //! Random numbers come from the seed that openraft was started with, and the waiters of a watch
-//! channel wake in order. Everything else is tokio's, which is deterministic on one thread with
-//! paused time.
+//! channel wake in a fixed order. Everything else is tokio's, which is deterministic on one thread
+//! with paused time.
 
 use crate::watch::InOrder;
 use openraft::TokioRuntime;
@@ -19,7 +20,8 @@ type Inner = DeterministicRng<TokioRuntime>;
 pub struct Runtime(Inner);
 
 impl Runtime {
-    /// Runs `core` and everything that it spawns on random numbers from `seed`.
+    /// Runs the future `core` so that it, and every task that it spawns, gets its random numbers
+    /// from `seed`.
     pub fn scope<F: Future>(seed: u64, core: F) -> impl Future<Output = F::Output> {
         Inner::scope(seed, core)
     }

@@ -1,10 +1,11 @@
 //! The Raft state machine. The replicated state is in memory for all readers, and is persisted
 //! incrementally.
 //!
-//! `apply` changes the state in memory and marks the changed records as dirty. The dirty records
-//! and the id of the last applied entry are written to the state tree in one atomic batch, whenever
-//! there are [`DIRTY_MAX`] of them and before every snapshot. Until then they can be rebuilt from
-//! the log, which is purged only up to the persisted id.
+//! Applying a log entry changes the state in memory and marks the changed records as dirty. The
+//! dirty records and the id of the last applied entry are written to the store's state tree in one
+//! atomic batch. That happens whenever there are [`DIRTY_MAX`] dirty records, and before every
+//! snapshot. Until then the records can be rebuilt from the log, which is purged only up to the
+//! persisted id.
 
 use crate::codec::CodecError;
 use crate::codec::blob::Blob;
@@ -37,10 +38,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 const META_KEY: &[u8] = &[0x00];
 const RECORD_PREFIX: u8 = 0x01;
 
-/// Maximum of dirty records. Delaying saves writes, because a record that changes again is written
-/// once. Snapshots, every 2000 entries, normally persist everything first; this limit matters for
-/// longer snapshot intervals. A batch of this size takes the writer about 40 ms, and a restart
-/// applies at most this many entries again.
+/// Maximum of dirty records. Delaying their write saves work, because a record that changes several
+/// times is written only once. A snapshot, by default every 2000 entries, normally persists all
+/// records before this limit is reached; the limit matters for longer snapshot intervals. A batch
+/// of this size takes the writer thread about 40 ms, and a restart has to apply at most this many
+/// entries again.
 const DIRTY_MAX: usize = 6000;
 
 /// Records in one batch of a snapshot's installation.
@@ -53,8 +55,9 @@ fn stored_key(generation: u32, change: Change) -> Vec<u8> {
     key
 }
 
-/// Turns changed records into write operations. The changes must be in key order, so that the
-/// replies of one group are adjacent.
+/// Turns changed records into write operations. The replies to proposals, which are kept to
+/// deduplicate retries, are stored in groups that share one storage key. The changes must be in key
+/// order, so that the replies of one group are adjacent.
 struct RecordWriter<'a> {
     state: &'a ClusterState,
     generation: u32,
@@ -71,7 +74,8 @@ impl<'a> RecordWriter<'a> {
         }
     }
 
-    /// The write for `change`; none if its group has just been written.
+    /// Returns the write for `change`, or `None` if `change` is a reply whose group has just been
+    /// written.
     fn op(&mut self, change: Change) -> Result<Option<Op>, CodecError> {
         let key = stored_key(self.generation, change);
         let value = if let Change::Reply(conductor, slot) = change {
@@ -107,7 +111,8 @@ impl LoadedState {
     }
 }
 
-/// Reads the state tree, and removes what an interrupted installation left.
+/// Reads the state tree, and removes the records that an interrupted installation of a snapshot
+/// left behind.
 ///
 /// # Errors
 /// [`KvError::Damaged`] if a record is unreadable.
@@ -155,7 +160,8 @@ pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
     })
 }
 
-/// Fails if the cluster's feature level is higher than this version supports.
+/// Fails if the cluster's feature level (the version of its data format) is higher than this baton
+/// supports.
 fn check_level(state: &ClusterState) -> Result<(), KvError> {
     let level = state.level();
     if level <= LEVEL {
@@ -207,7 +213,8 @@ pub struct StateMachine {
     store: Store,
     fatal: FatalSender,
     sinks: Vec<Arc<dyn ChangeSink>>,
-    /// The process whose proposals cause notifications here.
+    /// The id and start count of this process, if notifications are wanted. Only the proposals of
+    /// this process cause notifications here.
     notifies: Option<(ConductorId, StartCount)>,
     applied: watch::Sender<u64>,
     current: Arc<Mutex<Option<Snapshot>>>,
@@ -289,8 +296,8 @@ impl StateMachine {
         Ok(replies)
     }
 
-    /// Applies one proposal. A panic aborts the process, because diverging replicas are worse than
-    /// a lost conductor.
+    /// Applies one proposal. A panic aborts the process, because it is better to lose this
+    /// conductor than to let its state differ from that of the other members.
     fn apply_one(&mut self, position: Position, proposal: Proposal) -> Reply {
         let index = position.index;
         let name = proposal.command.name();
@@ -341,7 +348,8 @@ impl StateMachine {
         if self.dirty.len() >= DIRTY_MAX {
             self.persist().await?;
         }
-        // Readers see the new index at once; waiters are woken once per batch, in `apply`.
+        // Store the new index without waking the receivers. They are woken once per batch of
+        // entries, in `RaftStateMachine::apply`.
         self.applied.send_if_modified(|applied| {
             *applied = entry.log_id.index;
             false
@@ -381,8 +389,9 @@ impl StateMachine {
             membership: meta.last_membership.clone(),
             generation,
         };
-        // This single write switches to the new generation atomically; until it is durable, the old
-        // records are valid.
+        // The new records were written under keys with the new generation number. This single write
+        // of the metadata switches to that generation atomically; until the write is durable, the
+        // old records are valid.
         self.store
             .write_durably(vec![put(META_KEY.to_vec(), encode_meta(&self.meta)?)])
             .await?;
@@ -482,7 +491,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn get_snapshot_builder(&mut self) -> Builder {
         // The log will be purged up to this snapshot, so the state must be queued for writing
-        // before the purge. The store itself publishes a failure, which also stops the purge.
+        // before the purge. An error can be ignored here: the store itself reports it as fatal, and
+        // then fails the purge too.
         drop(self.persist().await);
         Builder {
             image: self.image(),

@@ -1,7 +1,8 @@
 //! Aliases for openraft's generic types.
 //!
-//! Proposals are replicated and stored as encoded bytes, several per entry; only `apply` decodes
-//! them. A conductor's id is openraft's node id.
+//! Proposals (requested changes of the replicated state) are replicated and stored as encoded
+//! bytes, several per log entry; the state machine decodes them when it applies the entry. A
+//! conductor's id is openraft's node id.
 
 use crate::codec::blob::Blob;
 use baton_model::command::Reply;

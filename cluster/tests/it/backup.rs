@@ -42,8 +42,9 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
     // A backup can be taken on any member, and contains everything that was acknowledged.
     let follower = founders.leader().await % 3 + 1;
     let backup = backup_of(founders.get(follower)).await;
-    // The leader writes entries of its own at any time: it raises the feature level soon after the
-    // start, and each election adds one. So the index of the backup is only known within a range.
+    // The leader can write log entries of its own at any time: one that raises the feature level
+    // (the version of the data format) soon after the start, and one after each election. So the
+    // log index of the backup is only known within a range.
     founders.get(1).linearizable().await.unwrap();
     let indexes = last.0..=*founders.get(1).applied().borrow();
     let mut old: Vec<NodeRecord> = {
@@ -218,7 +219,8 @@ async fn the_disk_is_bounded_by_what_lives() {
         sizes[0] > 100_000,
         "a status that cannot be true: {sizes:?}"
     );
-    // The limit allows for five times the live data and for the engine's segments.
+    // The limit allows for five times the live data, and for the segments in which sled allocates
+    // its file.
     assert!(sizes[3] < 64 << 20, "{sizes:?}");
     founders.stop_all().await;
 }
@@ -261,7 +263,7 @@ async fn with_a_key_no_password_is_on_disk_and_the_key_can_be_replaced() {
     assert!(!contains(&data, b"s3cret-on-disk"));
     assert!(!backup.windows(14).any(|part| part == b"s3cret-on-disk"));
 
-    // Without its key the store is left unchanged, and the error names the missing key.
+    // Without its encryption key the store is left unchanged, and the error names the missing key.
     let refused = start(with(""), 2).await.err().unwrap();
     let refused = std::error::Error::source(&refused).unwrap().to_string();
     assert!(refused.contains("encryption_key_file"), "{refused}");

@@ -1,4 +1,4 @@
-//! One to five members over real sockets.
+//! Tests of clusters with one to five members over real sockets.
 
 use crate::support::*;
 use baton_cluster::kv::mem::MemDisk;
@@ -222,8 +222,8 @@ async fn a_newcomer_is_caught_up_by_snapshot_promoted_and_removed() {
                 .change_membership(MembershipChange::Remove(id.0))
                 .await
                 .unwrap();
-            // The member that handled the request has the new membership now; the others get it
-            // with the next message.
+            // The member that handled the request has the new membership now; the other members get
+            // it with the leader's next message.
             let gone = || (founders.get(1).report().members.len() == 3).then_some(());
             eventually("the newcomer gone", gone).await;
         }
@@ -286,7 +286,7 @@ async fn a_peer_of_another_cluster_is_refused() {
     let disks = std::array::from_fn::<_, 2, _>(|_| MemDisk::default());
     let mut others = Founders::start(2, memory(&disks), Compaction::default()).await;
     // Start conductor 1 of a new cluster at the address of the other cluster's conductor 1.
-    // Conductor 2 of the other cluster then mistakes it for its peer.
+    // Conductor 2 of the other cluster then mistakes the new conductor for its peer.
     others.stop(1).await;
     let mut options = options("c1", Storage::Memory(MemDisk::default()), "");
     options.listen = others.addresses[&ConductorId(1)].clone();

@@ -1,5 +1,5 @@
-//! `kill -9` in a loop: this test binary starts itself as a child that proposes and prints what was
-//! acknowledged.
+//! Crash tests with `kill -9` in a loop. This test binary starts itself as a child process, which
+//! proposes changes and prints those that were acknowledged.
 
 use crate::support::*;
 use baton_cluster::Storage;
@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 /// The variable with the child's data directory. If it is set, `crash_child` acts as the child
 /// process.
 const DATA: &str = "BATON_TEST_CRASH_DATA";
-/// The first change that the child proposes.
+/// The environment variable with the number of the first change that the child proposes.
 const FIRST: &str = "BATON_TEST_CRASH_FIRST";
 
 const ROUNDS: u64 = 25;

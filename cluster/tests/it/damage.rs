@@ -88,7 +88,8 @@ async fn a_flipped_bit_is_noticed_or_harmless() {
     let original = root.path().join("original");
     template(&original).await;
     let bytes = fs::read(original.join("store/db")).unwrap();
-    // The file is as long as a segment; the written data is at its beginning.
+    // sled extends the file to a whole segment; the written data is at the beginning, followed by
+    // zeros.
     let live = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
     let mut noticed = 0;
     for n in 0..24 {
@@ -128,8 +129,8 @@ async fn a_store_that_is_gone_or_exchanged_never_votes() {
     assert!(is_reported_as_damaged(&format, "another format").await);
 }
 
-/// A process that was killed while it started leaves an unfinished snapshot, or a copy of the store
-/// beside a torn one.
+/// A process that is killed while it starts can leave an unfinished snapshot file of sled, or a
+/// partly written store beside the safety copy that was made before opening it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_start_that_was_killed_costs_nothing() {
     let root = tempfile::tempdir().unwrap();
@@ -174,8 +175,8 @@ async fn what_a_newer_version_wrote_is_no_damage() {
     assert!(content(root.path()) == before, "a file was changed");
 }
 
-/// A version that is too old for the cluster's feature level exits with an error that names the
-/// level, and damages nothing.
+/// A baton that is too old for the cluster's feature level (the version of its data format) exits
+/// with an error that names the level, and damages nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_version_that_is_too_old_for_its_cluster_ends_and_says_so() {
     let root = tempfile::tempdir().unwrap();

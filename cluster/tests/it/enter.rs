@@ -137,8 +137,8 @@ async fn founders_wait_for_each_other_and_one_that_lost_its_disk_returns_as_a_ne
     let old = running[&3].conductor();
     assert_eq!(old, ConductorId(3));
 
-    // Conductor 3 loses its disk. Its host name stays taken until its session expires; then the old
-    // member is replaced.
+    // Conductor 3 loses its disk. Its host name stays taken until its conductor session expires;
+    // then a new member replaces the old member.
     running.remove(&3).unwrap().shutdown().await;
     std::fs::remove_dir_all(dir.path().join("c3")).unwrap();
     let returned = rack.start(3).await.unwrap();
@@ -184,7 +184,7 @@ async fn a_newcomer_that_dies_on_its_way_in_leaves_nothing_and_may_try_again() {
     assert_eq!(cluster, prepared.0);
     assert!(id > prepared.1, "an id was given twice");
     // The conductor is admitted with the prepared directory, and stops. With an empty directory it
-    // joins as a new member that replaces the first.
+    // then joins as a new member, which replaces its earlier membership.
     let seven = rack.join(7, DEADLINE).await.unwrap();
     assert_eq!(seven.conductor(), id);
     seven.shutdown().await;
@@ -381,8 +381,8 @@ async fn a_member_on_a_restored_disk_image_outvotes_nobody_and_is_rebuilt() {
     assert!(is_outdated && !fatal.expelled, "{fatal}");
     reverted.shutdown().await;
     drop(reverted);
-    // c2 stays retired across restarts, so that c3 cannot win an election with c2's vote while c1
-    // is down.
+    // c2 remembers across restarts that its data is outdated, and does not vote. So c3 cannot win
+    // an election with c2's vote while c1 is down.
     running.remove(&1).unwrap().shutdown().await;
     running.insert(3, rack.start(3).await.unwrap());
     let mut left = rack.options(2, &rack.first[&ConductorId(2)]);

@@ -1,5 +1,5 @@
-//! Tests of sessions over real sockets: a renewed session stays valid, even across a leader change,
-//! and an unrenewed session expires.
+//! Tests of conductor sessions (a conductor's right to manage nodes) over real sockets: a renewed
+//! session stays valid, even across a leader change, and an unrenewed session expires.
 
 use crate::support::*;
 use baton_cluster::kv::mem::MemDisk;
@@ -118,7 +118,7 @@ impl Clock for Failing {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_watches_no_sessions_any_more_has_to_exit() {
     let mut options = alone(memory(&[MemDisk::default()])(1));
-    // The session watch reads the clock several times per TTL.
+    // The task that checks for expired sessions reads the clock several times per TTL.
     options.sessions.ttl = Duration::from_millis(400);
     let env = env(1);
     let clock = Arc::new(Failing {
@@ -174,8 +174,9 @@ async fn after_the_leader_is_gone_its_session_ends_and_renewed_ones_go_on() {
 async fn a_leader_that_transfers_leadership_and_stops_renewing_keeps_its_granted_lease() {
     let founders = founders().await;
     let leader = founders.leader().await;
-    // A voter that has just started reports its leader lease as waived. Wait, so that only the
-    // transfer waives it.
+    // A voter that has just started reports that it cannot guarantee the leader lease, and so does
+    // a voter in a leadership transfer. Wait until the first reason no longer applies, so that the
+    // test checks the second.
     tokio::time::sleep(TTL * 2).await;
     let old_leader = founders.get(leader);
     let session = begin(old_leader).await;

@@ -1,4 +1,5 @@
-//! openraft's own conformance suite over both engines.
+//! Runs openraft's own storage conformance suite on both storage engines: sled and the in-memory
+//! disk.
 
 use baton_cluster::keys::Keys;
 use baton_cluster::kv::Engine;

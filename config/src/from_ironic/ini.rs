@@ -107,7 +107,8 @@ impl Files {
         match self.options.iter().position(is_same) {
             Some(at) => {
                 if let Some(known) = self.options.get_mut(at) {
-                    // Ironic has one line for each alias.
+                    // `pci_device_alias` is repeated in `ironic.conf`, once for each alias. So join
+                    // the values instead of keeping only the last one.
                     if line.key == "pci_device_alias" {
                         line.value = format!("{},{}", known.value, line.value);
                     }
@@ -159,7 +160,9 @@ impl Files {
                 Some(found) => {
                     out.push_str(&self.expanded(&found.section, &found.value, depth - 1)?)
                 }
-                // Ironic's other default hooks always run in baton.
+                // `$default_hooks` stands for Ironic's default inspection hooks. Only
+                // `ramdisk-error` needs to be listed, because baton always runs the other default
+                // hooks.
                 None if name == "default_hooks" => out.push_str("ramdisk-error"),
                 None => return Err(name.to_owned()),
             }

@@ -1,7 +1,7 @@
 //! `choice!`: an option that takes one of a few words becomes an enum.
 
-/// Makes an enum an option kind. The first form also defines the enum; the second is for enums that
-/// `model` owns.
+/// Implements `Kind` for an enum, so that the enum can be the type of an option. The first form of
+/// the macro also defines the enum; the second form is for enums that the crate `model` defines.
 macro_rules! choice {
     (
         $(#[$about:meta])*

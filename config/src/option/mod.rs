@@ -9,12 +9,13 @@ pub(crate) mod spec;
 
 use raw::Raw;
 
-/// The reason why a value is invalid for its option, phrased to follow "`section.key` = value" in a
-/// message.
+/// The reason why a value is invalid for its option, as a phrase such as "is negative". The error
+/// message puts "`section.key` = value" before the phrase.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Misfit(pub String);
 
-/// How one kind of option is read from the file, from the environment, and written back.
+/// A kind (value type) of configuration option: how such a value is read from the file or an
+/// environment variable, and how it is written back.
 ///
 /// `read` and `write` are inverse: `read(&write(&value)) == Ok(value)`.
 pub trait Kind {
@@ -22,7 +23,7 @@ pub trait Kind {
     type Type: Clone + PartialEq + std::fmt::Debug;
     /// Whether values are credentials, to be shown as `***`.
     const SECRET: bool = false;
-    /// Whether 0 means "off" and is therefore allowed whatever the lower bound says.
+    /// Whether 0 means "off", and is therefore allowed even if the option's lower bound is higher.
     const ZERO_IS_OFF: bool = false;
 
     /// Describes the kind for messages and documentation: `seconds`, `list of texts`,

@@ -29,7 +29,8 @@ impl Raw {
     /// The value as an error message shows it: `***` for a credential, shortened when it is long.
     #[must_use]
     pub fn shown(&self, secret: bool) -> String {
-        /// Longer values would push the reason out of an 80-column terminal.
+        /// Longer values would push the rest of the error message, which gives the reason, out of
+        /// an 80-column terminal.
         const SHOWN_CHARS_MAX: usize = 60;
         if secret && *self != Self::Unset {
             return "***".to_owned();

@@ -15,8 +15,8 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// Creates the default rule: an option that Ironic also has, that needs a restart, and that
-    /// only its type bounds.
+    /// Creates the default rule: Ironic also has the option, a change needs a restart, and the only
+    /// bounds are those of the option's type.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -34,8 +34,8 @@ impl Rule {
         Self { live: true, ..self }
     }
 
-    /// Marks the option as having no effect in this version. It is accepted so that a configuration
-    /// can be complete.
+    /// Marks the option as having no effect in this version. baton still accepts the option, so
+    /// that operators need not remove it from their configuration.
     #[must_use]
     pub const fn planned(self) -> Self {
         Self {
@@ -129,7 +129,7 @@ impl Spec {
         format!("{}{section}__{key}", crate::source::env::PREFIX)
     }
 
-    /// Whether it may change while baton runs.
+    /// Whether the option can be changed without a restart (SIGHUP).
     #[must_use]
     pub const fn is_live(&self) -> bool {
         self.rule.live
@@ -212,7 +212,8 @@ pub trait Section {
     fn name(&self) -> &'static str;
     /// Returns the section's description.
     fn about(&self) -> &'static str;
-    /// Returns the reason why the options that are not `live` need a restart.
+    /// Returns the reason why a change of this section's options needs a restart. It does not apply
+    /// to options that are marked `live`.
     fn fixed_because(&self) -> &'static str;
     /// Returns the options, in the order in which they are documented.
     fn specs(&self) -> &'static [Spec];

@@ -17,8 +17,8 @@ section! {
     /// Password that every request must contain, as `Authorization: Bearer` or as the HTTP Basic
     /// password of any user. Required if `listen` is not a loopback address. `baton cluster` reads
     /// it from here too; set `BATON__ADMIN__TOKEN` to keep it out of the file. Unset: only backups
-    /// need a token; with Keystone, changes need a login. The conductor generates one and stores it
-    /// in its data directory, where `baton` on the same machine finds it.
+    /// need a token, and with Keystone, changes need a login. The conductor then generates a token
+    /// and stores it in its data directory, where `baton` on the same machine finds it.
     token: Option<Secret<String>> = Nothing, ours;
     /// Certificate chain of the listener, PEM. Together with `key_file` it enables TLS. baton loads
     /// a renewed file within seconds. The certificate of `[cluster]` can be used here too.
@@ -42,7 +42,8 @@ impl AdminSection {
             .filter(|token| !token.expose().is_empty())
     }
 
-    /// The endpoint as a URL. Its address is `0.0.0.0` or `[::]` if it listens on all of them.
+    /// The endpoint as a URL. The host is `0.0.0.0` or `[::]` if the endpoint listens on all
+    /// addresses.
     #[must_use]
     pub fn url(&self) -> String {
         format!("{}://{}", scheme(self.cert_file.is_some()), self.listen)

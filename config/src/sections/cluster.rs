@@ -1,4 +1,5 @@
-//! `[cluster]`: this conductor as a member of the cluster: identity, storage, Raft timers.
+//! `[cluster]`: this conductor as a member of the cluster: its id and addresses, storage, Raft
+//! timers.
 
 use crate::option::kinds::{HostPort, Millis, Peer};
 use crate::option::raw::Nothing;
@@ -31,8 +32,8 @@ section! {
     /// `baton cluster init` or `baton cluster join` first.
     join: Vec<HostPort> = [], ours;
     /// Time without contact after which a voting member counts as lost. A non-voting member
-    /// (learner) then gets its vote. Up to five conductors vote; further ones are learners, which
-    /// manage nodes as well.
+    /// (learner) then replaces it as a voter. Up to five conductors vote; further ones are
+    /// learners, which manage nodes as well.
     voter_lost_after_ms: Millis = 30_000, ours, range(1000, 86_400_000);
     /// Interval between two heartbeats of the leader.
     heartbeat_interval_ms: Millis = 80, ours, range(10, 10_000);
@@ -41,18 +42,19 @@ section! {
     /// the cluster replaces a lost leader in about 0.9 s. If the conductors are in different sites,
     /// use heartbeats of 250 ms and election timeouts of 1000 to 2000 ms.
     election_timeout_min_ms: Millis = 250, ours, range(50, 60_000);
-    /// Maximum of the same time. It is also the duration of the leader's lease.
+    /// Maximum time without a heartbeat after which a member starts an election; see
+    /// `election_timeout_min_ms`. It is also the duration of the leader's lease.
     election_timeout_max_ms: Millis = 500, ours, range(100, 60_000);
-    /// Time for which a conductor manages its nodes after it has renewed its session. If it cannot
-    /// renew the session, it stops working after 80 % of this time, and the others take its nodes
-    /// over after 120 %. With 500 ms and the election timeouts above, others manage the nodes of a
-    /// lost conductor after about 0.6 s, and those of a lost leader after about 1 s. If the
-    /// conductors are in different sites, use 2500.
+    /// Duration of a conductor's session, which is its right to manage nodes. The conductor renews
+    /// the session continually. If it cannot, it stops working after 80 % of this duration, and the
+    /// other conductors take its nodes over after 120 %. With 500 ms and the default election
+    /// timeouts, the takeover happens after about 0.6 s, or after about 1 s if the lost conductor
+    /// was the Raft leader. If the conductors are in different sites, use 2500.
     session_ttl_ms: Millis = 500, ours, range(200, 60_000);
-    /// Number of log entries between two snapshots. A larger number makes snapshots rarer, but
+    /// Number of Raft log entries between two snapshots. A larger number makes snapshots rarer, but
     /// writes pause for longer while old entries are deleted.
     snapshot_logs: u64 = 2000, ours, range(100, 20_000);
-    /// Number of log entries that are kept after a snapshot, for members that are behind.
+    /// Number of Raft log entries that are kept after a snapshot, for members that are behind.
     snapshot_logs_kept: u64 = 1000, ours, range(0, 20_000);
     /// File with the keys that encrypt the data directory and backups, which contain the passwords
     /// of BMCs. `baton cluster key` prints a new key. The file has one key in each line: the first

@@ -55,41 +55,45 @@ section! {
     /// Interval at which baton reads the power state of each node from its BMC. The reads are
     /// spread evenly over the interval.
     sync_power_state_interval: Interval = 120, live;
-    /// In Ironic, the number of power sync threads. baton has no such threads: it starts with 16
-    /// concurrent BMC calls for each of these workers and then adapts the number to what the
-    /// network can carry.
+    /// In Ironic, the number of power sync threads. baton has no such threads: it initially allows
+    /// 16 times this number of concurrent BMC calls, and then adapts the limit to what the network
+    /// can carry.
     sync_power_state_workers: u32 = 8, range(1, 10_000);
-    /// Number of failed power syncs in a row that baton tolerates. At the next one it sets the node
-    /// to maintenance with the fault `power failure`.
+    /// Number of failed power syncs in a row that baton tolerates. At the next failure, baton sets
+    /// the node to maintenance with the fault `power failure`.
     power_state_sync_max_retries: u32 = 3, live, max(1000);
     /// What to do if the machine's power state differs from the recorded one. true: restore the
     /// recorded power state. false: record the state of the machine.
     force_power_state_during_sync: bool = true, live;
-    /// Whether power sync stops when many machines differ, paces its starts, leaves machines with a
-    /// hardware fault off, and remembers which machines ran before an outage. false: correct each
-    /// machine at once, as Ironic does.
+    /// Enable the safeguards of power sync. Power sync then stops correcting when many machines
+    /// differ from their recorded power state, powers machines on at intervals, leaves machines
+    /// with a hardware fault off, and remembers which machines ran before an outage. false: correct
+    /// each machine at once, as Ironic does.
     power_sync_brake: bool = true, live, ours;
-    /// Machines that power sync corrects in the whole cluster within `power_corrections_window`.
-    /// Further ones wait for an operator.
+    /// Maximum number of machines whose power is corrected by power sync within
+    /// `power_corrections_window`, in the whole cluster. Further corrections wait for an operator.
     power_corrections_max: u32 = 5, live, ours, max(1000);
-    /// The time within which corrections count for `power_corrections_max`. It should span several
-    /// times `sync_power_state_interval`, in which the differences of one event are found.
+    /// The time within which corrections count for `power_corrections_max`. It should be several
+    /// times `sync_power_state_interval`, because power sync needs a whole interval to find all
+    /// machines that one incident has affected.
     power_corrections_window: Seconds = 600, live, ours;
-    /// Time between two starts in one rack, across all conductors. It applies to power sync and to
-    /// bulk actions. Power-off is never delayed.
+    /// Time between powering on two machines in one rack, across all conductors. It applies to
+    /// power sync and to bulk actions. Power-off is never delayed.
     power_on_interval_ms: Millis = 500, live, ours, range(10, 60_000);
     /// Whether single API requests to power on or reboot wait for `power_on_interval_ms` too.
     pace_api_power_on: bool = false, live, ours;
-    /// Whether machines that ran before their BMCs stopped responding, and are found off
-    /// afterwards, are started without an operator, however many they are.
+    /// Whether baton powers machines on again after an outage, without an operator and regardless
+    /// of their number. This applies to machines that were on before their BMCs stopped responding,
+    /// and are found off afterwards.
     power_on_after_outage: bool = false, live, ours;
     /// Interval at which baton tries to read a node with the fault `power failure` again.
     power_failure_recovery_interval: Interval = 300, live;
     /// Age of the last successful power state read after which the node counts as stale and baton
     /// raises an alarm. 0: three times `sync_power_state_interval`.
     power_state_stale_after: Seconds = 0, ours, live, max(86_400);
-    /// How long a machine may take to reach the requested power state. Before that, its BMC may be
-    /// busy or unresponsive for the same time.
+    /// How long a machine may take to reach the requested power state. The same limit applies
+    /// separately to the time before that, while a busy or unresponsive BMC has not accepted the
+    /// command yet.
     power_state_change_timeout: Seconds = 60, live, min(2);
     /// How long a machine may take for a soft power off or a soft reboot.
     soft_power_off_timeout: Seconds = 600, live, min(1);
@@ -97,8 +101,8 @@ section! {
     poweroff_in_cleanfail: bool = false, live, planned;
     /// Power off a node when servicing fails.
     poweroff_in_servicefail: bool = false, live, planned;
-    /// Keep the `health` of nodes up to date. It comes with the power state and costs no further
-    /// request.
+    /// Keep the field `health` of nodes up to date. The BMC reports the health together with the
+    /// power state, so this needs no additional request.
     enable_health_monitoring: bool = true, live;
 
     // --- Timeouts of waiting states ---
@@ -120,7 +124,8 @@ section! {
     max_concurrent_deploy: u32 = 250, live, min(1);
     /// Maximum number of nodes that are deleting, cleaning or in `clean wait` at the same time.
     max_concurrent_clean: u32 = 50, live, min(1);
-    /// Apply these two limits to each conductor group instead of the whole cluster.
+    /// Apply `max_concurrent_deploy` and `max_concurrent_clean` to each conductor group instead of
+    /// the whole cluster.
     max_concurrent_per_conductor_group: bool = false, live, planned;
     /// What happens to cleaning, deployment and service when a node is set to maintenance. true:
     /// they pause after the step that is running. false: they fail.
@@ -142,7 +147,8 @@ section! {
     automated_cleaning_runbook: Option<String> = Nothing, live;
     /// Names or UUIDs of the runbooks for automated cleaning, by resource class.
     automated_cleaning_runbook_by_resource_class: BTreeMap<String, String> = Nothing, live;
-    /// Whether `driver_info.cleaning_runbook` of a node overrides these runbooks.
+    /// Whether `driver_info.cleaning_runbook` of a node overrides the configured runbooks for
+    /// automated cleaning.
     automated_cleaning_runbook_from_node: bool = false, live;
     /// Whether a node must have the name of the runbook as a trait.
     automated_cleaning_runbook_validate_traits: bool = true, live;

@@ -13,14 +13,17 @@ section! {
     /// Address on which each enabled console gets a TCP port, for Nova's serial proxy. The port has
     /// no authentication and no encryption. Unset: no ports are opened.
     socat_address: Option<IpAddr> = Nothing;
-    /// Addresses that may connect to these ports: those of Nova's serial proxies.
+    /// Addresses that are allowed to connect to the TCP ports of consoles: those of Nova's serial
+    /// proxies.
     socat_allowed_clients: Vec<IpAddr> = ["127.0.0.1", "::1"], ours;
     /// Ports for nodes without `ipmi_terminal_port`. Unset: any free port.
     port_range: Option<Vec<PortRange>> = Nothing;
-    /// Idle timeout of connections to these ports: time without input or output. 0: no timeout.
+    /// Idle timeout of connections to the TCP ports of consoles: time without input or output. 0:
+    /// no timeout.
     terminal_timeout: Seconds = 600;
-    /// Maximum number of enabled consoles that this conductor serves. Each uses up to three open
-    /// files, and the memory of its history here and on one other conductor.
+    /// Maximum number of enabled consoles that this conductor serves. Each console uses up to three
+    /// open files. Its recent output (`history_kib`) takes memory on this conductor and on one
+    /// other.
     consoles_max: u16 = 1000, ours, min(1);
     /// Output that is kept in memory for each enabled console, in KiB.
     history_kib: u16 = 256, ours, min(16), max(1024);

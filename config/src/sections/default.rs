@@ -105,8 +105,8 @@ section! {
     /// Vendor interface of a new node, unless the request sets one. Unset: the first enabled one
     /// that the hardware type supports.
     default_vendor_interface: Option<String> = Nothing;
-    /// Convert qcow2 images to raw on this conductor. Otherwise the machine does it, which takes
-    /// its memory.
+    /// Convert qcow2 images to raw on this conductor. Otherwise the machine that is deployed
+    /// converts the image, and needs memory for that.
     force_raw_images: bool = true;
     /// Maximum number of images that this conductor downloads at the same time.
     image_download_concurrency: u32 = 20, range(1, 1000);

@@ -42,21 +42,23 @@ section! {
     listen: Option<SocketAddr> = Nothing, ours;
     /// URL under which machines and their BMCs reach `listen`. Unset: `http://` and `listen`.
     http_url: Option<String> = Nothing;
-    /// The networks in which machines run the deploy agent. Only callers from there get an agent's
-    /// token or can send inspection data, at `listen` and at the port of the API. Empty: all
-    /// callers, but with Keystone none at the API.
+    /// The networks in which machines run the deploy agent. Only callers from these networks get an
+    /// agent's token or can send inspection data, both at `listen` and at the port of the API.
+    /// Empty: all callers are accepted, except that with Keystone none are accepted at the port of
+    /// the API.
     agent_networks: Vec<Subnet> = [], ours, live;
     /// Follow redirects of image servers to other hosts with private addresses. Only set this if
-    /// you trust all servers that users take images from: they could make baton request any address
-    /// of your network.
+    /// you trust all servers that users take images from: such a server could make baton request
+    /// any address of your network.
     allow_private_redirects: bool = false, ours;
-    /// Keep config drives in an object store instead of the records of the nodes: in that of `[s3]`
-    /// if it is set, else in Swift. Drives of about 1 MiB and more need this.
+    /// Keep config drives in an object store instead of in the node records: in S3 if `[s3]` is
+    /// set, otherwise in Swift. Config drives of about 1 MiB and more need this option.
     configdrive_use_object_store: bool = false;
     /// Leave machines running with the deploy agent after cleaning and inspection, so that the next
-    /// deployment need not boot it.
+    /// deployment need not boot the agent again.
     fast_track: bool = false, live;
-    /// Reboot the machine anyway if its agent has sent no heartbeat for this time, in seconds.
+    /// With `fast_track`, reboot the machine anyway if its agent has sent no heartbeat for this
+    /// time, in seconds.
     fast_track_timeout: Seconds = 300, live, range(0, 300);
     /// Priority of the clean step that overwrites all disks. 0 disables it. Unset: the priority
     /// that the deploy agent gives it, which is 10.
@@ -73,7 +75,7 @@ section! {
     continue_if_disk_secure_erase_fails: bool = false;
     /// How many times a disk is overwritten with random data.
     shred_random_overwrite_iterations: u32 = 1;
-    /// Overwrite it with zeros after that.
+    /// Overwrite a disk with zeros after the passes with random data.
     shred_final_overwrite_with_zeros: bool = true;
     /// Number of disks of a machine that are erased at the same time.
     disk_erasure_concurrency: u32 = 4, min(1);
@@ -95,8 +97,8 @@ section! {
     /// Accept MD5 checksums of images.
     allow_md5_checksum: bool = true;
     /// Let the agent install GRUB: for partition images, and on the disks of a software RAID that
-    /// boots in BIOS mode. It then runs programs of the image as root. Without this, such
-    /// deployments fail.
+    /// boots in BIOS mode. The agent then runs programs from the image as root. Without this
+    /// option, such deployments fail.
     enable_bios_bootloader_install: bool = false, live;
     /// When to collect the logs of the deploy agent.
     deploy_logs_collect: CollectLogs = "on_failure";
@@ -107,8 +109,8 @@ section! {
     deploy_logs_storage_backend: LogsBackend = "local";
     /// Container in Swift, or folder in the S3 bucket, for these logs.
     deploy_logs_swift_container: String = "ironic_deploy_logs_container";
-    /// Days after which Swift deletes them; 0 for never. In S3, a lifecycle rule of the bucket has
-    /// to do this.
+    /// Days after which Swift deletes the logs of deploy agents; 0 for never. In S3, a lifecycle
+    /// rule of the bucket has to delete them.
     deploy_logs_swift_days_to_expire: u32 = 30, range(0, 36_500);
 }
 
@@ -139,8 +141,8 @@ section! {
     ipxe_bootfile_name: String = "undionly.kpxe";
     /// Boot file on that server for machines that boot in UEFI mode.
     uefi_ipxe_bootfile_name: String = "snponly.efi";
-    /// Directory in which the conductor has that file. It serves it to machines with the boot
-    /// interface `http-ipxe`.
+    /// Directory on the conductor that contains the file `uefi_ipxe_bootfile_name`. The conductor
+    /// serves that file to machines with the boot interface `http-ipxe`.
     ipxe_directory: PathBuf = "/usr/lib/ipxe";
     /// Directory for images, kernels and ramdisks. Unset: `images` in `cluster.data_dir`.
     instance_master_path: Option<PathBuf> = Nothing;

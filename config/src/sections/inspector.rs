@@ -59,7 +59,7 @@ section! {
     fixed because "how machines are inspected is decided when the conductor starts";
 
     /// What an inspection does besides setting properties and ports. `validate-interfaces` and the
-    /// hooks after it in this list always run.
+    /// hooks after it in the list of allowed values always run, even if they are not named here.
     hooks: Vec<Hook> = [];
     /// Which network cards get a port: those with a link, all, those with an IP address, the one
     /// that the machine has booted from, or none. Ironic's default is `pxe`.
@@ -72,14 +72,16 @@ section! {
     update_pxe_enabled: bool = false;
     /// For the hook `cpu-capabilities`: the capability that each CPU flag sets.
     cpu_capabilities: BTreeMap<String, String> = cpu_flags();
-    /// For the hook `pci-devices`: the devices that are counted, each in the capability `name`.
+    /// For the hook `pci-devices`: the PCI devices to count. Each count is stored in the node
+    /// capability that the entry's `name` specifies.
     pci_device_alias: Devices<true> = [];
     /// For the hook `accelerators`: devices besides NVIDIA's T4, GV100GL, A10, A40, L20 and L40S.
     accelerators: Devices<false> = [], ours;
     /// For the hook `physical-network`: the physical network of cards with an address in each IP
     /// network. The first match wins.
     physical_network_cidr_map: Vec<NamedSubnet> = [];
-    /// For the hook `extra-hardware`: drop all rows if one does not have four items.
+    /// For the hook `extra-hardware`: discard all of the agent's extra hardware data if one of its
+    /// rows does not have four items.
     extra_hardware_strict: bool = false;
     /// Further kernel parameters for inspection and discovery, such as
     /// `ipa-inspection-collectors=default,pci-devices`.
@@ -87,8 +89,8 @@ section! {
     /// Power off the machine when the agent has inspected it. With `deploy.fast_track` it stays on
     /// in any case.
     power_off: bool = true;
-    /// If false, a machine for which baton has no ramdisk or no port boots from your own PXE
-    /// servers to be inspected.
+    /// If false, baton also inspects a machine for which it has no ramdisk or no port. Such a
+    /// machine must boot the agent from your own PXE servers.
     require_managed_boot: bool = true;
 }
 

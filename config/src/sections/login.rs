@@ -5,7 +5,8 @@ use baton_model::secret::Secret;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Declares a section: its own options, then those of a login.
+/// Declares the configuration section of an OpenStack service: the section's own options, followed
+/// by the common options for logging in at Keystone.
 macro_rules! login_section {
     (
         $(#[doc = $about:literal])+

@@ -19,7 +19,7 @@ choice! {
         Warning = "warning",
         /// Failures.
         Error = "error",
-        /// None has this level.
+        /// Nothing is sent, because no notification has this level.
         Critical = "critical",
     }
 }
@@ -51,7 +51,7 @@ section! {
 
 section! {
     /// The connection to RabbitMQ, and how baton creates an exchange or a queue that is missing.
-    /// Use the values that the listeners have.
+    /// Use the same values as the services that consume the notifications.
     pub struct RabbitSection in "oslo_messaging_rabbit";
     fixed because "the client of RabbitMQ is created when the conductor starts";
 

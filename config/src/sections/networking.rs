@@ -18,8 +18,8 @@ section! {
     /// Network of machines that run neither an instance nor the deploy agent. Unset: `native_vlan`
     /// of the switch.
     idle_network: Option<PortVlans> = Nothing;
-    /// Network in which machines are deployed, and the default for the other networks. Unset: that
-    /// of the instance.
+    /// Network in which machines are deployed, and the default for the other networks. Unset: the
+    /// network of the instance.
     provisioning_network: Option<PortVlans> = Nothing;
     /// Network in which machines are cleaned.
     cleaning_network: Option<PortVlans> = Nothing;

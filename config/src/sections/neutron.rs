@@ -9,8 +9,8 @@ use std::path::PathBuf;
 
 login_section! {
     /// The network service (Neutron), for nodes with the network interface `flat` or `neutron`.
-    /// baton uses it if one of these networks or credentials are set. Without credentials in this
-    /// section, it uses those of `[nova]`, and finds Neutron in the same Keystone catalog.
+    /// baton uses Neutron if this section sets a network or credentials. Without credentials in
+    /// this section, baton uses those of `[nova]`, and finds Neutron in the same Keystone catalog.
     pub struct NeutronSection in "neutron";
     fixed because "the client of Neutron is created when the conductor starts";
     service "network";
@@ -46,10 +46,10 @@ login_section! {
     dhcpv6_stateful_address_count: u16 = 4, range(1, 16);
     /// With the network interface `neutron`: start a machine only when Neutron reports that its
     /// ports are active, and fail if Neutron cannot bind them. `fail_on_binding_failure` in the
-    /// `driver_info` of a node overrides it, also for `flat`.
+    /// `driver_info` of a node overrides this option, and also works with the interface `flat`.
     fail_on_port_binding_failure: bool = true;
-    /// Deploy, inspect and rescue nodes that have `disable_power_off` and the network interface
-    /// `neutron`. Their machines change networks while they run, so the system of a tenant is in
-    /// the network of the deploy agent for some seconds.
+    /// Allow deploying, inspecting and rescuing nodes that have `disable_power_off` and the network
+    /// interface `neutron`. Such machines change networks while they run, so a tenant's operating
+    /// system is in the network of the deploy agent for some seconds.
     allow_disabling_power_off: bool = false;
 }

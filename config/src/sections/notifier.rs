@@ -5,8 +5,9 @@ use crate::option::raw::Nothing;
 use crate::option::section::section;
 
 section! {
-    /// Delivery of power events to Nova. baton stores an event together with the power change and
-    /// sends events in batches. `backlog_mib` is for notifications to RabbitMQ.
+    /// Delivery of power events, which tell Nova that the machine of an instance was switched on or
+    /// off. baton stores an event together with the power change and sends events in batches. Only
+    /// `backlog_mib` concerns notifications to RabbitMQ instead.
     pub struct NotifierSection in "notifier";
     fixed because "the notifier is created when the conductor starts";
 
@@ -15,11 +16,12 @@ section! {
     batch_max: u32 = 200, ours, live, range(1, 1000);
     /// How long the first event of a batch waits for further events.
     batch_wait_ms: Millis = 50, ours, live, range(0, 10_000);
-    /// Maximum number of concurrent requests to Nova. Each instance is in one of them at most.
+    /// Maximum number of concurrent requests to Nova. An instance is never in two concurrent
+    /// requests.
     requests_max: u32 = 4, ours, live, range(1, 64);
-    /// Time after which baton reads the power state of the server from Nova, to check that Nova has
-    /// applied the event. Nova ignores power events while a task is running on the server; baton
-    /// then sends the event again. 0: do not check.
+    /// Time after sending an event at which baton reads the power state of the server from Nova, to
+    /// check that Nova has applied the event. Nova ignores power events while a task is running on
+    /// the server; baton then sends the event again. 0: do not check.
     read_back_after: Seconds = 0, ours, live, range(0, 600);
     /// How many times baton sends an event again if Nova has not applied it.
     read_back_repeats: u32 = 3, ours, live, range(0, 100);
@@ -28,10 +30,11 @@ section! {
     /// this user the previous power state, and returns 409 to a power request that would undo the
     /// change. Unset: baton never does this.
     compute_user: Option<String> = Nothing, ours;
-    /// How long after a power change baton refuses such requests. Nova's own periodic power sync
-    /// runs every 600 s by default.
+    /// How long after a power change baton refuses power requests of `compute_user` that would undo
+    /// the change. Nova's own periodic power sync runs every 600 s by default.
     race_window: Seconds = 600, ours, range(0, 86_400);
-    /// Memory for notifications that RabbitMQ has not confirmed yet, in MiB. When it is full, baton
-    /// drops new ones. A notification about a node needs 2 to 5 KiB for each topic.
+    /// Memory for notifications that RabbitMQ has not confirmed yet, in MiB. When this memory is
+    /// full, baton drops new notifications. A notification about a node needs 2 to 5 KiB for each
+    /// topic.
     backlog_mib: u32 = 64, ours, range(1, 2048);
 }

@@ -20,9 +20,9 @@ section! {
     auth_type: RedfishAuth = "auto";
     /// Timeout for opening a connection.
     connect_timeout: Seconds = 30, live, range(1, 600);
-    /// Maximum number of open connections. Ironic's default is 1000; with it, a larger fleet needs
-    /// a new login for every read. baton uses at most half of its open file limit (`LimitNOFILE`,
-    /// `ulimit -n`).
+    /// Maximum number of open connections to BMCs. With Ironic's default of 1000, a fleet of more
+    /// than 1000 machines needs a new login for every read. baton uses at most half of its open
+    /// file limit (`LimitNOFILE`, `ulimit -n`).
     connection_cache_size: u32 = 100_000, range(1, 1_000_000);
     /// CA certificates (PEM file or directory) for nodes whose `redfish_verify_ca` is true or
     /// unset. Unset: the public CAs.

@@ -9,8 +9,8 @@ section! {
     pub struct SensorDataSection in "sensor_data";
     fixed because "conductors read this option only when they start";
 
-    /// Read sensors and the event log periodically. A conductor that starts with it also sends the
-    /// readings to RabbitMQ, if it has a `transport_url`.
+    /// Read sensors and the event log periodically. If this option is true when the conductor
+    /// starts and a `transport_url` is set, the conductor also sends the readings to RabbitMQ.
     send_sensor_data: bool = false, live;
     /// Time between two periodic reads of the sensors of a machine.
     interval: Seconds = 600, live, min(1);

@@ -10,11 +10,12 @@ section! {
     fixed because "the sync pool is created when the conductor starts";
 
     /// Maximum number of concurrent BMC calls. baton adapts the actual number to the network,
-    /// starting with 16 for each of `conductor.sync_power_state_workers`.
+    /// starting with 16 times `conductor.sync_power_state_workers`.
     in_flight_max: u32 = 2048, ours, live, range(1, 100_000);
     /// Number of concurrent BMC calls that baton always allows, even if the network loses packets.
     in_flight_min: u32 = 8, ours, live, range(1, 10_000);
-    /// Number of additional concurrent BMC calls for requests of users when the limit is reached.
+    /// Number of additional concurrent BMC calls that are reserved for requests of API users when
+    /// the limit of concurrent calls is reached.
     user_reserve: u32 = 16, ours, live, max(10_000);
     /// Maximum number of concurrent BMC calls in one address block, which is usually one rack. One
     /// BMC never gets more than one call at a time.
@@ -22,24 +23,25 @@ section! {
     /// Maximum number of concurrent calls to BMCs that did not respond to the last call. These
     /// calls do not count towards `in_flight_max`.
     suspects_max: u32 = 512, ours, live, range(1, 100_000);
-    /// Maximum number of such calls in one address block.
+    /// Maximum number of concurrent calls in one address block to BMCs that did not respond to the
+    /// last call.
     suspects_per_block: u32 = 16, ours, live, range(1, 100_000);
     /// Prefix length of an IPv4 address block.
     block_prefix_ipv4: u8 = 24, ours, range(8, 32);
     /// Prefix length of an IPv6 address block.
     block_prefix_ipv6: u8 = 64, ours, range(16, 128);
-    /// Maximum number of packets per second to all BMCs. 100,000 small packets use a tenth of a 1
-    /// Gbit/s link, and allow baton to read 10,000 machines in about a second after a takeover. Set
-    /// a lower value for a slower link.
+    /// Maximum number of packets per second to all BMCs. 100,000 small packets per second use a
+    /// tenth of a 1 Gbit/s link. That rate lets a conductor read 10,000 machines in about a second
+    /// after it has taken them over from another conductor. Set a lower value for a slower link.
     packets_per_second: u32 = 100_000, ours, live, range(10, 10_000_000);
     /// Timeout of a power state read from a BMC whose speed is not known yet; three times as long
-    /// if a user waits for it. Later reads have a timeout that baton derives from the measured
-    /// speed.
+    /// if an API user waits for the result. Later reads have a timeout that baton derives from the
+    /// BMC's measured speed.
     read_timeout: Seconds = 5, ours, live, range(1, 60);
-    /// Minimum of the derived timeout.
+    /// Minimum of the read timeout that baton derives from a BMC's measured speed.
     read_timeout_min: Seconds = 2, ours, live, range(1, 60);
-    /// Maximum of the derived timeout; twice as long if baton has to log in first. A BMC that needs
-    /// longer counts as not responding.
+    /// Maximum of the read timeout that baton derives from a BMC's measured speed; twice as long if
+    /// baton has to log in first. A BMC that needs longer counts as not responding.
     read_timeout_max: Seconds = 15, ours, live, range(1, 300);
     /// Number of calls without response after which the circuit breaker of a BMC opens, so that
     /// baton only probes it.
@@ -49,10 +51,11 @@ section! {
     /// Maximum delay between two probes. Keep it below `conductor.power_failure_recovery_interval`,
     /// so that each recovery attempt calls the BMC.
     breaker_open_max: Seconds = 120, ours, live, range(1, 3600);
-    /// How long baton does not call a BMC that has refused a login. New credentials, the end of a
-    /// maintenance, and requests of users allow a login earlier, up to three refused logins per BMC
-    /// in this time, and two in a twelfth of it. Many BMCs lock the account for some minutes after
-    /// failed logins, and each new attempt extends the lock.
+    /// How long baton does not call a BMC that has refused a login. The reason is that many BMCs
+    /// lock the account for some minutes after failed logins, and each new attempt extends that
+    /// lockout. New credentials, the end of a maintenance, and requests of API users allow an
+    /// earlier login. Even then, baton causes at most three refused logins per BMC within this
+    /// time, and at most two within a twelfth of this time (75 s by default).
     auth_breaker_open: Seconds = 900, ours, live, range(1, 86_400);
     /// Maximum number of BMC calls that wait in the queue.
     queue_max: u32 = 131_072, ours, live, range(100, 10_000_000);

@@ -8,7 +8,8 @@ use std::path::Path;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-/// A configuration is a few kilobytes; more than this is the wrong file (a disk image, a log).
+/// Maximum size of the file. A configuration is a few kilobytes, so a file above this limit is the
+/// wrong file (a disk image, a log).
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The whole file as text.
@@ -145,8 +146,8 @@ impl Lines<'_> {
         }
     }
 
-    /// Returns the syntax errors in file order, only the first of each line: the parser's further
-    /// errors in a line are guesses.
+    /// Returns the syntax errors in file order. Keeps only the first error of each line, because
+    /// the parser's further errors in that line are guesses.
     fn syntax(&self, errors: &[toml::de::Error]) -> Vec<Problem> {
         let mut found: Vec<_> = errors
             .iter()

@@ -1,4 +1,5 @@
-//! The sources of values: the file and the environment. They are parsed without the option table.
+//! The sources of option values: the file and the environment. This module parses them without
+//! knowing which options exist or what types they have.
 
 pub(crate) mod env;
 pub(crate) mod file;

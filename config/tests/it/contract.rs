@@ -23,8 +23,9 @@ fn is_accepted(line: &str) -> bool {
     )
 }
 
-/// Returns the contract lines of an option: its kind, and assignments of the values that its
-/// description names (the values of a choice and the ends of a range).
+/// Returns the lines that the contract file `options.txt` must have for an option. The first line
+/// gives the option's kind (value type). Each further line assigns a value that the option's
+/// description names: a value of a choice, or an end of a range.
 fn lines(name: &str, spec: &Spec) -> Vec<String> {
     let kind = spec
         .kind

@@ -1,5 +1,5 @@
-//! Tests that the sample file and the reference match the option table, and that the table is
-//! complete.
+//! Tests that the sample file and the reference match the option table (the declarations in
+//! `config/src/sections`), and that the table is complete.
 
 use crate::parse;
 use baton_config::sections::AuthStrategy;
@@ -78,7 +78,8 @@ fn every_default_is_what_its_line_says_and_within_its_bounds() {
     }
 }
 
-/// Operators copy the runbook's configuration unchanged, so it must be valid and secure.
+/// Operators copy the configuration from the guide `create-a-cluster.md` unchanged, so that
+/// configuration must be valid and secure.
 #[test]
 fn the_runbook_shows_a_configuration_that_authenticates_and_encrypts() {
     let runbook = in_repository("docs/how-to/create-a-cluster.md");

@@ -22,8 +22,9 @@ fn option() -> impl Strategy<Value = Spec> {
     prop::sample::select(Config::default().specs().cloned().collect::<Vec<_>>())
 }
 
-/// Sets one option. The value is refused with its place in the file, or `show` prints it so that it
-/// reads back the same. A secret is printed as `***`. Returns whether the value was accepted.
+/// Sets one option to `value`, and returns whether the value was accepted. If the value is refused,
+/// checks that the error names the file and line. If it is accepted, checks that `Config::show`
+/// prints it in a form that parses to the same value, or as `***` if it is a secret.
 fn check_value(spec: &Spec, value: &str) -> bool {
     let (section, key) = (spec.section, spec.key);
     let text = format!("[{section}]\n{key} = {value}\n");
@@ -46,8 +47,8 @@ fn check_value(spec: &Spec, value: &str) -> bool {
     true
 }
 
-/// Covers every option, because a random sample misses most and would test a new option only with
-/// some later seed.
+/// Loops over every option. The property tests below sample options at random and miss most of
+/// them, so they could reveal a bug in a new option only much later, with another seed.
 #[test]
 fn every_option_shows_a_text_again_or_hides_it_or_refuses_it() {
     let text = r#""rabbit://user:s3cret@broker""#;

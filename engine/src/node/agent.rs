@@ -46,8 +46,9 @@ impl NodeCore {
             }
             other => {
                 self.phase = other;
-                // The agent sends its next heartbeat in a few seconds. A heartbeat without new data
-                // can be accepted and ignored.
+                // No work can take the heartbeat now. A heartbeat with new data is refused, and the
+                // agent sends it again in a few seconds. A heartbeat without new data can be
+                // accepted and ignored.
                 return if has_new_data {
                     Err(Refused::locked(self.record.id, context.host))
                 } else {

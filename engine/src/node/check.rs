@@ -1,8 +1,9 @@
 //! Validation of requests for a node, with Ironic's error messages.
 //!
-//! The checks are pure functions, so a conductor can run them before it forwards a request to the
-//! owner. The owner runs them when the request arrives, and again when the request leaves the
-//! queue, because the node may have changed meanwhile.
+//! The checks are pure functions, so any conductor can run them before it forwards a request to the
+//! conductor that manages the node. That conductor runs them when the request arrives. It runs them
+//! again when the request has finished waiting for the node's lock, because the node may have
+//! changed meanwhile.
 
 use super::query;
 use crate::relatives::parent_in_maintenance;

@@ -1,8 +1,11 @@
-//! Schedules the clean-up after work that has ended early, and after a previous holder of the lock.
+//! Schedules the clean-up that is needed after an operation on a node has ended early, or after a
+//! conductor has lost the node's lock.
 //!
-//! Neutron, Cinder and switches cannot refuse the request of a conductor that was paused and has
-//! lost its lock. So after a takeover or a broken lock, the owner sets up the machine's networks
-//! and volumes again, several times. Each such *repair* undoes the effect of a late request.
+//! A conductor can be paused, lose the lock, and then still send a *late request* to Neutron,
+//! Cinder or a switch. These services cannot detect that the sender has lost the lock. So after a
+//! takeover, or after an administrator has broken (forcibly released) the lock, the node's
+//! conductor sets up the machine's networks and volumes again, several times. Each such *repair*
+//! undoes the effect of any late request before it.
 
 use super::{AfterCommit, NodeCore, Phase, WorkEvent};
 use crate::interface::{Context, Effect};
@@ -19,15 +22,16 @@ use std::time::Duration;
 /// for 30 s.
 const CLEAN_UP_PAUSE: Duration = Duration::from_secs(120);
 
-/// The delay before the first repair. It doubles each time, so a request that is late by some time
-/// is undone within about the same time again.
+/// The delay before the first repair. The delay doubles for each further repair. So a request that
+/// arrives N seconds after the takeover is undone within about N more seconds.
 const REPAIR_FIRST: Duration = Duration::from_secs(10);
 
-/// The number of repairs after one takeover. The last one runs after 2.8 hours; a conductor that is
-/// paused for longer has lost its connections to the services.
+/// The number of repairs after one takeover. The last repair runs 2.8 hours after the takeover. A
+/// conductor that is paused for longer has lost its connections to the services.
 const REPAIRS_MAX: u32 = 10;
 
-/// The schedule of the clean-up. It is not replicated, so a new owner starts it from the beginning.
+/// The schedule of the clean-up. It is not replicated, so a conductor that takes the node over
+/// starts the schedule from the beginning.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Schedule {
     /// The earliest retry of the clean-up of networks and volumes; `None` during an attempt.
@@ -57,14 +61,14 @@ impl NodeCore {
         is_wanted.then(|| self.clean_up.repair_at.max(self.clean_up.paused_until))
     }
 
-    /// Restarts the schedule after a takeover or a broken lock has begun a new epoch. `old` is the
-    /// previous record.
+    /// Restarts the schedule after a takeover or a broken lock, both of which increase the node's
+    /// epoch. `old` is the previous node record.
     pub(super) fn restart_clean_up(&mut self, now: Mono, old: &NodeRecord) {
         self.clean_up = Schedule::new(now);
         let held_for = old.intent.as_ref().map(|intent| &intent.kind);
         if held_for == Some(&IntentKind::Connect(Rewiring::CleanUp)) && !self.record.is_locked() {
-            // An administrator has broken the lock of the clean-up to use the node, so do not lock
-            // it again at once.
+            // An administrator has broken the clean-up's lock in order to use the node, so do not
+            // lock the node again at once.
             self.clean_up.paused_until = now + CLEAN_UP_PAUSE;
         }
     }
@@ -92,7 +96,9 @@ impl NodeCore {
         if self.clean_up_due(context).is_none_or(|due| now < due) {
             return false;
         }
-        // If the commands to the BMC fail, networks and volumes follow without a pause.
+        // The pause between attempts applies only after an attempt for networks and volumes. An
+        // attempt that first has commands for the BMC keeps `retry_at`, so that networks and
+        // volumes are cleaned up without a pause if those commands fail.
         if !self.record.unfinished.needs_bmc() || context.relative_flashes {
             self.clean_up.retry_at = None;
         }
@@ -127,8 +133,9 @@ impl NodeCore {
         [mark].into_iter().chain(last).collect()
     }
 
-    /// Makes work that waits for the machine's networks poll at once. Called for each reported
-    /// observation, which may mean that the switch port has been configured.
+    /// If the running work is waiting for the machine's networks, makes it poll them at once.
+    /// Called for each progress message about the machine (`NodeRequest::Seen`), because such a
+    /// message can mean that the switch port has been configured.
     pub(super) fn poll_networks(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         match std::mem::take(&mut self.phase) {
             Phase::Working(work) if work.is_connecting() => {

@@ -1,5 +1,9 @@
 //! The changes that power sync proposes for a machine whose power state differs from its record, or
 //! that may have lost power.
+//!
+//! A *correction* switches the machine back to the recorded power state. A *hold* is a correction
+//! that is held back until an operator decides. An *outage* is a time in which the BMC did not
+//! respond.
 
 use super::{AfterCommit, NodeCore};
 use crate::interface::{Context, Effect};
@@ -10,8 +14,8 @@ use baton_model::node::power::PowerState;
 use baton_model::node::queued::Queued;
 
 impl NodeCore {
-    /// Proposes a correction after two reads have both differed from `expected`. `apply` decides
-    /// whether the machine is switched.
+    /// Proposes a correction after two reads have both differed from `expected`. The Raft state
+    /// machine decides whether the machine is switched or the correction is held.
     pub(super) fn correct(
         &mut self,
         context: Context<'_>,
@@ -69,7 +73,8 @@ impl NodeCore {
         applies.then(|| self.start_fault(context)).flatten()
     }
 
-    /// Returns the change that updates the fault of a held machine to match the last read.
+    /// If the node has a hold, returns the change that updates the hardware fault noted in the hold
+    /// to match the last read.
     pub(super) fn update_fault(&self, context: Context<'_>) -> Option<NodeChange> {
         let held = self.record.held.as_deref()?;
         let fault = self.blocking_fault(context, held.expected);
@@ -82,12 +87,14 @@ impl NodeCore {
         })
     }
 
-    /// Returns the hold that records that the machine was running, for use before another power
-    /// state is stored.
+    /// Returns a change that adds a hold with the expected state "on". The hold preserves the fact
+    /// that the machine was running, so use it when the recorded power state is about to be
+    /// overwritten.
     pub(super) fn remember_running(&self, context: Context<'_>) -> Option<NodeChange> {
         let applies = context.has_safeguards()
             && self.record.power_state == Some(PowerState::On)
-            // A failed request may have been meant to switch the machine off.
+            // A power request that has failed may have been meant to switch the machine off, and
+            // the BMC may still carry it out.
             && !self.may_be_late(context)
             && self.record.held.is_none();
         let held = Held::new(PowerState::On, HoldReason::Outage, context.wall);

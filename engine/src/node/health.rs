@@ -24,8 +24,8 @@ const ON_DEMAND_INTERVAL: Duration = Duration::from_secs(30);
 /// does not use memory forever.
 const KEEP_FOR: Duration = Duration::from_secs(3600);
 /// The minimum time between two searches for new sensors, such as that of a hot-plugged disk.
-/// Jitter makes it up to twice as long: a search takes many requests, so the searches of a fleet
-/// must not fall into the same minute.
+/// Jitter makes the time up to twice as long: a search takes many requests, so the searches of all
+/// machines must not fall into the same minute.
 const SEARCH_EVERY_MS: u64 = 3_600_000;
 
 /// The sensor state of a machine that a user has viewed, or whose sensors are read periodically.
@@ -158,8 +158,8 @@ impl NodeCore {
         periodic.is_some_and(|one| one.last_response_at.is_none() || one.is_reading())
     }
 
-    /// Returns the known fault that forbids power sync to start the machine. Overall critical
-    /// health counts too, because it does not show which part has failed.
+    /// Returns the known hardware fault that forbids power sync to switch the machine on. Critical
+    /// overall health counts as such a fault too, because it does not show which part has failed.
     pub(super) fn start_fault(&self, context: Context<'_>) -> Option<Box<str>> {
         /// Substrings of the messages with which BMCs log cooling and power faults.
         const KEYWORDS: [&str; 7] = ["temp", "therm", "fan", "cool", "leak", "power", "volt"];
@@ -182,7 +182,7 @@ impl NodeCore {
     }
 
     /// Returns the change that updates `health` to match the last read. Only power sync calls this,
-    /// so a flapping part causes at most one write per interval.
+    /// so a hardware part whose health flaps causes at most one write per sync interval.
     pub(super) fn health_change(&self, context: Context<'_>) -> Option<NodeChange> {
         let recorded = self.record.health();
         let mut health = self.health;
@@ -241,8 +241,9 @@ impl SensorState {
 
     pub(super) fn on_record(&mut self, old: &NodeRecord, node: &NodeRecord) {
         self.is_refused &= old.login_reason == node.login_reason;
-        // Redfish lists memory modules only while one of them is unhealthy. The sensor records of
-        // IPMI do not depend on health.
+        // A change of health can change the list of sensors: over Redfish, memory modules are
+        // listed only while one of them is unhealthy. The sensor records of IPMI do not depend on
+        // health.
         let has_other_sensors = old.health() != node.health()
             && old.health().max(node.health()) > Some(Health::Ok)
             && PowerDriver::of(node) == PowerDriver::Redfish;

@@ -9,8 +9,8 @@ use baton_model::node::record::NodeRecord;
 use baton_model::port::node::NodeRequest;
 use std::time::Duration;
 
-/// Returns the purpose for which the request needs the lock; `None` if it takes only one Raft
-/// entry, or needs no lock.
+/// Returns the purpose for which the request needs the node's lock; `None` if the request needs no
+/// lock, or is carried out by a single Raft log entry.
 pub(super) fn purpose_of(node: &NodeRecord, request: &NodeRequest) -> Option<&'static str> {
     let (kind, _) = work::of_request(node, request)?;
     Some(kind.purpose())
@@ -27,8 +27,8 @@ impl NodeCore {
         })
     }
 
-    /// Logs that the lock was taken or released, by comparing the intents of the old and the
-    /// current record.
+    /// Logs that the lock was taken or released, by comparing the lock (`intent`) in the old and
+    /// the current record.
     pub(super) fn log_lock_change(
         &self,
         context: Context<'_>,

@@ -1,12 +1,14 @@
-//! Stores a refused BMC login in the record, so that no other conductor has to try the same
+//! Stores a refused BMC login in the node record, so that no other conductor has to try the same
 //! credentials.
 //!
 //! Many BMCs lock an account for minutes after a few refused logins, and restart that time with
-//! each further attempt. So the first refusal is stored, and the next owner of the node passes it
-//! to its sync pool before it makes any call. Each sign of a repair removes the refusal from the
-//! record, which allows one real attempt on any conductor: `apply` does that for new `driver_info`
-//! and at the end of maintenance, and this module for a user's request for work. All attempts share
-//! the login budget of the BMC ([`crate::login`]).
+//! each further attempt. So the first refusal is stored. The next conductor that manages the node
+//! passes the refusal to its scheduler of BMC calls (the sync pool) before it makes any call.
+//!
+//! Each sign that the login may work again removes the refusal from the record, which allows one
+//! real attempt on any conductor. The Raft state machine removes it when `driver_info` changes and
+//! at the end of maintenance. This module removes it when a user requests an operation. All
+//! attempts share the BMC's budget of refused logins ([`crate::login`]).
 
 use super::{AfterCommit, NodeCore};
 use crate::interface::{CallError, Effect};
@@ -45,8 +47,8 @@ impl NodeCore {
         }
     }
 
-    /// Proposes a login result that no other proposal has carried, so that other conductors do not
-    /// retry a refused login. Returns whether anything was proposed.
+    /// Proposes the last login result if no other proposal has included it yet, so that other
+    /// conductors do not retry a refused login. Returns whether anything was proposed.
     pub(super) fn store_login_status(&mut self, out: &mut Vec<Effect>) -> bool {
         let has_changed = self.login_refusal_change().is_some() || self.logins_change().is_some();
         if has_changed {

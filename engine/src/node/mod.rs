@@ -1,10 +1,16 @@
-//! The node core: makes all decisions about one node, on the conductor that owns it.
+//! The node core: makes all decisions about one node. It runs on the node's *owner*, the conductor
+//! that manages the node.
 //!
-//! The core is a synchronous state machine: `step(context, input)` returns effects, and the actor
-//! performs them and feeds the results back. The core is always in one [`Phase`]: it is idle, reads
-//! the power state, waits for a commit, or runs work. Each call and proposal carries a ticket, and
-//! a response whose ticket is no longer awaited is dropped. State that must survive is proposed,
-//! and used only after it has been applied, so a core can be rebuilt from its record at any time.
+//! The core is a synchronous state machine: `step(context, input)` returns effects, and the node's
+//! actor performs them and feeds the results back. The core is always in one [`Phase`]: it is idle,
+//! reads the power state, waits for a Raft commit, or runs *work*. Work is anything that needs the
+//! node's lock. An *intent* is that lock as it is stored in the node record, with a description of
+//! the work.
+//!
+//! Each call and proposal carries a *ticket*, a number that its response repeats. A response whose
+//! ticket is no longer awaited is dropped. State that must survive a crash is proposed to the Raft
+//! log, and used only after it has been applied, so a core can be rebuilt from its record at any
+//! time.
 
 mod agent;
 mod check;
@@ -55,11 +61,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The maximum number of requests that wait for one node's lock; further ones get Ironic's 409 at
-/// once. Clients that iterate over the same machines pile up at the slowest one: fifty have been
-/// observed. A Redfish machine that switches instantly serves a full queue in a third of
-/// `node_lock_wait`. At an IPMI machine, which accepts a command only every few seconds, most
-/// requests time out.
+/// The maximum number of requests that wait for one node's lock; further requests get Ironic's 409
+/// at once. When many clients iterate over the same machines, their requests pile up at the slowest
+/// machine: fifty waiting requests have been observed. A Redfish machine that switches instantly
+/// serves a full queue in a third of `node_lock_wait`. An IPMI machine accepts a command only every
+/// few seconds, so most requests in its full queue time out.
 pub const QUEUE_MAX: usize = REQUESTS_REMEMBERED;
 
 /// The delay between a read that differs from the record and the read that confirms it. Two equal
@@ -68,7 +74,8 @@ pub const QUEUE_MAX: usize = REQUESTS_REMEMBERED;
 pub const CONFIRM_AFTER: Duration = Duration::from_millis(500);
 
 /// After this time, the response to a scheduled read is considered lost between actors. The sync
-/// pool responds to every job within its deadline, which is at most half as long.
+/// pool, which schedules all calls to BMCs, responds to every call within the call's deadline, and
+/// that deadline is at most half of this time.
 const READ_LOST_AFTER: Duration = Duration::from_secs(120);
 
 /// The current activity of the core.
@@ -140,12 +147,13 @@ enum AfterCommit {
 pub struct NodeCore {
     record: Arc<NodeRecord>,
     phase: Phase,
-    /// The last power reading, the BMC session and the fencing state.
+    /// The last power reading, the BMC session, and the progress of fencing (ending the BMC session
+    /// of a previous lock holder).
     contact: Contact,
     /// When the next scheduled read is due.
     due: Mono,
-    /// A random time that sets the phase of the schedule: periodic reads are due at whole intervals
-    /// from it.
+    /// A random time that sets the offset of this node's schedule: periodic reads are due at whole
+    /// intervals from this time.
     anchor: Mono,
     /// Since when the node's queued power-on is first in the queue of its rack.
     first_since: Option<Mono>,
@@ -167,8 +175,8 @@ pub struct NodeCore {
     bmc_error: Option<Box<str>>,
     /// When this owner first saw the current `last_error`.
     error_since: Mono,
-    /// When this owner last saw a sign of progress, from which the timeout of a waiting state
-    /// counts.
+    /// When this owner last saw a sign of progress. The timeout of a waiting provision state, such
+    /// as `clean wait`, counts from this time.
     waiting_since: Mono,
     /// The result of the last BMC login that this core has observed.
     login: LoginStatus,
@@ -176,7 +184,8 @@ pub struct NodeCore {
     rotation: Rotation,
     /// Set while the BMC does not respond to this conductor.
     outage: Option<Box<Outage>>,
-    /// Set while probes check whether an avoided conductor can reach the BMC again.
+    /// Set while the node avoids conductors that could not reach its BMC. Holds the state of the
+    /// probes that check whether they can reach it again.
     failback: Option<Box<Failback>>,
     side_reads: SideReads,
     /// The health that came with the last read of the power state.
@@ -197,8 +206,9 @@ pub enum FirstRead {
     Soon,
 }
 
-/// The time over which [`FirstRead::Soon`] spreads the reads. It is much less than a takeover may
-/// take, and long enough that ten thousand actors do not call in the same millisecond.
+/// The time over which [`FirstRead::Soon`] spreads the reads. It is much less than the time that is
+/// allowed for a takeover, and long enough that ten thousand actors do not call in the same
+/// millisecond.
 const SOON: Duration = Duration::from_millis(100);
 
 fn millis(span: Duration) -> u64 {
@@ -218,7 +228,7 @@ impl NodeCore {
         let interval = Self::interval_of(&record, context.settings);
         let random_time =
             |within: Duration| Mono(context.now.0.saturating_add(random % millis(within).max(1)));
-        // A node from a backup cannot be used before its first read.
+        // A node that was restored from a backup cannot be used before its first read.
         let is_urgent = first == FirstRead::Soon || record.is_held_for(HoldReason::Restore);
         Self {
             rotation: Rotation::of(&record, context.now),

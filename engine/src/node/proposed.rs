@@ -87,8 +87,8 @@ impl NodeCore {
             AfterCommit::Start { caller, .. } => {
                 match caller {
                     Some(caller) => out.push(Effect::accept(caller)),
-                    // Count each correction by power sync as a failure, until a read matches the
-                    // record.
+                    // Work without a caller is a correction of the power state by power sync. Count
+                    // each correction as a failure, until a read matches the record.
                     None => self.failures = self.failures.saturating_add(1),
                 }
                 self.begin_work(context, false, None, out);
@@ -120,7 +120,8 @@ impl NodeCore {
         if let (AfterCommit::Start { caller: None, .. }, Refusal::Rule(refused)) = (&then, &refusal)
             && self.record.queued.is_some()
         {
-            // A retry would block the queue of the rack for as long as the rule applies.
+            // A rule has refused the node's queued power change, so cancel the change. Retries
+            // would block the rack's power-on queue for as long as the rule applies.
             return self.cancel_turn(&refused.text, out);
         }
         if let AfterCommit::FinishWork(work) = &then {
@@ -159,7 +160,8 @@ impl NodeCore {
             out.push(Effect::refuse(caller, error));
         }
         match then {
-            // Nothing else may happen to the node until this proposal is committed.
+            // The work's proposal is retried: nothing else is allowed to happen to the node until
+            // it is committed.
             AfterCommit::ContinueWork(mut work) | AfterCommit::FinishWork(mut work) => {
                 work.try_again_at(context.now + RETRY_AFTER);
                 self.phase = Phase::Working(work);

@@ -9,7 +9,7 @@ use baton_model::node::edit::Refused;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeError, NodeResponse};
 
-/// Checks that users may make this call, and that the node's interfaces support it.
+/// Checks that users are allowed to make this call, and that the node's interfaces support it.
 pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
     let only_redfish = |operation| match PowerDriver::of(node) {
         PowerDriver::Redfish => Ok(()),

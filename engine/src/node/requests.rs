@@ -1,5 +1,8 @@
-//! User requests: validates them, queues them while the node is locked, and opens an intent for
-//! each.
+//! User requests: validates them, queues them while the node is locked, and takes the node's lock
+//! for each.
+//!
+//! An *intent* is the lock as it is stored in the node record, and *work* is the operation that
+//! runs under the lock. The *owner* is the conductor that manages the node.
 
 use super::lock::purpose_of;
 use super::login::LoginStatus;
@@ -28,8 +31,9 @@ use std::time::Duration;
 /// keep the caller waiting.
 const INITIAL_READ_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// A conductor that gets no response retries a request for as long as the request may wait for the
-/// lock, plus a few seconds. This is the margin for those seconds.
+/// A conductor that has forwarded a request and gets no response retries the request. It does so
+/// for as long as the request is allowed to wait for the lock, plus a few seconds. This margin
+/// covers those extra seconds.
 const RETRY_MARGIN: Duration = Duration::from_secs(30);
 
 /// A request that waits for the lock.
@@ -41,8 +45,8 @@ pub(super) struct QueuedRequest {
     since: Mono,
     /// When the request times out with 409.
     pub(super) deadline: Mono,
-    /// Whether the request justifies retrying a refused login: the BMC has refused no login since
-    /// the request arrived.
+    /// Whether the request justifies retrying a refused BMC login. It does if the BMC has refused
+    /// no login after the request arrived.
     retries_login: bool,
 }
 
@@ -74,7 +78,8 @@ impl NodeCore {
                 let response = Err(Refused::no_console(self.record.id).into());
                 out.push(Effect::Respond { caller, response });
             }
-            // Probes are meant for conductors that have no actor for the node.
+            // A probe asks another conductor whether it reaches the BMC. It is meant for conductors
+            // that have no actor for the node.
             NodeRequest::Probe(_) => {
                 let response = Err(NodeError::NotOwner(None));
                 out.push(Effect::Respond { caller, response });
@@ -99,9 +104,10 @@ impl NodeCore {
                     let response = Ok(NodeResponse::Accepted);
                     out.push(Effect::Respond { caller, response });
                 } else if !context.is_owner {
-                    // The new owner handles the request once the lock is free, so release the lock
-                    // if possible. Exception: an owner that runs the previous release would not
-                    // resume a step that cannot be aborted.
+                    // The new owner can handle the request only when the lock is free, so suspend
+                    // any waiting work to release the lock. The exception is an abort that is
+                    // deferred because the running step cannot be aborted: a new owner that runs
+                    // the previous release of baton would not resume that step.
                     let is_resumed = context.level >= unfinished::LEVEL
                         || !matches!(
                             request,
@@ -155,16 +161,17 @@ impl NodeCore {
         }
     }
 
-    /// Stops queued requests from retrying a login that the BMC has just refused. They were made
-    /// before the refusal, so they are no sign of a repair, and BMCs lock accounts after a few
-    /// attempts.
+    /// Stops queued requests from retrying a login that the BMC has just refused. The requests were
+    /// made before the refusal, so they do not suggest that someone has fixed the login, and BMCs
+    /// lock accounts after a few attempts.
     pub(super) fn login_was_refused(&mut self) {
         for waiting in &mut self.queue {
             waiting.retries_login = false;
         }
     }
 
-    /// Whether a queued request makes waiting work release its lock.
+    /// Whether there is a queued request for which work in a waiting provision state, such as
+    /// `clean wait`, has to release the lock.
     pub(super) fn is_lock_wanted(&self, context: Context<'_>) -> bool {
         let mut queued = self.queue.iter();
         queued.any(|waiting| suspends(&waiting.request, context.level))
@@ -227,7 +234,7 @@ impl NodeCore {
         false
     }
 
-    /// Opens the intent once the initial read has returned or timed out.
+    /// Opens the intent after the initial read has returned or timed out.
     pub(super) fn end_initial_read(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let Phase::InitialRead {
             request: waiting, ..
@@ -247,8 +254,9 @@ impl NodeCore {
     }
 
     /// Whether to read the power state before the lock is proposed. A power request needs a reading
-    /// before its first command, and a BMC session that the Raft entry of the intent can name. One
-    /// read before the proposal provides both.
+    /// before its first command. It also needs an open BMC session, because the Raft log entry that
+    /// takes the lock records which session will send the command. One read before the proposal
+    /// provides both.
     fn needs_initial_read(&self, context: Context<'_>, waiting: &QueuedRequest) -> bool {
         let needs_session = matches!(
             waiting.request,
@@ -271,8 +279,8 @@ impl NodeCore {
         check_request(&self.record, request, rules)
     }
 
-    /// Starts a request. A single Raft entry records its id, takes the lock, and announces the
-    /// first command if that is known.
+    /// Starts a request. A single Raft log entry records the request's id, takes the lock, and
+    /// records the first BMC command if that command is already known.
     fn start_request(
         &mut self,
         context: Context<'_>,
@@ -373,7 +381,7 @@ impl NodeCore {
             limit_s: u32::try_from(limit.as_secs()).unwrap_or(u32::MAX),
             request,
             write,
-            // Filled in by `apply`.
+            // The Raft state machine fills in the remaining fields.
             id: IntentId(0),
             holder: ConductorId(0),
             incarnation: Incarnation(0),
@@ -393,7 +401,8 @@ fn transitions_of(
         Verb::Abort => early_end::abort(node, context.environment())?,
         // Manual cleaning ends where it began.
         Verb::Clean => vec![by(verb, Some(ProvisionState::Manageable))],
-        // No external callback is needed before the steps continue.
+        // After `Unhold` the steps continue without waiting for an external callback, so `Resume`
+        // is applied at once.
         Verb::Unhold => vec![by(verb, None), by(Verb::Resume, None)],
         _ => vec![by(verb, None)],
     })

@@ -1,9 +1,10 @@
-//! Rotation of the BMC password, whether the BMC or the node record is changed first, and the count
-//! of refused logins (ADR 41).
+//! Rotation of the BMC password, and the count of refused logins (ADR 41). The operator can change
+//! the password in either order: first on the BMC, or first in the node record.
 //!
-//! The new password is tried once. If the BMC refuses it, the previous password is used, and
-//! periodic fresh logins with it detect when the BMC has been changed. Successful logins do not
-//! count against the login budget.
+//! The new password from the record is tried once. If the BMC refuses it, calls use the previous
+//! password. A *password check* then periodically logs in afresh with the previous password, to
+//! detect when the password on the BMC has been changed. The *login budget* limits how many logins
+//! the BMC is allowed to refuse; successful logins do not count against it.
 
 use super::login::LoginStatus;
 use super::{NodeCore, Phase, sync};
@@ -24,8 +25,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// each login.
 const CHECK_OFTEN_FOR: Duration = Duration::from_secs(600);
 
-/// For this time after a switch of passwords, a refusal from the pool's circuit breaker refers to
-/// the other password.
+/// For this long after a switch between the two passwords, a call that an open circuit breaker
+/// rejects is taken to be rejected because of the password that was used before the switch.
 const SWITCH_TAKES: Duration = Duration::from_secs(2);
 
 /// The in-memory state of a password rotation.
@@ -37,7 +38,8 @@ pub(super) struct Rotation {
     /// When the core switched to the other password; `None` once the BMC has accepted or refused
     /// it.
     switched_at: Option<Mono>,
-    /// Calls up to this ticket were made with other credentials.
+    /// Calls with this ticket (sequence number) or a lower one were made with other credentials
+    /// than the current ones.
     outdated: Ticket,
     /// The password check in flight.
     check: Option<Ticket>,
@@ -95,8 +97,8 @@ impl NodeCore {
         self.rotation.report.clone().map(NodeChange::Logins)
     }
 
-    /// Whether the login budget allows a user's request to retry a refused login. One attempt is
-    /// reserved for new credentials.
+    /// Whether the login budget allows a user's request to retry a refused login. The last attempt
+    /// in the budget is reserved for new credentials.
     pub(super) fn has_login_to_spare(&self, context: Context<'_>) -> bool {
         let window = context.settings.login_window;
         budget_wait(self.logins().refused, 1, context.wall, window).is_none()
@@ -220,7 +222,7 @@ impl NodeCore {
         };
         self.set_logins(report);
         if is_repeated {
-            // This also closes the breaker that the refusal has opened in the pool.
+            // `ForgetBmc` also closes the circuit breaker that the refusal has opened for this BMC.
             out.push(Effect::ForgetBmc);
             self.contact.forget();
             self.login = LoginStatus::RetryAllowed;

@@ -24,7 +24,7 @@ impl NodeCore {
         self.drive_work(context, Box::new(work), WorkEvent::Begin, out);
     }
 
-    /// Passes `event` to the running work if that waits for `ticket`; otherwise logs a late
+    /// Passes `event` to the running work if the work waits for `ticket`; otherwise logs a late
     /// response.
     pub(super) fn wake_work(
         &mut self,
@@ -51,7 +51,8 @@ impl NodeCore {
         event: WorkEvent,
         out: &mut Vec<Effect>,
     ) {
-        // The lock may be broken between the commit of a proposal and its reply.
+        // An administrator can break (forcibly release) the lock between the commit of a proposal
+        // and its reply.
         if self.record.intent.as_ref().map(|intent| intent.id) != Some(work.intent) {
             self.drop_work(&work, out);
             return;

@@ -30,9 +30,10 @@ impl NodeCore {
         wanted.unwrap_or(IDLE)
     }
 
-    /// Returns the next time in the node's own phase, at most one interval from now. So the reads
-    /// stay spread over the interval even after an event that affects many nodes at once, such as a
-    /// takeover or a bulk action.
+    /// Returns the next time that lies a whole number of intervals from `anchor`, which is at most
+    /// one interval from now. Each node has its own random anchor, so the reads stay spread over
+    /// the interval even after an event that affects many nodes at once, such as a takeover or a
+    /// bulk action.
     pub(super) fn next_due(&self, context: Context<'_>) -> Mono {
         let interval = millis(Self::interval_of(&self.record, context.settings)).max(1);
         let past = (context.now.0 % interval + interval - self.anchor.0 % interval) % interval;
@@ -118,9 +119,10 @@ impl NodeCore {
     pub(super) fn next_wake(&self, context: Context<'_>) -> Mono {
         let phase = match &self.phase {
             Phase::Idle if self.is_backing_off(context.now) => self.backoff_until,
-            // Either the actor stops soon, or this conductor owns the node again. Poll for that: a
-            // conductor learns of its new session shortly after the cluster does, and no change of
-            // the record wakes the core then.
+            // This conductor is not the owner. Either the actor stops soon, or this conductor
+            // becomes the owner again. Poll for the second case: a conductor learns of its new
+            // cluster session shortly after the cluster does, and no change of the record wakes the
+            // core at that moment.
             Phase::Idle if !context.is_owner => context.now + RETRY_AFTER,
             Phase::Idle if self.record.intent.is_some() => context.now + IDLE,
             Phase::Idle if self.record.queued.is_some() => {

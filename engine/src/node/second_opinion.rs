@@ -1,8 +1,12 @@
-//! If a BMC does not respond, another conductor probes it, and the node moves there if the probe
-//! succeeds (ADR 40).
+//! If a BMC does not respond to the node's conductor, another conductor *probes* it: it tries to
+//! log in. If the probe succeeds, the node moves to that conductor (ADR 40).
 //!
-//! Nothing is proposed unless a call fails here, a probe succeeds there, and another call fails
-//! here, in this order. So a BMC that restarts or is dead does not move its node.
+//! The move is proposed only after three things have happened in this order: a call fails on this
+//! conductor, a probe succeeds on another conductor, and a further call fails on this conductor. So
+//! a BMC that restarts or is dead does not move its node.
+//!
+//! After the move, the node record lists the old conductor as *avoided*. *Failback* takes that
+//! conductor off the list when it passes probes again.
 
 use super::{AfterCommit, NodeCore, Phase, READ_LOST_AFTER, sync};
 use crate::interface::{CallError, Context, Effect, LogEvent, Probed, Prober};
@@ -20,12 +24,12 @@ use std::time::Duration;
 /// conductors may share a broken route.
 const FIRST_ROUND_PROBES: usize = 2;
 
-/// If a conductor could not make its probe, the next failure causes another one, at most this many
-/// times.
+/// If a conductor could not make its probe, the next failed call causes another probe. This happens
+/// at most this many times.
 const REPEATS_MAX: u8 = 2;
 
-/// After the first round, there is one probe per this many failed calls, so a dead rack gets 25 %
-/// more calls.
+/// After the first round of probes, there is one probe per this many failed calls. So the probes
+/// add 25 % to the calls that the BMCs of a dead rack get.
 const FAILURES_PER_PROBE: u32 = 4;
 
 /// The number of consecutive probes that an avoided conductor must pass. A single one proves little
@@ -56,7 +60,7 @@ enum OutageState {
     /// Waiting for further failures.
     #[default]
     Waiting,
-    /// This many conductors are to probe, one after another.
+    /// The number of conductors that are to probe next, one after another.
     Due(usize),
     /// A probe is in flight, and `left` more may follow.
     Probing {
@@ -64,8 +68,9 @@ enum OutageState {
         left: usize,
         since: Mono,
     },
-    /// `host` has reached the BMC, so this conductor makes the same call to confirm that it cannot.
-    /// An ordinary read has a shorter timeout, and may fail merely because the BMC has become slow.
+    /// `host` has reached the BMC, so this conductor makes the same call as the probe, to confirm
+    /// that it cannot reach the BMC itself. A failed ordinary read would not prove that: it has a
+    /// shorter timeout, and can fail merely because the BMC has become slow.
     Confirming {
         host: Box<str>,
         since: Mono,
@@ -111,12 +116,12 @@ impl NodeCore {
             self.outage.as_mut().map(|one| &mut one.state)
             && *read == CallState::Sent(ticket)
         {
-            // Schedule a retry, in case the call was never sent. If it was, the `match` below
-            // replaces this state.
+            // Schedule a retry, in case the call was never sent. If the call was sent, the `match`
+            // below replaces this state.
             *read = CallState::At(context.now + RETRY_AFTER);
             is_own = true;
         }
-        // Ignore failed sensor calls: a BMC may be slow only at those.
+        // Ignore failed sensor calls: some BMCs are slow only when they read sensors.
         let counts = context.level >= detour::LEVEL && !self.side_reads.is_sensor_call(ticket);
         match result {
             Err(CallError::Bmc(BmcError::Silent { .. } | BmcError::Unreachable { .. }))
@@ -225,7 +230,8 @@ impl NodeCore {
         };
         let now = context.now;
         match &mut outage.state {
-            // An operator has pinned the node here, and the record already shows the broken route.
+            // An operator has pinned the node to this conductor, so it cannot move, and the record
+            // already lists this conductor as avoided. A probe would add nothing.
             OutageState::Due(_)
                 if self.is_pinned_here(context) && self.record.avoids(context.host) =>
             {
@@ -333,8 +339,8 @@ impl NodeCore {
         context.now + self.detour().probe_interval(shortest)
     }
 
-    /// Lets the avoided conductors probe in turn while the BMC responds to this conductor, and
-    /// takes those that pass off the list.
+    /// While the BMC responds to this conductor, lets the avoided conductors probe it in turn. A
+    /// conductor that passes enough probes is taken off the list of avoided conductors.
     fn advance_failback(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let node = self.record.clone();
         let Some(detour) = node.detour.as_ref().filter(|one| !one.avoided.is_empty()) else {
@@ -383,8 +389,9 @@ impl Outage {
     fn failed(&mut self, is_confirmation: bool, started: Mono) {
         self.failures = self.failures.saturating_add(1);
         match &self.state {
-            // While the circuit breaker is open, other calls may always take the one attempt that
-            // it allows, so their failure counts as confirmation too.
+            // While the BMC's circuit breaker is open, it allows only an occasional attempt, and
+            // other calls might take every such attempt before the confirming call gets one. So the
+            // failure of another call that began after the probe counts as confirmation too.
             OutageState::Confirming { host, since, read }
                 if is_confirmation || matches!(read, CallState::At(_)) && started >= *since =>
             {

@@ -1,7 +1,9 @@
-//! Work that waits for its machine releases its lock for a request, and takes it again afterwards.
+//! Suspends *waiting work*: an operation that holds the node's lock while it waits for its machine,
+//! in a provision state such as `clean wait`. The work releases the lock for a user's request, and
+//! takes the lock again afterwards.
 //!
-//! Ironic holds no lock in a waiting state, so its operators can reboot a machine whose boot hangs
-//! (ADR 25).
+//! Ironic holds no lock in a waiting state, so its operators can reboot a machine whose boot hangs.
+//! Suspension allows the same in baton (ADR 25).
 
 use super::{AfterCommit, NodeCore, Phase};
 use crate::interface::{Context, Effect};
@@ -19,8 +21,9 @@ use baton_model::port::node::NodeRequest;
 
 /// Whether waiting work releases its lock for this request.
 pub(super) const fn suspends(request: &NodeRequest, level: u32) -> bool {
-    // All verbs that a waiting state allows end the work, so they need no stored suspension and
-    // work at any feature level.
+    // Storing a suspension in the record needs a minimum feature level of the cluster. But every
+    // provision verb that a waiting state allows ends the work, so such a request stores no
+    // suspension and is possible at any level.
     level >= unfinished::LEVEL || matches!(request, NodeRequest::Provision { .. })
 }
 
@@ -57,19 +60,20 @@ impl NodeCore {
     }
 
     /// Continues suspended work, or fails it. A machine that was switched off stays off, and its
-    /// node waits until it is switched on or the state times out.
+    /// node waits until the machine is switched on or the provision state times out.
     pub(super) fn resume(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let node = &self.record;
         let Some(verb) = verb_of(node.provision_state) else {
             return false;
         };
         let expect = Some(node.revision);
-        // Below feature level 3, the abort mark on the step is the only sign of suspended work.
+        // Below feature level 3 the record cannot store a suspension. Then the only sign of
+        // suspended work is that an abort is pending on the running step.
         let is_to_end = || {
             Flow::of(node.provision_state).is_some_and(|flow| steps::is_abort_pending(node, flow))
         };
         let is_off = node.power_state == Some(PowerState::Off);
-        // A power-off whose lock was broken may still have been executed.
+        // A power-off may have been executed even though its lock was broken (forcibly released).
         let is_unmet = node
             .power_source
             .is_some_and(|source| source.cause == PowerCause::Unmet);

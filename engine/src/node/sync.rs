@@ -1,5 +1,6 @@
-//! Power sync, fault and recovery (Ironic `conductor/manager.py:do_sync_power_state`,
-//! `_power_failure_recovery`).
+//! Power sync, the power fault that is set when power sync keeps failing, and the recovery from
+//! that fault. Source: Ironic `conductor/manager.py:do_sync_power_state` and
+//! `_power_failure_recovery`.
 
 use super::{AfterCommit, CONFIRM_AFTER, NodeCore, Phase, ReadPurpose};
 use crate::interface::{CallError, Context, Effect, LogEvent};
@@ -21,11 +22,12 @@ use std::time::Duration;
 /// take from seconds to a minute.
 const TRANSITION_AFTER: Duration = Duration::from_secs(5);
 
-/// For this long after a failed power request, the machine may still carry it out: some BMCs
-/// execute a request minutes after they have refused it.
+/// For this long after a failed power request, baton expects that the machine might still carry the
+/// request out: some BMCs execute a request minutes after they have refused it.
 const LATE_MS_MAX: u64 = 3_600_000;
 
-/// Whether the node is in maintenance because of a power fault, which recovery may end.
+/// Whether the node is in maintenance because of a power fault. A successful recovery read ends
+/// such a maintenance.
 pub(super) fn needs_recovery(node: &NodeRecord) -> bool {
     node.maintenance && node.fault == Some(Fault::Power)
 }
@@ -230,7 +232,8 @@ impl NodeCore {
         out: &mut Vec<Effect>,
     ) {
         self.confirmed = Some((context.now, context.wall));
-        // Reads that failed during an outage do not count as failed corrections. A fault now would
+        // Reads that failed while the BMC was unreachable do not count as failed attempts to
+        // correct the power state. Otherwise the check below could set a power fault, which would
         // lose the information that the machine was running.
         if self.was_unreachable && context.has_safeguards() {
             self.failures = 0;
@@ -244,7 +247,8 @@ impl NodeCore {
             && !self.record.disable_power_off
             && recorded != PowerState::Error
             && !self.may_be_late(context)
-            // If a held machine changes its state, it has returned to the expected one.
+            // `held` means that a correction waits for an operator. If such a machine changes its
+            // power state, it has returned to the expected state, so it must not be switched back.
             && self.record.held.is_none();
         if can_force {
             self.correct(context, recorded, out);
@@ -257,7 +261,8 @@ impl NodeCore {
         }
     }
 
-    /// Whether the machine may still carry out a request that has failed.
+    /// Whether a recent power request has failed, so that the machine might still carry it out
+    /// late.
     pub(super) fn may_be_late(&self, context: Context<'_>) -> bool {
         self.record.power_source.is_some_and(|source| {
             source.cause == PowerCause::Unmet && context.wall.0 < source.at.0 + LATE_MS_MAX
@@ -280,8 +285,8 @@ impl NodeCore {
             }
             return;
         }
-        // Failures do not count without a lease: the cluster may have moved the node to a conductor
-        // that can read it.
+        // Failures do not count after this conductor's lease on the node has expired: the cluster
+        // may have moved the node to a conductor that can read it.
         if context.now >= context.lease_until {
             self.due = self.next_due(context);
             return;
@@ -350,8 +355,9 @@ impl NodeCore {
         self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
     }
 
-    /// Ends an operation that the record shows without an intent, as a crash between two Raft
-    /// entries can leave it. Returns whether anything was proposed.
+    /// Ends an operation that the record shows as running although the node has no lock (`intent`).
+    /// A crash between two Raft log entries can leave such a record. Returns whether anything was
+    /// proposed.
     pub(super) fn end_orphaned_work(
         &mut self,
         context: Context<'_>,

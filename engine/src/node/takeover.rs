@@ -1,8 +1,11 @@
-//! Takeover of an intent that a previous holder has left open.
+//! Takeover of an intent (a node's lock, with a description of the work that it is for) that a
+//! previous holder has left open.
 //!
-//! The new owner claims the intent, which increases the epoch, and ends the BMC session of the last
-//! announced command. Only then is the work resumed, completed by reading the machine, or failed
-//! with a message that states what is known.
+//! The node's new conductor claims the intent. The claim increases the node's epoch, so the cluster
+//! refuses further writes of the previous holder. The conductor then ends the BMC session of the
+//! last command that the intent records, so that the BMC cannot receive that command late. Only
+//! then is the work resumed, completed by reading the machine's state, or failed with a message
+//! that states what is known.
 
 use super::{AfterCommit, NodeCore};
 use crate::interface::{Context, Effect, LogEvent};
@@ -11,9 +14,9 @@ use baton_model::node::cleanup;
 use baton_model::node::intent::IntentKind;
 
 impl NodeCore {
-    /// Claims an open intent that this core is not running: a previous owner, or a previous
-    /// incarnation of this conductor, has left it. The claim fences the previous holder in the Raft
-    /// log.
+    /// Claims an open intent that this core is not running: another conductor, or a previous
+    /// incarnation of this conductor, has left it. After the claim, the cluster refuses the
+    /// proposals of the previous holder.
     pub(super) fn take_over(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let Some(intent) = &self.record.intent else {
             return;

@@ -1,4 +1,5 @@
-//! Tests of the core with the real `apply`, a scripted BMC and a simulated clock.
+//! Tests of `NodeCore` with the real Raft state machine (`apply`), a scripted BMC and a simulated
+//! clock.
 
 mod asked;
 mod bios;
@@ -65,7 +66,7 @@ const SOFT_RESET: BmcCommand = BmcCommand::Power(PowerAction::SoftReset);
 const NMI: BmcCommand = BmcCommand::Power(PowerAction::Nmi);
 const NODE: NodeId = NodeId(Uuid::from_u128(42));
 
-/// The test harness: one node, the core of its owner, and a scripted BMC.
+/// The test harness: one node, the `NodeCore` on the conductor that manages it, and a scripted BMC.
 struct World {
     state: ClusterState,
     index: u64,
@@ -335,7 +336,7 @@ impl World {
         self.deliver_record();
     }
 
-    /// Breaks the lock as an administrator would, if there is one.
+    /// Breaks (forcibly releases) the node's lock as an administrator would, if the node is locked.
     fn break_lock(&mut self) {
         if let Some(command) = early_end::break_lock(&self.state, self.record(), "it hung") {
             self.commit(Command::LockBreak(command));
@@ -353,7 +354,7 @@ impl World {
         });
     }
 
-    /// Commits changes as the owner, bypassing the core.
+    /// Commits changes as the node's conductor, bypassing the core.
     fn act(&mut self, changes: Vec<NodeChange>) {
         let epoch = self.record().epoch;
         self.commit(Command::NodeAct(ActOnNode {
@@ -1104,9 +1105,9 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// Checks that every command has an open intent, a lease and the current epoch (asserted in
-/// `World::sent`), and that once the faults end the node becomes stable: unlocked, without a target
-/// state, and recently confirmed.
+/// Checks that every command is sent under the node's lock, with a valid lease and the current
+/// epoch (asserted in `World::sent`). Also checks that the node becomes stable after the faults
+/// end: unlocked, without a target power state, and with a recently confirmed power state.
 fn assert_stabilizes(events: Vec<Event>) {
     let mut world = World::new(|_| {});
     for (caller, event) in events.into_iter().enumerate() {

@@ -1,4 +1,5 @@
-//! Queues a start, waits for its turn in the rack, and begins it; see [`baton_model::node::queued`].
+//! Paces *starts* (power-ons) within a rack: queues a start, waits for its turn, and begins it.
+//! Starts in one rack are one *start interval* apart. See [`baton_model::node::queued`].
 
 use super::{AfterCommit, NodeCore};
 use crate::interface::{Context, Effect, LogEvent};
@@ -11,8 +12,8 @@ use baton_model::node::power::{Caller, PowerState};
 use baton_model::node::queued::{QueueStatus, Queued};
 use baton_model::port::node::NodeRequest;
 
-/// How often per start interval the second node in a queue checks whether it has become first. This
-/// polling slows the queue by 5 % on average.
+/// How often per start interval the second node in a queue checks whether it has become first. On
+/// average it notices that half a check period late, which slows the queue by 5 %.
 const CHECKS_PER_INTERVAL: u32 = 10;
 
 impl NodeCore {
@@ -33,7 +34,8 @@ impl NodeCore {
             && PowerDriver::of(node).has_bmc()
             // The child node that sends this request has already waited for its turn.
             && caller != Caller::Relative
-            // Waiting work takes its lock again as soon as the request has been served.
+            // Do not queue in a waiting provision state such as `clean wait`: the waiting operation
+            // takes the node's lock again as soon as the request has been served.
             && !node.provision_state.is_waiting();
         is_paced.then(|| Queued {
             request,
@@ -50,7 +52,8 @@ impl NodeCore {
         self.first_since = (context.turn == Some(QueueStatus::Behind(0))).then_some(since);
     }
 
-    /// Returns when the queued change may begin, or when to check its position again.
+    /// Returns when the queued power change is allowed to begin, or when to check its position
+    /// again.
     pub(super) fn turn_due(&self, context: Context<'_>) -> Option<Mono> {
         let queued = self.record.queued.as_ref()?;
         let interval = context.settings.safeguards.start_interval;
@@ -62,8 +65,8 @@ impl NodeCore {
         })
     }
 
-    /// Begins the queued change if it is due. Returns `false` only if no change is queued, so power
-    /// sync pauses while one waits, and a slow BMC does not hold up the queue.
+    /// Begins the queued power change if it is due. Returns `false` only if no change is queued. So
+    /// power sync pauses while a change waits, and a read from a slow BMC cannot delay the queue.
     pub(super) fn take_turn(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let Some(queued) = self.record.queued.as_deref() else {
             return false;

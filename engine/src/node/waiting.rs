@@ -1,8 +1,10 @@
-//! Timeouts of the waiting provision states, which the owner of the node enforces.
+//! Timeouts of the waiting provision states, such as `clean wait`. The conductor that manages the
+//! node enforces them.
 //!
-//! A timeout counts from the last sign of life that this owner saw, or from when it became the
-//! owner. So the wall clock is not involved, and a takeover restarts the timeout. Source of limits
-//! and messages: Ironic `conductor/manager.py:_check_deploy_timeouts` and similar functions.
+//! A timeout counts from the last sign of life that this conductor saw, or from when it began to
+//! manage the node. So the wall clock is not involved, and a takeover restarts the timeout. Source
+//! of limits and messages: Ironic `conductor/manager.py:_check_deploy_timeouts` and similar
+//! functions.
 
 use super::{AfterCommit, NodeCore};
 use crate::interface::{Context, Effect};
@@ -21,7 +23,8 @@ pub(super) fn is_sign_of_life(old: &NodeRecord, new: &NodeRecord) -> bool {
     old.provision_state != new.provision_state
         || old.provision_updated_at != new.provision_updated_at
         || old.driver_internal_info != new.driver_internal_info
-        // Work that holds the lock has its own limits.
+        // An operation that holds the node's lock has its own time limits, so this timeout counts
+        // from the release of the lock.
         || old.has_provision_lock()
         // The timeout does not run during maintenance.
         || old.maintenance != new.maintenance

@@ -1,5 +1,10 @@
-//! The sender's state machine: takes events, responses and time, and returns requests and
-//! proposals.
+//! The state machine that sends power events to Nova: takes events, responses and time, and returns
+//! HTTP requests and Raft proposals.
+//!
+//! The replicated state names one conductor session as the *sender* of each event. When a node
+//! moves to another conductor, the old sender *releases* the event (hands it over). If it does not,
+//! the new conductor *claims* the event. A *read-back* asks Nova for a server's power state, to
+//! check that an accepted event took effect.
 
 use super::stage::{Pending, Stage, Stages};
 use super::{EventDuty, EventView};
@@ -17,11 +22,14 @@ use uuid::Uuid;
 /// Attempts for an event whose server Nova does not find (404) or has on no host (422). Both are
 /// temporary while a server is being built or moved; five attempts take 15 s.
 const UNKNOWN_TRIES_MAX: u32 = 5;
-/// Strikes after which an event that fails whole requests (404, 500) is given up. That is more than
-/// 15 minutes of attempts at the longest backoff, each preceded by a success of other events.
+/// The number of strikes after which an event is given up that makes whole requests fail with 404
+/// or 500. A *strike* is a failure of a request with only this event, when other events have
+/// succeeded after its previous failure. Twenty strikes take more than 15 minutes at the longest
+/// backoff.
 const STRIKES_MAX: u32 = 20;
-/// Inconclusive read-backs (a task is running, or no response) after which the 200 is trusted: 20
-/// minutes at the longest backoff.
+/// The number of inconclusive read-backs after which baton trusts the 200 with which Nova accepted
+/// the event. A read-back is inconclusive if Nova is running a task on the server, or does not
+/// respond. Twenty read-backs take 20 minutes at the longest backoff.
 const INCONCLUSIVE_CHECKS_MAX: u32 = 20;
 /// Limit of servers per read-back. Each needs its own GET request.
 const CHECK_MAX: usize = 20;
@@ -30,8 +38,9 @@ const CHECK_MAX: usize = 20;
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 /// The `seq` that stands for no event.
 const NO_EVENT: u64 = 0;
-/// The delay before a withheld batch is checked again. By then the log shows which conductor has to
-/// send it.
+/// The delay before a withheld batch is checked again. A batch is withheld if this conductor may no
+/// longer be the sender of its events. After the delay, the Raft log shows which conductor has to
+/// send them.
 const WITHHELD_PAUSE: Duration = Duration::from_millis(250);
 
 /// One request to the compute service.
@@ -59,9 +68,10 @@ struct Request {
     suspect: bool,
 }
 
-/// The states in requests whose responses were lost, and which Nova may still process. A different
-/// state of such an instance has to wait, or the older one could overtake it. The size is bounded
-/// by the events of requests that failed within the waiting time.
+/// The power states in requests whose responses were lost, and which Nova might still process. An
+/// event with a different state for such an instance has to wait, or Nova could process the older
+/// state after the newer one. The collection holds only the events of requests that failed within
+/// the last `handover_wait`.
 #[derive(Clone, Debug, Default)]
 struct InDoubtUpdates {
     until: BTreeMap<Uuid, (PowerState, Mono)>,
@@ -107,8 +117,9 @@ pub struct Outbox {
     requests: BTreeMap<u64, Request>,
     in_doubt: InDoubtUpdates,
     checking: Option<Vec<(Uuid, u64)>>,
-    /// When a claim was last proposed for each instance. A claimed event has to wait for the
-    /// previous sender's request. A claim older than that waiting time has failed.
+    /// When a claim was last proposed for each instance. A claimed event has to wait for
+    /// `handover_wait`, because a request of the previous sender may still be in flight. A claim
+    /// that is older than `handover_wait` has failed.
     claimed: BTreeMap<Uuid, Mono>,
     /// Events whose release was proposed, so that another conductor may already be their sender.
     releasing: BTreeSet<(Uuid, u64)>,
@@ -197,8 +208,8 @@ impl Outbox {
             stage: Stage::Ready,
         };
         let mine = matches!(part, EventDuty::Send | EventDuty::HandOver);
-        // An event that the previous sender released can be sent at once; a claimed one may still
-        // be in flight.
+        // An event that the previous sender released can be sent at once. A claimed event has to
+        // wait, because the previous sender's request may still be in flight.
         let wait = self.settings.handover_wait;
         let claim = match self.claimed.get(&instance) {
             Some(claimed_at) if mine && now.since(*claimed_at) < wait => now + wait,
@@ -237,7 +248,8 @@ impl Outbox {
         self.stages.put(if keeps {
             next
         } else if leaves && part == EventDuty::Send {
-            // The node is ours again, but the proposed release may still be applied.
+            // This conductor manages the node again, but the release that it has proposed might
+            // still be applied.
             Pending {
                 stage: Stage::Leaving,
                 ..next
@@ -252,7 +264,7 @@ impl Outbox {
         self.stages.all().map(|pending| pending.update.instance)
     }
 
-    /// Returns the instances whose events this session has to claim before sending them.
+    /// Returns the instances whose events this conductor has to claim before it can send them.
     #[must_use]
     pub fn claims(&mut self, now: Mono) -> Vec<Uuid> {
         let late = self.stages.awaited.iter();
@@ -265,9 +277,9 @@ impl Outbox {
         claims
     }
 
-    /// Returns the events to hand over to another conductor: those with no request in flight, and
-    /// none with a lost response that may still arrive. Retry the proposal until
-    /// [`Outbox::released`].
+    /// Returns the events to hand over to another conductor. An event qualifies if it has no
+    /// request in flight, and no request with a lost response that Nova might still process. Retry
+    /// the proposal until [`Outbox::released`] is called.
     #[must_use]
     pub fn releases(&mut self, now: Mono) -> Vec<(Uuid, u64)> {
         self.in_doubt.prune(now);
@@ -318,8 +330,7 @@ impl Outbox {
         finished.filter_map(done).collect()
     }
 
-    // ---
-    // Requests ---------------------------------------------------------------------------------
+    // --- Requests ---
 
     /// Returns the next request, if one is due. Pass its result to [`Outbox::handle_response`].
     pub fn next_batch(&mut self, now: Mono) -> Option<Batch> {
@@ -540,7 +551,8 @@ impl Outbox {
     }
 
     /// Bisects a request that failed as a whole, perhaps because of one event, down to single
-    /// events. An event that fails alone is given up only if others succeed meanwhile.
+    /// events. An event that fails even when it is sent alone is given up only if other events
+    /// succeed between its attempts.
     fn split(&mut self, now: Mono, code: u16, request: Request, jitter: u64) {
         let size = request.sent.len();
         if code == 413 && size > 1 {
@@ -646,8 +658,7 @@ impl Outbox {
         self.stages.put(pending.or_leave(now));
     }
 
-    // ---
-    // Read-back --------------------------------------------------------------------------------
+    // --- Read-back ---
 
     /// Returns the next read-back, if one is due and none is running. Pass its result to
     /// [`Outbox::checked`].
@@ -727,7 +738,8 @@ impl Outbox {
                 self.stats.repeated += 1;
                 Stage::Ready
             }
-            // While a task runs the service would drop the event again.
+            // While Nova runs a task on the server, it would drop a resent event too. So check
+            // again later.
             Some(ServerPower::Known { busy: true, .. }) | None => {
                 pending.inconclusive_checks += 1;
                 if pending.inconclusive_checks >= INCONCLUSIVE_CHECKS_MAX {
@@ -755,7 +767,7 @@ impl Outbox {
         Duration::from_millis(half + jitter % half.max(1))
     }
 
-    /// Returns when the next timer is due; `None` if only a log entry or a response can cause
+    /// Returns when the next timer is due; `None` if only a Raft log entry or a response can cause
     /// progress.
     #[must_use]
     pub fn wake_at(&self, now: Mono) -> Option<Mono> {

@@ -1,4 +1,8 @@
-//! The delivery stage of each event, and indexes that find the events which are due.
+//! The delivery stage of each power event for Nova, and indexes that find the events which are due.
+//!
+//! The *sender* of an event is the conductor that the replicated state names for sending it. When
+//! the node moves to another conductor, the sender *hands the event over*, or else the new
+//! conductor *claims* it.
 
 use crate::outbox::EventDuty;
 use baton_model::command::EventOutcome;
@@ -12,11 +16,12 @@ use uuid::Uuid;
 pub(super) enum Stage {
     /// Has to be claimed from a previous sender that is gone, but may have a request in flight.
     Foreign,
-    /// The live sender should hand it over. It is claimed if that has not happened by this time.
+    /// The sender is alive and should hand the event over. This conductor claims the event if that
+    /// has not happened by this time.
     Awaited(Mono),
-    /// Has to be handed over: the node has another owner, and no request is in flight.
+    /// Has to be handed over: another conductor now manages the node, and no request is in flight.
     Leaving,
-    /// To be sent, not before this.
+    /// To be sent, but not before this time.
     Later(Mono),
     /// To be sent.
     Ready,
@@ -24,7 +29,8 @@ pub(super) enum Stage {
     Suspect,
     /// In a request that is in flight.
     Sent,
-    /// Accepted; the server's state is read back at this time.
+    /// Nova has accepted the event. At this time, the server's power state is read back from Nova
+    /// to check that the event took effect.
     Check(Mono),
     /// The server's state is being read back.
     Checking,
@@ -46,10 +52,11 @@ pub(super) struct Pending {
     pub(super) held_until: Mono,
     /// The deadline for the sender to hand the event over.
     pub(super) handover_deadline: Mono,
-    /// Failures of this very event.
+    /// The number of failed attempts to deliver this event, not counting failures of Nova as a
+    /// whole.
     pub(super) attempts: u32,
-    /// Failures of the event alone, each after a success of other events. They show that the event
-    /// is at fault, not Nova.
+    /// The number of failed requests that contained only this event, counting only those before
+    /// which other events had succeeded. Such failures show that the event is at fault, not Nova.
     pub(super) strikes: u32,
     /// The outbox's count of successes when this event last failed alone.
     pub(super) seen_successes: Option<u64>,

@@ -1,4 +1,5 @@
-//! Tests of the outbox: order, coalescing, what is sent again, what is given up.
+//! Tests of the outbox, which delivers power events to Nova: order, coalescing, what is sent again,
+//! what is given up.
 
 mod guard;
 mod handover;
@@ -147,8 +148,8 @@ fn each_item_of_an_answer_is_treated_by_its_code() {
     let accepted = EventOutcome::Delivered(Delivery::Accepted);
     assert_eq!(done, [(1, accepted), (2, EventOutcome::Rejected(400))]);
 
-    // Events with 404 or 422 are retried a few times, and those with another failure for ever; each
-    // event separately.
+    // Each event is retried separately: a few times after 404 or 422, and for ever after another
+    // failure.
     let mut tries = [0; 6];
     for _ in 0..40 {
         let batch = next(&mut outbox, &mut now);
@@ -348,7 +349,8 @@ fn what_another_life_may_have_sent_is_claimed_first_and_waits() {
     let mut outbox = outbox(std::slice::from_ref(&foreign));
     assert_eq!(outbox.claims(START), [foreign.instance]);
     assert_eq!(outbox.next_batch(after(60_000)), None);
-    // The claim is repeated until it is in the log.
+    // The claim (the proposal to become the event's sender) is repeated until it is in the Raft
+    // log.
     assert_eq!(outbox.claims(after(59_900)), [foreign.instance]);
     let claimed = OutboxEvent {
         sender: ME,
@@ -380,7 +382,8 @@ fn events_that_leave_while_they_are_under_way_are_forgotten_with_the_answer() {
     let mut outbox = outbox(&[event(1, 5, PowerState::On)]);
     let batch = outbox.next_batch(after(50)).expect("due");
     outbox.update(after(60), Uuid::from_u128(1), None);
-    // The event returns while the request is still in flight, so no second request is sent.
+    // A new event for the instance appears while the request is still in flight, so no second
+    // request is sent.
     show(&mut outbox, after(70), &event(1, 6, PowerState::Off));
     assert_eq!(outbox.next_batch(after(500)), None);
     outbox.update(after(500), Uuid::from_u128(1), None);

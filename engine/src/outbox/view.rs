@@ -1,4 +1,8 @@
-//! One conductor's view of the replicated outbox: which events it has to send, claim or hand over.
+//! One conductor's view of the replicated outbox, which holds the power events that Nova has not
+//! received yet: which events the conductor has to send, claim or hand over.
+//!
+//! A *session* is one period of a conductor's right to manage nodes. Each event records one session
+//! as its *sender*. A conductor *owns* the nodes that it manages.
 
 use baton_model::command::Session;
 use baton_model::outbox::OutboxEvent;
@@ -26,7 +30,8 @@ pub enum EventDuty {
     Await,
     /// Claim it: the sender's session has ended.
     Claim,
-    /// Only record the outcome, if Nova has already accepted it from this conductor.
+    /// The event is not this conductor's to send. If Nova has already accepted it from this
+    /// conductor, only that outcome is still recorded.
     Elsewhere,
 }
 
@@ -41,14 +46,14 @@ pub fn event_view(state: &ClusterState, me: Session, instance: Uuid) -> Option<E
         Some(owner) if owner == me.conductor && state.is_live(event.sender) => EventDuty::Await,
         Some(owner) if owner == me.conductor => EventDuty::Claim,
         Some(_) if is_mine => EventDuty::HandOver,
-        // Without an owner nobody could take it.
+        // If the node has no owner, there is nobody to hand the event over to.
         Some(_) | None => EventDuty::Elsewhere,
     };
     Some(EventView { event, duty: part })
 }
 
-/// Whether this session is still the sender of every event of the batch. A stale owner finds
-/// another sender, or no event.
+/// Whether the session `me` is live and still the sender of every event of the batch. A conductor
+/// that has lost a node finds that the event has another sender, or is gone.
 #[must_use]
 pub fn may_send(state: &ClusterState, me: Session, batch: &[PowerUpdate]) -> bool {
     let is_mine = |update: &PowerUpdate| {

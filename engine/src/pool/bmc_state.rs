@@ -1,7 +1,13 @@
-//! The pool's state for one BMC: its round-trip time, its breaker, and its waiting jobs.
+//! The state that the sync pool (the scheduler of BMC calls) keeps for one BMC: its round-trip
+//! time, its breakers, and its waiting jobs.
 //!
-//! There can be 100,000 of these, so a healthy idle one is a flat struct without allocations; only
-//! a failing BMC has a box. Invariant: `in_flight` is the only running call to this BMC.
+//! The *circuit breaker* blocks calls to a BMC that does not respond. The *auth breaker* blocks
+//! calls to a BMC that has refused the credentials. A *probe* is a single call that an open circuit
+//! breaker lets through.
+//!
+//! There can be 100,000 of these states, so that of a healthy idle BMC is a flat struct without
+//! allocations; only a failing BMC has a box. Invariant: `in_flight` is the only running call to
+//! this BMC.
 
 use super::concurrency_limit::QUICK;
 use super::job::{Class, Job, JobId, Lane, PoolRefusal, Priority};
@@ -23,7 +29,7 @@ pub(super) struct BmcState {
     /// never responded.
     srtt_us: u32,
     deviation_us: u32,
-    /// The best round trip, drifting towards the smoothed one.
+    /// The shortest round-trip time. It drifts slowly up towards the smoothed one.
     best_us: u32,
     answered_at: Mono,
     /// End of the last read and of the last write; 0 if there was none.
@@ -31,13 +37,14 @@ pub(super) struct BmcState {
     write_at: Mono,
     pub(super) touched_at: Mono,
     pub(super) in_flight: Option<JobId>,
-    /// The job that this BMC has in its block's ready set, and the class of that set.
+    /// The job that this BMC offers to start next, and the job's class (kind of slot, and
+    /// priority). The job is also listed among the ready jobs of the BMC's address block.
     pub(super) offer: Option<(Class, JobId)>,
     /// When the waiting jobs are checked again; also listed in the pool's `holds`.
     pub(super) hold: Option<Mono>,
     /// Waiting jobs, most urgent first, in order of arrival.
     pub(super) queue: Vec<(Priority, JobId)>,
-    /// Starts of more urgent jobs while a less urgent one waited here.
+    /// How many jobs in a row have started at this BMC while a less urgent job was waiting.
     passed_over: u8,
     pub(super) failure: Option<Box<BmcFailure>>,
 }
@@ -60,13 +67,14 @@ pub(super) enum BmcFailureKind {
         probe_at: Mono,
         user_at: Mono,
     },
-    /// The BMC refused the credentials in a login with this `login_reason`.
+    /// The BMC refused the credentials. `reason` is the `login_reason` of the refused job: the Raft
+    /// log index of the node's last reason to try a login, such as new credentials.
     Auth { until: Mono, reason: LogIndex },
     /// The BMC asked for a pause.
     Busy { until: Mono },
 }
 
-/// Whether a job may be sent to this BMC now, later, or not at all.
+/// Whether a job is allowed to be sent to this BMC now, later, or not at all.
 #[derive(Debug)]
 pub(super) enum Gate {
     Open(Lane),
@@ -74,11 +82,12 @@ pub(super) enum Gate {
     Shut(PoolRefusal),
 }
 
-/// Starts of more urgent jobs at one BMC before a less urgent one is let through; the per-BMC part
-/// of the starvation guard.
+/// After this many starts of more urgent jobs at one BMC, a less urgent job goes first, so that it
+/// does not starve.
 const PASSED_OVER_MAX: u8 = 7;
-/// The minimum time after which a call counts as late and frees its slot. Shorter delays may be
-/// scheduling noise of a busy conductor.
+/// The minimum time after which a running call counts as late, so that it no longer counts against
+/// the concurrency limit for healthy BMCs. Shorter delays can be scheduling noise of a busy
+/// conductor.
 const LATE_MIN: Duration = Duration::from_millis(100);
 /// The time after which a call is late, for a BMC that has never responded.
 const LATE_UNKNOWN: Duration = Duration::from_millis(500);
@@ -259,8 +268,7 @@ impl BmcState {
         }
     }
 
-    // ---
-    // Learning ---------------------------------------------------------------------------------
+    // --- Learning ---
 
     /// Records the end of a call, whatever its outcome.
     pub(super) fn end_call(&mut self, write: bool, now: Mono) {
@@ -273,14 +281,15 @@ impl BmcState {
         }
     }
 
-    /// Records a response in a BMC session, so that the next call is not charged the packets of a
-    /// login.
+    /// Records that the BMC has responded, so its BMC session is open. The rate limit then does not
+    /// count the packets of a login for the next call.
     pub(super) const fn used_session(&mut self, now: Mono) {
         self.answered_at = stamp(now);
     }
 
-    /// Records a response. Returns the ratio of its round-trip time to the best one in thousandths,
-    /// if that is known. Both times count as at least [`QUICK`].
+    /// Records a response. Returns the ratio of its round-trip time to this BMC's shortest one, in
+    /// thousandths, if both are known. For the ratio, a time below [`QUICK`] is rounded up to
+    /// `QUICK`.
     pub(super) fn record_response(&mut self, rtt: Option<Duration>, now: Mono) -> Option<u64> {
         self.failure = None;
         self.answered_at = stamp(now);
@@ -341,8 +350,8 @@ impl BmcState {
         self.answered_at = Mono(0);
     }
 
-    /// Opens the auth breaker after a refused login with this `reason`. Only a job with a later
-    /// reason passes before the backoff ends.
+    /// Opens the auth breaker after the BMC has refused the login of a job whose `login_reason` is
+    /// `reason`. Until the backoff ends, only a job with a later `login_reason` passes.
     pub(super) fn refused(
         &mut self,
         last: BmcError,
@@ -365,8 +374,9 @@ impl BmcState {
         }));
     }
 
-    /// Opens the auth breaker for a refusal that another conductor or an earlier session recorded,
-    /// unless the BMC has responded to this pool. Returns whether it did.
+    /// Opens the auth breaker for a refused login that another conductor, or this conductor in an
+    /// earlier cluster session, has recorded. Does nothing if the BMC has responded to this pool,
+    /// or the refusal is already known. Returns whether the breaker was opened.
     pub(super) fn bar(
         &mut self,
         last: BmcError,
@@ -419,7 +429,8 @@ impl BmcState {
         if job.priority == Priority::Sensors {
             return SENSORS_TIMEOUT;
         }
-        // A fixed timeout, because the results of different conductors are compared.
+        // Other conductors make the same login to test whether they reach the BMC, and the results
+        // are compared. So all use the same fixed timeout.
         if job.call == Call::LogIn {
             return settings.write_timeout_min;
         }
@@ -451,7 +462,8 @@ impl BmcState {
             settings.read_timeout_min
         };
         // Double the timeout after each failure, so that a BMC that became slow is not taken for
-        // dead. A probe is short again.
+        // dead. When the circuit breaker is open, the timeout is no longer doubled, so that probes
+        // are short.
         let doublings = if failures >= settings.open_after {
             0
         } else {
@@ -484,7 +496,7 @@ impl BmcState {
         }
     }
 
-    /// Whether its session is likely to be open.
+    /// Whether a BMC session is likely to be open, so that the next call needs no login.
     fn is_warm(&self, now: Mono, settings: &PoolSettings) -> bool {
         self.answered_at != Mono(0)
             && now.since(self.answered_at) <= settings.warm_for

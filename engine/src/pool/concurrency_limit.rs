@@ -1,15 +1,21 @@
-//! Adapts the limit of concurrent calls to the management network: additive increase while
-//! throughput rises, multiplicative decrease on timeouts or growing round-trip times. Every change
-//! is checked against throughput.
+//! Adapts the limit of concurrent calls to what the management network can carry. The limit grows
+//! while throughput rises, and is cut by a fraction on timeouts or growing round-trip times.
+//!
+//! Measurements are collected and judged in time *windows*. *Loss* is the share of calls that time
+//! out. *Inflation* is the ratio of a call's round-trip time to the shortest one of its BMC. A
+//! *slot* is the room for one call under the limit.
 //!
 //! Timeouts alone are a bad signal: a rack without power times out at any load, and lowering the
-//! limit for it would slow down the healthy rest. So each decrease is a *trial*: if throughput
-//! falls with it, our load was not the cause, the limit is restored, and this much loss is
-//! tolerated for a while. Increases are checked in the same way, at milestones.
+//! limit for it would slow down the healthy rest. So each decrease is a *trial*. If throughput
+//! falls with the limit, our load was not the cause. Then the limit is restored, and the loss that
+//! was observed is tolerated for a while. Increases are checked too: whenever the limit has grown
+//! by a quarter, throughput must have risen since the last such *milestone*. If it has not,
+//! throughput has reached a *plateau*, and the limit returns to the milestone.
 //!
-//! Throughput is calculated as the rate of one occupied slot times the limit (Little's law). Power
-//! sync sends its reads in a few bursts and is then idle, so responses per second of wall time
-//! would only measure the demand, which no limit changes, and the limit would only ever go down.
+//! Throughput is calculated as the response rate of one occupied slot times the limit (Little's
+//! law). Responses per second of wall time would not do: power sync sends its reads in a few bursts
+//! and is then idle, so that rate would only measure the demand. No limit changes the demand, so
+//! the limit would only ever go down.
 //!
 //! Invariant: `limit_min <= limit <= limit_max`, and a limit that is not reached is never raised.
 
@@ -17,17 +23,18 @@ use baton_model::env::Mono;
 use baton_model::settings::PoolSettings;
 use std::time::Duration;
 
-/// Round-trip times up to this count as equal: a queue of a few milliseconds delays nobody, and a
-/// limit that avoided it would split each burst of reads into many. With a higher value, a small
-/// switch would lose datagrams before its queue was noticed.
+/// All round-trip times up to this value count as equal. A queue of a few milliseconds in the
+/// network delays nobody, and a limit low enough to avoid that queue would split each burst of
+/// reads into many. With a higher value, a small network switch would lose datagrams before its
+/// queue was noticed.
 pub(super) const QUICK: Duration = Duration::from_millis(5);
 /// The minimum time that a call counts as occupying a slot. Shorter times mostly reflect this
 /// process and the resolution of its clock, not the network.
 const SLOT_TIME_MIN: Duration = Duration::from_millis(10);
 /// Shortest window over which throughput is judged: two hundred round trips of 2.5 ms.
 const WINDOW_MIN: Duration = Duration::from_millis(500);
-/// A window with fewer outcomes than this is extended: 100 outcomes put the noise of a rate at 10
-/// %.
+/// A window with fewer outcomes (responses and timeouts) than this is extended. The relative noise
+/// of a rate that is measured from N outcomes is 1/√N, so 100 outcomes give 10 %.
 const WINDOW_OUTCOMES: u64 = 100;
 /// After a change of the limit, the next window begins when the earlier calls have returned: about
 /// one round trip later, and at most this long.
@@ -36,29 +43,34 @@ const SETTLE_MAX: Duration = Duration::from_secs(1);
 const WINDOW_MAX: Duration = Duration::from_secs(2);
 /// A window of maximum length with fewer outcomes than this is ignored.
 const OUTCOMES_MIN: u64 = 8;
-/// Loss beyond this is a sign of overload: a call fails only after several retransmissions, so on a
-/// network that merely loses 5 % of its packets, fewer than 1 in 10,000 calls time out.
+/// Loss above this value is a sign of overload. Ordinary packet loss stays far below it, because a
+/// call times out only after several retransmissions: on a network that loses 5 % of its packets,
+/// fewer than 1 in 10,000 calls time out.
 const LOSS_PERMILLE: u64 = 20;
 /// The minimum number of timeouts in a window to count as loss.
 const SILENCES_MIN: u64 = 3;
-/// Loss beyond this halves the limit.
+/// Loss above this value halves the limit.
 const HEAVY_LOSS_PERMILLE: u64 = 200;
-/// Round-trip times this much above the idle baseline mean that half of the calls in flight are in
-/// queues.
+/// Inflation above this value is a sign of overload. When round trips take twice as long as on an
+/// idle network, half of the calls in flight are waiting in queues.
 const INFLATION_PERMILLE: u64 = 2000;
-/// Round trips up to here still let the limit grow.
+/// The limit still grows at an inflation up to this value.
 const GROW_INFLATION_PERMILLE: u64 = 1500;
-/// The cap on one sample, so that a single hang does not dominate the mean.
+/// The cap on the inflation of a single call, so that one hanging call does not dominate the mean.
 const SAMPLE_PERMILLE_MAX: u64 = 8000;
-/// After a plateau, the limit is not raised for this long.
+/// After an increase has brought too little throughput (a plateau), the limit is not raised for
+/// this long.
 const PLATEAU_REST: Duration = Duration::from_secs(5);
-/// A limit that was lowered without being reached, and has not been reached for this long since,
-/// was not measured under load. When it is needed again, as in a takeover, slow start begins again.
+/// A limit can be lowered while no job is waiting for a slot. Such a limit was not measured under
+/// load. If no job has had to wait for this long, and then jobs do wait, as in a takeover, the
+/// limit grows quickly again (slow start).
 const STALE_AFTER: Duration = Duration::from_secs(30);
-/// How long loss that is not caused by our load is first tolerated; doubles up to `TOLERATE_MAX`.
+/// How long loss that is not caused by our load is tolerated at first. The time doubles after each
+/// further trial that fails, up to `TOLERATE_MAX`.
 const TOLERATE_MIN: Duration = Duration::from_secs(30);
-/// The longest time for which such loss is tolerated. One window of 500 ms at 70 % every 4 minutes
-/// costs 0.1 % of throughput.
+/// The longest time for which loss that is not caused by our load is tolerated before the next
+/// trial. A trial runs one window of 500 ms at 70 % of the limit. Losing 30 % of 500 ms every 4
+/// minutes costs about 0.1 % of throughput.
 const TOLERATE_MAX: Duration = Duration::from_secs(240);
 
 /// The adaptive concurrency limit. It searches for the knee, where more concurrency stops
@@ -86,10 +98,10 @@ pub(super) struct AdaptiveLimit {
     /// are ignored.
     lowered_at: Mono,
     tolerated: Tolerated,
-    /// The mean inflation of round-trip times without overload: the least one seen, drifting up
-    /// slowly.
+    /// The mean inflation of round-trip times without overload. It is the lowest mean that a window
+    /// has had, and drifts up slowly.
     baseline_permille: u64,
-    /// Calls in flight, and since when.
+    /// The number of calls in flight, and when that number was last recorded.
     flying: (usize, Mono),
 }
 
@@ -272,7 +284,9 @@ impl AdaptiveLimit {
             self.void_trial();
         }
         if let Some(trial) = self.trial.take() {
-            // Throughput fell by more than 60 % of the cut, so our load was not the cause.
+            // The relative drop in throughput is compared with the relative cut of the limit. If
+            // the drop is more than 60 % of the cut (18 % for a cut of 30 %), the slots were doing
+            // useful work, so our load was not the cause. Restore the limit.
             let bearable = 1000 - trial.cut_permille * 6 / 10;
             if rate < trial.rate * bearable / 1000 {
                 self.limit = trial.limit;
@@ -337,7 +351,8 @@ impl AdaptiveLimit {
         };
         let kept = usize::try_from(1000 - cut_permille).unwrap_or(1000);
         let to = (from * kept / 1000).clamp(self.min, self.max);
-        // A limit that stays above what was in flight would change nothing, and so prove nothing.
+        // Cut only to a limit below the peak number of calls in flight. A higher limit would change
+        // nothing, so its trial would prove nothing.
         if to < self.limit.min(window.peak) {
             self.trial = Some(Trial {
                 limit: self.limit,
@@ -355,7 +370,8 @@ impl AdaptiveLimit {
         if measured == 0 || self.limit < limit {
             self.milestone = (self.limit, rate);
         } else if self.limit * 4 >= limit * 5 {
-            // Growth has to bring 30 % of the gain that it would bring on an idle network.
+            // On an idle network, throughput grows in proportion to the limit. Require at least 30
+            // % of that gain since the last milestone.
             let gain = (self.limit - limit) * 300 / limit;
             let wanted = 1000 + u64::try_from(gain).unwrap_or(1000);
             if rate < measured * wanted / 1000 {

@@ -1,13 +1,21 @@
-//! The pool itself: queues, limits and the order in which jobs start.
+//! The sync pool, which schedules all calls to BMCs: its queues, its limits and the order in which
+//! jobs start.
 //!
-//! Jobs wait per BMC. The best job of each free BMC is in the *ready set* of its address block, by
-//! class (lane and priority) and arrival; the first jobs of the blocks with free slots are in
-//! `eligible`. A start therefore costs a few searches in ordered sets, however many jobs wait, and
-//! full blocks and paused BMCs are never scanned.
+//! A *job* is one call. A *slot* is the room for one running call under a concurrency limit. There
+//! are two *lanes*, which are sets of slots with separate limits. A call to a BMC that did not
+//! respond last time, or a call that takes much longer than usual, occupies its slot for seconds
+//! and sends almost nothing. Such a call runs in the *suspect* lane, so that dead BMCs do not take
+//! the slots of the *healthy* lane. The *class* of a job is its lane and its priority.
 //!
-//! There are two lanes with separate limits. A call to a BMC that did not respond last time, or a
-//! call that takes much longer than usual, occupies its slot for seconds and sends almost nothing.
-//! It counts as *suspect*, so that dead BMCs do not take the slots of healthy ones.
+//! The next job is found in three levels:
+//!
+//! - Each BMC has a queue of waiting jobs.
+//! - Each *block* (range of BMC addresses) has one *ready set* per class. The ready sets hold the
+//!   best job of each BMC that has no call in flight, in order of arrival.
+//! - `eligible` holds the first job of each ready set whose block has a free slot.
+//!
+//! A start therefore costs a few searches in ordered sets, however many jobs wait, and full blocks
+//! and paused BMCs are never scanned.
 
 mod dispatch;
 #[cfg(test)]
@@ -30,7 +38,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-/// The usual order, and the two orders of the starvation guard.
+/// The usual order in which the classes are served. The two orders after it are used for an
+/// occasional start, so that the lower priorities do not starve.
 const STRICT: [Class; CLASSES] = Class::all([Priority::User, Priority::Recovery, Priority::Sync]);
 const SYNC_FIRST: [Class; CLASSES] =
     Class::all([Priority::Sync, Priority::Recovery, Priority::User]);
@@ -40,12 +49,12 @@ const RECOVERY_FIRST: [Class; CLASSES] =
 /// An action for the pool's actor to carry out.
 #[derive(Debug)]
 pub enum Effect<T> {
-    /// Make the call of this job now; it ends within `budget`. Then report to
+    /// Make the call of this job now, with `budget` as its timeout. Then report the outcome to
     /// [`SyncPool::finished`].
     Start {
         /// The job; see [`SyncPool::job`].
         id: JobId,
-        /// The longest that the call may take.
+        /// The longest time that the call is allowed to take.
         budget: Duration,
     },
     /// Report to the caller that the job was not started.
@@ -66,7 +75,7 @@ pub enum Outcome<'a> {
     Answered,
     /// The BMC call failed.
     Failed(&'a BmcError),
-    /// The call was never made (the lease was over).
+    /// The call was never made, because this conductor's lease on the node had expired.
     NotMade,
     /// The call was made, but its outcome is unknown.
     Lost,
@@ -110,7 +119,8 @@ struct Flight {
     late_at: Mono,
     /// Whether the budget was long enough for a timeout to count against the BMC.
     timeout_counts: bool,
-    /// Whether the credentials have changed since the start, so that a refusal is ignored.
+    /// Whether the credentials have changed after the call started. If so, a refused login is
+    /// ignored.
     outdated: bool,
 }
 
@@ -122,15 +132,15 @@ struct Block {
     listed: [Option<JobId>; CLASSES],
 }
 
-/// First quota of the suspect lane; see `learn`.
+/// The initial number of slots in the suspect lane. `adapt_suspects` adjusts it.
 const SUSPECT_QUOTA_INITIAL: usize = 64;
 
 /// The pool. `T` is a payload that is returned with each job.
 pub struct SyncPool<T> {
     pub(super) settings: PoolSettings,
     pub(super) concurrency: AdaptiveLimit,
-    /// A separate limit for sensor calls. They adapt only this one, because they never use the
-    /// whole main limit.
+    /// A separate limit for sensor calls. Their outcomes adapt only this limit and not the main
+    /// one, because sensor calls never use all slots of the main limit.
     sensor_concurrency: AdaptiveLimit,
     sensors_in_flight: usize,
     bucket: TokenBucket,
@@ -219,10 +229,10 @@ impl<T> SyncPool<T> {
         self.jobs.get(&id).map(|entry| (&entry.job, &entry.payload))
     }
 
-    // ---
-    // Inputs -----------------------------------------------------------------------------------
+    // --- Inputs ---
 
-    /// Takes a job. Its start or its rejection may be among the effects at once.
+    /// Accepts a job. The effect that starts or rejects the job can already be in `out` when this
+    /// returns.
     pub fn submit(&mut self, now: Mono, job: Job, payload: T, out: &mut Vec<Effect<T>>) -> JobId {
         self.advance(now, out);
         self.counters.submitted += 1;
@@ -352,8 +362,10 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// Opens the auth breaker for a refusal that another conductor or an earlier session recorded,
-    /// as if this pool's own login with `reason` had been refused.
+    /// Opens the auth breaker, which blocks calls to a BMC that has refused the credentials. The
+    /// refusal is one that another conductor, or this conductor in an earlier cluster session, has
+    /// recorded. It has the same effect as if the BMC had refused a job of this pool whose
+    /// `login_reason` is `reason`.
     pub fn bar(
         &mut self,
         now: Mono,
@@ -397,8 +409,7 @@ impl<T> SyncPool<T> {
             .min()
     }
 
-    // ---
-    // Admission --------------------------------------------------------------------------------
+    // --- Admission ---
 
     fn admit(&self, now: Mono, job: &Job) -> Result<(), PoolRefusal> {
         let full = |waiting, scope| PoolRefusal::PoolFull {

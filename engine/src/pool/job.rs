@@ -16,8 +16,8 @@ pub enum Priority {
     Recovery,
     /// The regular read of the power state.
     Sync,
-    /// Sensor reads. They use only spare capacity, and their outcome neither opens nor closes a
-    /// breaker.
+    /// Sensor reads. They use only spare capacity, and their outcome neither opens nor closes the
+    /// BMC's circuit breaker.
     Sensors,
 }
 
@@ -51,15 +51,17 @@ pub struct Job {
     /// The call to make.
     pub call: Call,
     /// When the response is no longer useful. The pool rejects the job when too little time is
-    /// left, and never gives the call a budget beyond this.
+    /// left, and never gives the call a timeout that ends after this deadline.
     pub deadline: Mono,
     /// The caller's id for this job; returned in the [`Report`].
     pub ticket: Ticket,
-    /// The node's epoch at submission; checked before a write is sent.
+    /// The node's epoch when the job was submitted. The epoch increases when another conductor
+    /// takes the node over, so it is checked before a write is sent to the BMC.
     pub epoch: Epoch,
-    /// The last reason to try the login; see
+    /// The Raft log index of the node's last reason to try a login, such as new credentials; see
     /// [`NodeRecord::reason_to_log_in`](baton_model::node::record::NodeRecord::reason_to_log_in).
-    /// An auth breaker that opened for an earlier reason lets the job through.
+    /// If the BMC has refused a login, the pool still lets the job through if the refused job had a
+    /// lower index.
     pub login_reason: LogIndex,
 }
 
@@ -72,8 +74,8 @@ pub enum Failure {
     /// The call was never made: nothing was sent to the BMC.
     #[error(transparent)]
     Refused(#[from] PoolRefusal),
-    /// The call was made and its outcome was lost by a fault of baton's own; a write may or may not
-    /// have taken effect.
+    /// The call was made, but an internal fault of baton lost its outcome. If the call was a write,
+    /// it is unknown whether it took effect.
     #[error("the outcome of `{operation}` was lost inside the conductor; see its log")]
     Lost {
         /// What had been started.
@@ -106,8 +108,8 @@ pub enum PoolRefusal {
         /// When a job of the same priority will be let through as a probe.
         retry_in: Duration,
     },
-    /// The auth breaker of this BMC is open: it refused the credentials, and BMCs lock accounts
-    /// that keep trying.
+    /// The auth breaker of this BMC is open: the BMC has refused the credentials, and BMCs lock an
+    /// account after repeated attempts.
     #[error(
         "{last}. baton does not log in again for {} s, so that the BMC does not lock the account. New credentials in \
          driver_info, the end of the maintenance or a later request allow a login earlier, within a limit",
@@ -147,8 +149,8 @@ pub enum PoolRefusal {
         /// `for this BMC` or `in this conductor`.
         scope: &'static str,
     },
-    /// The conductor may not write to this node (any more): its session ended or the node's epoch
-    /// changed.
+    /// The conductor is not, or no longer, allowed to write to this node's BMC: its session in the
+    /// cluster has ended, or the node's epoch has changed.
     #[error("`{operation}` was not sent: this conductor's lease has expired")]
     LeaseOver {
         /// What was to be done.
@@ -220,7 +222,7 @@ pub struct Report {
     /// The caller's id for the job.
     pub ticket: Ticket,
     /// When the call started; `None` if it never did. A read that started before a power action
-    /// ended proves nothing about it.
+    /// ended proves nothing about the result of that action.
     pub started: Option<Mono>,
     /// When the outcome was known.
     pub finished: Mono,
@@ -234,14 +236,16 @@ pub struct Report {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct JobId(pub(super) NonZeroU64);
 
-/// The limit that a call counts against.
+/// Which of two separate concurrency limits a call counts against. `Suspect` is for calls to BMCs
+/// that failed last time, and for calls that take much longer than usual.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Lane {
     Healthy = 0,
     Suspect = 1,
 }
 
-/// Lane and priority in one: the index of a ready set.
+/// A lane and a priority in one number. The pool keeps one set of startable jobs per class, and
+/// this number is the index of the set.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Class(u8);
 
@@ -273,7 +277,8 @@ impl Class {
         self.index() % Priority::COUNT == Priority::Sensors.index()
     }
 
-    /// The classes of these priorities, and then those of sensors.
+    /// Returns all classes: those of the priorities in `order`, in that order, and then those of
+    /// sensor calls.
     pub(super) const fn all(order: [Priority; Priority::COUNT - 1]) -> [Self; CLASSES] {
         let [a, b, c] = order;
         [

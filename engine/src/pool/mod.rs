@@ -1,9 +1,11 @@
-//! The sync pool: decides when a call to a BMC may start.
+//! The sync pool: decides when a call to a BMC is allowed to start. It schedules all such calls,
+//! not only those of power sync.
 //!
-//! It handles priorities, limits, pacing, learned timeouts, circuit and auth breakers, and the
-//! adaptive concurrency limit. It has no socket, timer or clock: its actor passes in `now` and
-//! carries out the effects. Invariants: **at most one call per BMC is in flight**, and every
-//! submitted job is either started or rejected, exactly once.
+//! The pool handles priorities, limits, pacing, learned timeouts, the adaptive concurrency limit,
+//! and two breakers per BMC: the circuit breaker for a BMC that does not respond, and the auth
+//! breaker for one that refuses the credentials. The pool has no socket, timer or clock: its actor
+//! passes in `now` and carries out the effects. Invariants: **at most one call per BMC is in
+//! flight**, and every submitted job is either started or rejected, exactly once.
 
 mod bmc_state;
 mod concurrency_limit;

@@ -1,4 +1,9 @@
-//! The pool's counters and statistics, for the admin endpoint and the metrics.
+//! The counters and statistics of the sync pool (the scheduler of BMC calls), for the admin
+//! endpoint and the metrics.
+//!
+//! An open *auth breaker* blocks calls to a BMC that has refused the credentials. The *suspect
+//! lane* is a separate concurrency limit for calls to failing BMCs, and for calls that take much
+//! longer than usual.
 
 use super::histogram::Histogram;
 use super::job::{PoolRefusal, Priority};
@@ -40,7 +45,7 @@ pub struct Counters {
     pub refused_full: u64,
     /// Jobs of nodes that no longer use the BMC.
     pub refused_forgotten: u64,
-    /// Writes held back since the lease was over.
+    /// Writes to BMCs that were not sent, because this conductor's lease on the node had expired.
     pub refused_lease: u64,
     /// Calls that took so long that they were moved to the suspect lane.
     pub moved_late: u64,
@@ -89,7 +94,7 @@ pub struct PoolStats {
     pub silent: usize,
     /// Open circuit breakers.
     pub breakers_open: usize,
-    /// Open auth breakers, all of them.
+    /// The total number of open auth breakers.
     pub auth_broken_total: usize,
     /// Open auth breakers, the first [`AUTH_BROKEN_MAX`].
     pub auth_broken: Vec<AuthBroken>,

@@ -1,4 +1,5 @@
-//! Tests of the pool: what starts, what waits, what is refused.
+//! Tests of the sync pool, which schedules all calls to BMCs: what starts, what waits, what is
+//! refused.
 
 mod breakers;
 mod laws;
@@ -25,8 +26,8 @@ fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// Returns a read of BMC `bmc` with this priority and a deadline in one minute. A block has 100
-/// BMCs.
+/// Returns a job that reads the power state from BMC number `bmc`, with this priority and a
+/// deadline in one minute. Each 100 consecutive numbers form one address block.
 fn job(now: Mono, bmc: u64, priority: Priority) -> Job {
     Job {
         node: NodeId(Uuid::from_u128(u128::from(bmc))),
@@ -149,7 +150,8 @@ impl PoolFixture {
 
 #[test]
 fn an_idle_bmc_is_small() {
-    // 300 bytes each with the map around it, filled to two thirds.
+    // An idle BMC must take at most 300 bytes, including its share of the map. The factor 3/2
+    // assumes that the map is filled to two thirds.
     let size = size_of::<bmc_state::BmcState>() + size_of::<BmcKey>();
     assert!(size * 3 / 2 <= 300, "{size}");
 }

@@ -26,8 +26,9 @@ impl WorkKind for Adopt {
         if let Some(error) = fake::failure(node, Slot::Deploy, "adopt") {
             return Next::Fail(error);
         }
-        // A live instance boots from its medium each time, so the medium must be valid. Other
-        // instances need no ramdisk until they are rebuilt or cleaned.
+        // With the deploy interface `ramdisk`, the instance boots from its ISO image each time, so
+        // that image must be valid. Other instances need no ramdisk until they are rebuilt or
+        // cleaned.
         if node.interfaces.deploy == DeployInterface::Ramdisk
             && let Validation::Bad(reason) =
                 validate(node, Slot::Deploy, view.context.settings.provided)
@@ -35,7 +36,8 @@ impl WorkKind for Adopt {
             return Next::Fail(reason.trim_end_matches('.').to_owned());
         }
         if ramdisk::is_left(node) {
-            // Fast track has left the machine with the medium and the network of the ramdisk.
+            // Fast track has left the deploy ramdisk running, so its virtual medium is still
+            // inserted, and the machine is still in the ramdisk's network.
             let network = agent::connect(view, Network::Instance);
             return Next::Run(agent::eject(node).into_iter().chain(network).collect());
         }

@@ -1,6 +1,10 @@
-//! Shared parts of work that needs the deploy agent (steps, inspection and rescue): boots the
-//! ramdisk and waits for the first heartbeat. The progress of a boot is in the record, so a new
-//! owner can continue it.
+//! Shared parts of the operations that need the deploy agent (steps, inspection and rescue): boots
+//! the ramdisk and waits for the first heartbeat. The progress of a boot is in the node record, so
+//! a conductor that takes the node over can continue the boot.
+//!
+//! Each boot has a *token* with which the agent authenticates. *Revoking* a ramdisk removes the
+//! token from the record, so its agent can no longer be used. *Work* is an operation that holds the
+//! node's lock, and a *flow* is the work of a cleaning, a deployment or a service.
 
 use super::{Action, LockEntry, Next, NodeView, Rules, by};
 use baton_model::command::NodeChange;
@@ -29,15 +33,16 @@ use std::time::Duration;
 /// The time limit of the whole work. Overwriting a disk of 20 TB takes two days.
 pub(crate) const WORK_LIMIT: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// How much longer than usual a boot may take.
+/// How much longer than usual a boot is allowed to take.
 const BOOT_MARGIN: Duration = Duration::from_secs(60);
 
-/// How long a BMC may take to execute a reset that it has accepted. The machine reads as on
-/// throughout, so until then a heartbeat or a boot device could belong to the previous boot.
+/// The time that a BMC is given to execute a reset of the machine that it has accepted. The machine
+/// reads as on throughout, so before this time has passed, a heartbeat or a boot device could
+/// belong to the previous boot.
 const RESET_DELAY: Duration = Duration::from_secs(3);
 
-/// Returns the lock entry for work with the agent. Its limit is long because each wait has a limit
-/// of its own.
+/// Returns the contents of the Raft log entry that takes the lock for work with the agent. The
+/// overall time limit is long, because each wait within the work has a limit of its own.
 pub(super) fn lock_entry(changes: Vec<NodeChange>) -> LockEntry {
     LockEntry {
         limit: WORK_LIMIT,
@@ -48,13 +53,15 @@ pub(super) fn lock_entry(changes: Vec<NodeChange>) -> LockEntry {
 /// Whether the agent keeps running after the work, so that further work need not boot it again
 /// (`fast_track`).
 pub(super) fn keeps_running(view: NodeView<'_>) -> bool {
-    // If the last command was anything but a start, it may have been part of stopping the agent.
+    // If the last BMC command of this work did anything other than start the machine, it may have
+    // been part of stopping the agent.
     let runs = view.announced().is_none() || view.has_started_machine();
     view.context.settings.fast_track.is_some() && Ramdisk::of(view.node).is_some() && runs
 }
 
 /// Returns the changes that revoke the token of the ramdisk, if there is one. The next step that
-/// needs the agent boots it again, and the flow still shuts the ramdisk down at its end.
+/// needs the agent boots the ramdisk again. Even without such a step, the flow still shuts the
+/// ramdisk down at its end.
 pub(super) fn revoke(view: NodeView<'_>) -> Vec<NodeChange> {
     let Some(forget) = forget_ramdisk(view.node) else {
         return Vec::new();
@@ -113,8 +120,9 @@ pub(super) fn check(
 }
 
 /// Whether the machine is inspected with a ramdisk from the site's own PXE servers, because baton
-/// cannot provide one. The agent then has to get its token by a lookup, which is not allowed for a
-/// node with virtual media.
+/// cannot provide a ramdisk. The agent then has to get its token from the lookup API. A node with
+/// virtual media is never inspected in this way, because it is not allowed to get its token by a
+/// lookup.
 fn is_unmanaged(view: NodeView<'_>) -> bool {
     let (node, settings) = (view.node, view.context.settings);
     if !settings.inspection.allows_unmanaged || !is_inspected(node) || settings.files_url.is_none()
@@ -133,7 +141,7 @@ fn is_unmanaged(view: NodeView<'_>) -> bool {
     BootMethod::of(node).is_none_or(|way| way == BootMethod::Network && (is_bad || !has_port))
 }
 
-/// Returns what has to be done next to get a running agent; `None` once the agent has sent a
+/// Returns what has to be done next to get a running agent; `None` if the agent has already sent a
 /// heartbeat.
 pub(super) fn ensure_running(view: NodeView<'_>) -> Option<Next> {
     let node = view.node;
@@ -150,23 +158,25 @@ pub(super) fn ensure_running(view: NodeView<'_>) -> Option<Next> {
     if ramdisk.url.is_some() {
         None
     } else if node.provision_state.is_waiting() && view.taken_over {
-        // The machine was loading its files from the previous owner, and its agent would try to
-        // contact that conductor.
+        // The machine was loading its boot files from the node's previous conductor, and its agent
+        // would try to contact that conductor.
         Some(boot_again(view, 0))
     } else if node.provision_state.is_waiting() {
         Some(Next::Run(vec![Action::AwaitAgent(boot_timeout(
             view, &ramdisk,
         ))]))
     } else if view.taken_over {
-        // The machine may have started already, and its agent may have used up the token.
+        // The previous conductor may have started the machine already, and the agent may have used
+        // up the token. So begin a new boot, and do not count the interrupted one as failed.
         Some(begin_boot(view, ramdisk.boots().saturating_sub(1)))
     } else {
         Some(boot_actions(view, &ramdisk).map_or_else(Next::Fail, Next::Run))
     }
 }
 
-/// Moves the node into its waiting state after the actions of [`ensure_running`]. Returns `None` if
-/// no boot is in progress, so that the finished actions were other ones.
+/// Called when a list of actions has finished. If they were the boot actions of [`ensure_running`],
+/// moves the node into its waiting provision state. Returns `None` if no boot is in progress, which
+/// means that the actions had another purpose.
 pub(super) fn after_boot_actions(view: NodeView<'_>) -> Option<Next> {
     let boots = Ramdisk::of(view.node).is_some_and(|ramdisk| ramdisk.url.is_none());
     boots.then(|| {
@@ -216,7 +226,8 @@ pub(super) fn reconnect(view: NodeView<'_>) -> Option<Action> {
     let network = match Flow::of(state) {
         _ if state.is_deployed() => Network::Instance,
         _ if ramdisk::is_left(node) && !state.is_failed() => Network::Ramdisk,
-        // The flow is on hold before the ramdisk is booted, or after it was shut down.
+        // A `hold` step has paused the flow, either before the ramdisk was booted or after it was
+        // shut down.
         Some(Flow::Deploy | Flow::Service) => Network::Instance,
         Some(Flow::Clean) | None => Network::Nothing,
     };
@@ -324,8 +335,8 @@ fn prefer_http_boot(view: NodeView<'_>, device: BootDevice, persistent: bool) ->
     is_wanted.then_some(Action::TrySend(BmcCommand::SetBootDevice(order)))
 }
 
-/// Returns the actions that boot the instance from its live medium or its volume, persistently;
-/// `None` if the instance is on a local disk.
+/// Returns the actions that boot the instance from its ISO image (`boot_iso`) or its volume, and
+/// make that boot device persistent; `None` if the instance is on a local disk.
 pub(super) fn boot_live(view: NodeView<'_>) -> Option<Vec<Action>> {
     let node = view.node;
     let (device, medium) = if boots_from_volume(node) {
@@ -405,8 +416,8 @@ fn reset(view: NodeView<'_>) -> Vec<Action> {
     all
 }
 
-/// Returns the action that reboots a machine with `disable_power_off`, as Ironic does, to end the
-/// system that still runs after [`stop`].
+/// Returns the action that reboots a machine with `disable_power_off`, as Ironic does. [`stop`]
+/// leaves such a machine on, and the reboot ends the operating system that still runs on it.
 pub(super) fn reboot_if_running(view: NodeView<'_>) -> Option<Action> {
     view.node.disable_power_off.then(|| Action::IfPower {
         on: reset(view),
@@ -438,19 +449,20 @@ pub(super) fn shut_down(view: NodeView<'_>, network: Option<Network>) -> Vec<Act
 /// Returns the action that ejects the virtual medium, if the node boots from one.
 pub(super) fn eject(node: &NodeRecord) -> Option<Action> {
     let is_medium = BootMethod::of(node) == Some(BootMethod::Media);
-    // The command is optional: a medium that stays inserted is not booted once the disk is the boot
-    // device.
+    // The command is allowed to fail: when the disk is the boot device, the machine does not boot a
+    // medium that stays inserted.
     is_medium.then(|| Action::TrySend(BmcCommand::EjectMedia(Some("cd".into()))))
 }
 
-/// Returns the actions that start the instance from its disk, live medium or volume.
+/// Returns the actions that start the instance from its disk, ISO image or volume.
 pub(super) fn start_instance(view: NodeView<'_>) -> Vec<Action> {
     let from_disk = || boot_disk(view.node).into_iter().chain(start(view));
     boot_live(view).unwrap_or_else(|| from_disk().collect())
 }
 
-/// Returns the actions that make the disk the persistent boot device. Most machines boot from it
-/// anyway if no other device is set, so a failure is usually tolerated.
+/// Returns the actions that make the disk the persistent boot device. Most machines boot from the
+/// disk anyway if no other device is set, so a failure is tolerated. The exception is a node that
+/// forces persistent boot devices, because it would boot the ramdisk again.
 pub(super) fn boot_disk(node: &NodeRecord) -> Vec<Action> {
     let mut all = firmware_settings(node, true);
     let ramdisk_lasts = boot::forced_persistence(node) == Some(true);
@@ -463,7 +475,7 @@ pub(super) fn boot_disk(node: &NodeRecord) -> Vec<Action> {
     all
 }
 
-/// Returns how long the agent may be unresponsive in the node's current state.
+/// Returns how long the agent is allowed to be unresponsive in the node's current provision state.
 fn agent_timeout(view: NodeView<'_>) -> Duration {
     use ProvisionState::{
         CleanWait, Cleaning, InspectWait, Inspecting, RescueWait, Rescuing, ServiceWait, Servicing,
@@ -479,9 +491,9 @@ fn agent_timeout(view: NodeView<'_>) -> Duration {
     max.unwrap_or(WORK_LIMIT)
 }
 
-/// Returns the timeout of this boot. The first boot times out a minute after the usual boot time,
-/// unless no limit is configured. The second one gets half of the configured limit, which is also
-/// the maximum for the first.
+/// Returns the timeout of this boot. The ramdisk is booted at most twice, so each boot gets at most
+/// half of the configured timeout. The first boot times out earlier: a minute after the usual boot
+/// time of such machines, if that time is known and a timeout is configured.
 fn boot_timeout(view: NodeView<'_>, ramdisk: &Ramdisk) -> Duration {
     let half = agent_timeout(view) / BOOTS_MAX;
     let usual = view.context.usual_boot;

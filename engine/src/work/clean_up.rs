@@ -1,8 +1,9 @@
-//! The clean-up after work that has ended early: first the machine, then its networks and volumes.
+//! The clean-up after an operation that has failed or was aborted: first of the machine, then of
+//! its networks and volumes.
 //!
-//! `early_end` decides what has to be done. The commands to the BMC get one attempt: a BMC
-//! that does not respond is a common cause of the failure, and its operator needs the lock for the
-//! repair. Networks and volumes are retried until they succeed.
+//! `early_end` decides what has to be done. The commands to the BMC get only one attempt: an
+//! unresponsive BMC is a common cause of the failure, and the operator needs the node unlocked to
+//! repair the BMC. The clean-up of networks and volumes is retried until it succeeds.
 
 use super::early_end::POWER_UNKNOWN;
 use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
@@ -20,7 +21,8 @@ use std::time::Duration;
 const NOT_CLEANED_UP: &str =
     "The machine may still have its former networks and volumes; baton keeps trying: ";
 
-/// How long one clean-up may take: two power changes, a medium, and a network service that is slow.
+/// The time limit of one clean-up. It allows for two power changes, a change of the virtual medium,
+/// and a slow network service.
 const LIMIT: Duration = Duration::from_secs(600);
 
 /// How long a busy or unresponsive BMC is retried. It is shorter than the time that a request waits

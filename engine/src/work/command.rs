@@ -128,8 +128,8 @@ impl WorkKind for OneCommand {
         let change = match &self.0 {
             BmcCommand::SetBootDevice(order) => {
                 let sent = view.announced().map(|write| &write.command);
-                // If a persistent device could be set for one boot only, baton sets it again before
-                // each boot.
+                // If the BMC has accepted a persistent boot device only as a one-time device, baton
+                // emulates persistence: it sets the device again before each boot.
                 let is_emulated = order.persistent && sent != Some(&self.0);
                 boot::after_setting(view.node, *order, is_emulated).map(NodeChange::InternalInfo)
             }

@@ -1,5 +1,9 @@
-//! The owner's in-memory state of its contact with the machine: the last power reading, the open
-//! BMC session, and the fencing state.
+//! What a conductor keeps in memory about its contact with a machine: the last power reading, the
+//! open BMC session, and the fencing state.
+//!
+//! *Fencing* makes sure that the last command of a previous holder of the node's lock can no longer
+//! take effect. *Work* is an operation that holds the lock. A *ticket* is a number that matches a
+//! response to its call.
 
 use crate::interface::Effect;
 use crate::pool::Priority;
@@ -16,7 +20,8 @@ use std::time::Duration;
 /// minute at the earliest.
 const SESSION_FRESH: Duration = Duration::from_secs(10);
 
-/// How long a reading can replace the read that work begins with.
+/// Work usually begins by reading the power state. A cached reading that is younger than this is
+/// used instead.
 const READING_FRESH: Duration = Duration::from_secs(1);
 
 /// The result of the last successful power state read.
@@ -33,17 +38,17 @@ struct LastRead {
 pub(crate) struct Contact {
     last_ticket: Ticket,
     last_read: Option<LastRead>,
-    /// A power state read in flight that nothing waits for. The next work may use its response.
+    /// A power state read in flight that nothing waits for. The next work can use its response.
     detached_read: Option<Ticket>,
-    /// The previous holder's command that can no longer take effect, because this owner has ended
-    /// its BMC session or waited for its time limit.
+    /// The previous holder's command that can no longer take effect, because this conductor has
+    /// ended the command's BMC session, or has waited until the command's time limit has passed.
     fenced: Option<BmcWrite>,
     /// When the deploy agent sent its last heartbeat; `None` if a command has been sent since.
     pub(crate) last_heartbeat: Option<Mono>,
 }
 
 impl Contact {
-    /// Returns a new ticket, unique within this core.
+    /// Returns a new ticket, unique within this `Contact`.
     pub(crate) fn ticket(&mut self) -> Ticket {
         self.last_ticket = self.last_ticket.next();
         self.last_ticket
@@ -97,8 +102,8 @@ impl Contact {
         self.invalidate();
     }
 
-    /// Resets the fencing state after the intent was claimed, so that the command which the record
-    /// now names is fenced again.
+    /// Resets the fencing state after this conductor has taken over the node's lock, so that the
+    /// command which the record now names is fenced too.
     pub(crate) fn reset_fencing(&mut self) {
         self.fenced = None;
     }
@@ -123,7 +128,7 @@ impl Contact {
             .filter(|_| now.since(seen.at) < SESSION_FRESH)
     }
 
-    /// Marks a read in flight as detached: nothing waits for it any more, but the next work may use
+    /// Marks a read in flight as detached: nothing waits for it any more, but the next work can use
     /// its response.
     pub(crate) fn detach_read(&mut self, ticket: Ticket) {
         self.detached_read = Some(ticket);

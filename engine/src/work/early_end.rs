@@ -1,8 +1,10 @@
-//! The one function by which provision work ends early: [`end_early`].
+//! [`end_early`], the one function that ends provision work (such as a deployment, a cleaning or an
+//! inspection) before it is complete.
 //!
-//! It depends on the record and the cause alone, so the result is the same whether the holder of
-//! the lock, the next owner or an administrator ends the work. It sends nothing. What has to be
-//! done to the machine is stored in the same log entry, and `work/clean_up.rs` does it.
+//! The function depends only on the node record and the cause, so the result is the same whether
+//! the holder of the node's lock, the node's next conductor or an administrator ends the work. It
+//! sends nothing to the machine. What has to be done to the machine is stored in the same Raft log
+//! entry that ends the work, and `work/clean_up.rs` does it later.
 
 use super::steps::{defer_abort, has_begun};
 use crate::interface::Environment;
@@ -21,11 +23,12 @@ use baton_model::node::unfinished::{self, PowerCleanup, Unfinished};
 use baton_model::node::{cleanup, jobs};
 use baton_model::state::ClusterState;
 
-/// The end of `last_error` if a job may still run.
+/// The text that is appended to `last_error` if the BMC may still be running a firmware or RAID
+/// job.
 const JOB_WARNING: &str = "The BMC may still be writing firmware or changing RAID volumes. Check its \
                            tasks before you end the maintenance.";
 
-/// The change that marks the power state as unknown, so that none is enforced.
+/// The change that marks the power state as unknown, so that power sync does not enforce any state.
 pub(super) const POWER_UNKNOWN: NodeChange = NodeChange::Power {
     state: None,
     cause: PowerCause::Step,
@@ -39,11 +42,11 @@ pub(crate) enum Cause {
     Failure,
     /// A deadline has passed, or the BMC or the deploy agent kept returning errors.
     Timeout,
-    /// A user has aborted it.
+    /// A user has aborted the work.
     Abort,
-    /// An administrator has broken its lock.
+    /// An administrator has broken (forcibly released) the node's lock.
     BrokenLock,
-    /// Its conductor has failed, and the next one cannot continue.
+    /// The conductor that ran the work has failed, and the next conductor cannot continue the work.
     Takeover,
     /// The cluster was restored from a backup, so the record may be long out of date.
     Restore,
@@ -65,7 +68,8 @@ pub(crate) fn end_early(
     };
     let mut changes = vec![NodeChange::LastError(Some(error.as_str().into()))];
 
-    // The token of the agent, and the mark for the clean-up of networks and volumes.
+    // Update `driver_internal_info`: remove the agent's token, and mark that networks and volumes
+    // need a clean-up.
     let mut info = node.driver_internal_info.to_map();
     ramdisk::forget(&mut info);
     // Ironic removes the instance regardless of the state of its machine.
@@ -83,8 +87,8 @@ pub(crate) fn end_early(
         changes.push(NodeChange::InstanceInfo(Json::from_map(&instance)));
     }
 
-    // Power sync must not enforce a state that the work has changed, nor one that was never
-    // adopted.
+    // Power sync must not enforce the recorded power state if the adoption was not completed, or if
+    // the work may have switched the machine.
     if state == ProvisionState::Adopting
         || cause == Cause::BrokenLock && cleanup::may_have_switched(node)
     {
@@ -99,7 +103,8 @@ pub(crate) fn end_early(
         _ => state.after(Verb::Fail).is_none(),
     };
     changes.push(by(if aborts { Verb::Abort } else { Verb::Fail }));
-    // An aborted service ends in `active`, by way of `service failed`.
+    // An aborted service ends in `active`. The transition above leads to `service failed`, and a
+    // second `Abort` leads on to `active`.
     if cause == Cause::Abort && Flow::of(state) == Some(Flow::Service) && left.power.is_none() {
         changes.push(by(Verb::Abort));
     }
@@ -109,8 +114,9 @@ pub(crate) fn end_early(
     changes
 }
 
-/// Returns the clean-up that the machine needs. Only an abort changes its power: after a failure
-/// the deploy agent may still be writing, and an operator needs its ramdisk to find the cause.
+/// Returns the clean-up that the machine needs. The clean-up changes the machine's power only after
+/// an abort: after a failure the deploy agent may still be writing, and an operator needs the
+/// running ramdisk to find the cause.
 fn left_to_do(node: &NodeRecord, cause: Cause, environment: Environment) -> Unfinished {
     if environment.level < unfinished::LEVEL {
         return Unfinished::default();
@@ -144,24 +150,26 @@ fn maintenance(node: &NodeRecord, cause: Cause, has_job: bool, error: &str) -> V
     if !is_half_done && !has_job {
         return Vec::new();
     }
-    // Ironic has no fault for a deployment. Its RAID jobs prepare disks, as cleaning does.
+    // Ironic has no fault type for a failed deployment. The RAID jobs of a deployment prepare
+    // disks, as cleaning does, so use the fault of cleaning.
     let fault = match flow {
         Flow::Clean | Flow::Deploy => Fault::Clean,
         Flow::Service => Fault::Service,
     };
     let reason = error.into();
     vec![
-        // The maintenance of a power fault would end by itself.
+        // Leave a maintenance for a power fault first: that kind of maintenance ends automatically
+        // when the BMC responds again, and this one must last.
         NodeChange::LeaveMaintenance(Fault::Power),
         NodeChange::EnterMaintenance { fault, reason },
     ]
 }
 
-/// The changes for a user's `abort`. A step that must not be interrupted is only marked, and the
-/// flow ends after it.
+/// Returns the changes for a user's `abort`. A step that must not be interrupted is only marked,
+/// and the work ends after that step.
 ///
 /// # Errors
-/// 400 where Ironic refuses an abort.
+/// Status 400 in the cases where Ironic refuses an abort.
 pub(crate) fn abort(
     node: &NodeRecord,
     environment: Environment,
@@ -206,7 +214,8 @@ pub(super) fn aborted(node: &NodeRecord, environment: Environment) -> Vec<NodeCh
     end_early(node, Cause::Abort, &error, environment)
 }
 
-/// The command that breaks the lock of a node and ends its work; `None` if it is not locked.
+/// Returns the command that breaks (forcibly releases) the lock of a node and ends its work; `None`
+/// if the node is not locked.
 #[must_use]
 pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Option<BreakLock> {
     let intent = node.intent.as_ref()?;
@@ -217,7 +226,7 @@ pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Opti
         reason: reason.into(),
         outcome: None,
     };
-    // Assume all services: only the owner of the node can tell which are configured.
+    // Assume that all services are configured: only the node's own conductor can tell which are.
     let provided = Provided {
         networks: true,
         volumes: true,
@@ -238,7 +247,8 @@ pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Opti
         }
         IntentKind::Connect(reason) => {
             left.late_requests |= provided.connects(node);
-            // The administrator decides about the power now.
+            // Cancel the clean-up's pending power change: the administrator who breaks the lock
+            // decides about the power now.
             let was_switching = *reason == Rewiring::CleanUp && left.power.take().is_some();
             let power = was_switching.then_some(POWER_UNKNOWN);
             power.into_iter().chain(left.change(node, level)).collect()

@@ -1,6 +1,7 @@
-//! Cleaning, deployment and service: runs a list of steps one after another, and boots and shuts
-//! down the deploy agent around them. Each step is stored before it begins, and a last entry ends
-//! the flow. `steps` defines what each step does.
+//! A *flow* is a cleaning, a deployment or a service. It runs a list of steps one after another,
+//! and boots and shuts down the deploy agent around them. Each step is stored in the node record
+//! before it begins, and a last Raft log entry ends the flow. The module `steps` defines what each
+//! step does.
 
 use super::early_end::aborted;
 use super::steps::{self, AnyStep, Outcome, RamdiskRole, StepResult, StepRun};
@@ -38,8 +39,8 @@ impl FlowWork {
         Self { flow, requested }
     }
 
-    /// Returns the implementation, the role and the state of the running step, if there is one that
-    /// the node's interfaces have.
+    /// Returns the running step: its implementation, how it uses the ramdisk, and its state.
+    /// Returns `None` if no step is running, or if the node's interfaces do not have the step.
     fn running<'a>(
         &self,
         view: NodeView<'a>,
@@ -152,7 +153,9 @@ impl FlowWork {
             token.extend(forget_ramdisk(node));
             token.extend(agent::set_shutdown_pending(view, false));
         } else if has_stopped_agent
-            // Below feature level 3, the token is the only sign that a ramdisk has to be shut down.
+            // Below feature level 3 of the cluster, the agent's token in the record is the only
+            // sign that a ramdisk has to be shut down. So there, revoke the token only if a later
+            // step boots the ramdisk again.
             && (view.context.level >= unfinished::LEVEL || steps::needs_agent_again(node, self.flow))
         {
             token = agent::revoke(view);
@@ -201,7 +204,8 @@ impl FlowWork {
         Next::Done(changes)
     }
 
-    /// Boots the deploy agent and fetches its list of steps; `None` once both are done.
+    /// Returns the next thing to do in order to boot the deploy agent and fetch its list of steps;
+    /// `None` if both are done.
     fn prepare_agent(&self, view: NodeView<'_>, role: RamdiskRole) -> Option<Next> {
         let ramdisk = Ramdisk::of(view.node);
         // Prepare the image first, so that the machine is not switched off if the image is missing.
@@ -321,8 +325,9 @@ impl WorkKind for FlowWork {
             level = steps::required_level(&node, *verb, &arguments);
             changes.extend(NodeChange::require_level(level));
         }
-        // Steps in the agent, and all steps since level 2, limit their own waits and may take days.
-        // Work that continues after a hold may have such steps left.
+        // Use the long time limit for steps in the agent, and for steps that need feature level 2
+        // or higher: they limit their own waits and can take days. A flow that continues after a
+        // `hold` step can have such steps left.
         if is_unhold || steps::uses_agent(view.node) || level > level::FIRST {
             agent::lock_entry(changes)
         } else {
@@ -366,7 +371,7 @@ impl WorkKind for FlowWork {
             .is_some_and(|(_, role, _)| role.needs_agent());
         if needs_agent || self.needs_step_list(node) {
             if Ramdisk::of(node).is_none() {
-                // The image is ready.
+                // The finished action was `PrepareImage`, so the ramdisk can be booted now.
                 return agent::begin_boot(view, 0);
             }
             if let Some(next) = agent::after_boot_actions(view) {

@@ -57,8 +57,8 @@ impl WorkKind for Inspect {
         }
         match view.node.interfaces.inspect {
             InspectInterface::Redfish => Next::Run(vec![Action::call(Call::ReadInventory)]),
-            // The previous holder may have read the inventory and stopped the agent without storing
-            // the result.
+            // The previous holder of the node's lock may have read the inventory and stopped the
+            // agent without storing the result.
             InspectInterface::Agent if agent::may_be_gone(view) && !agent::keeps_running(view) => {
                 agent::begin_boot(view, 0)
             }
@@ -86,8 +86,8 @@ impl WorkKind for Inspect {
     }
 
     fn on_agent_timeout(&self, view: NodeView<'_>, last_activity: &str) -> Next {
-        // An agent whose collector has failed may never look up its node, so prefer the collector's
-        // error.
+        // An agent whose inspection collector has failed might never look up its node. So report
+        // the collector's error, if there is one, instead of the last activity.
         let error = agent_error(&Report::among(view.context.objects).collected.to_map());
         agent::on_boot_timeout(view, error.as_deref().unwrap_or(last_activity))
     }
@@ -97,7 +97,7 @@ impl WorkKind for Inspect {
     }
 }
 
-/// Returns the actions that follow once the agent has returned the inventory.
+/// Returns the actions to run after the agent has returned the inventory.
 fn actions_after_inventory(view: NodeView<'_>) -> Vec<Action> {
     if agent::keeps_running(view) {
         Vec::new()
@@ -175,8 +175,8 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
     if findings.calls.is_empty() {
         return done(changes, findings.decided);
     }
-    // Save first, so that the called services can read the results, and the next conductor knows
-    // that requests may have been sent.
+    // Save the results before the `api-call` requests are sent, so that the called services can
+    // read the results, and a conductor that takes over knows that requests may have been sent.
     let report = Report {
         calls: findings.calls,
         decided: findings.decided,

@@ -1,10 +1,12 @@
-//! Work that holds a node's lock: one file for each kind, and one runner for what all kinds have in
-//! common.
+//! *Work* is any operation that holds a node's lock. This module has one file for each kind of
+//! work, and one runner for what all kinds have in common. In the node record, the lock is an
+//! *intent*, which also describes the work.
 //!
 //! A kind of work is a small value that implements [`WorkKind`]. It validates the request, plans
 //! the actions, interprets responses, and provides the final changes or the error message. The
-//! [`runner`] ends the BMC session of a previous holder, opens sessions, announces commands in the
-//! Raft log, sends them, polls, and enforces deadlines.
+//! [`runner`] ends the BMC session of a previous lock holder, opens BMC sessions, sends commands,
+//! polls, and enforces deadlines. It *announces* each command before sending it: it commits the
+//! command to the Raft log, so that the next lock holder knows what may have been sent.
 //!
 //! To add a kind, write its file and add it to [`in_state`] if it runs in a provision state, or
 //! else to [`of_intent`].
@@ -54,9 +56,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a BMC may be unreachable during work on its machine. A BMC that restarts is back within
-/// five minutes, which is also what Ironic allows after a firmware update
-/// (`[redfish]firmware_update_wait_unresponsive_bmc`).
+/// How long a BMC is allowed to be unreachable during work on its machine. The value is twice the
+/// five minutes within which a restarting BMC is back. Ironic also allows five minutes after a
+/// firmware update (`[redfish]firmware_update_wait_unresponsive_bmc`).
 const BMC_OUTAGE_MAX: Duration = Duration::from_secs(600);
 
 /// The decisions that are specific to one kind of work. A value holds the arguments of its request.
@@ -68,8 +70,9 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     /// Returns the contents of the Raft entry that takes the lock.
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry;
 
-    /// Plans the next actions from the record, once no previous holder can act on the machine any
-    /// more. A new holder of the lock starts here too: see [`NodeView::taken_over`].
+    /// Plans the next actions from the record. Called only when no previous holder of the lock can
+    /// act on the machine any more. A conductor that takes the work over starts here too: see
+    /// [`NodeView::taken_over`].
     fn begin(&self, view: NodeView<'_>) -> Next;
 
     /// Interprets the response to an `Action::Call`.
@@ -85,15 +88,15 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     /// call of this work.
     fn end(&self, view: NodeView<'_>, last_response: Option<CallResponse>) -> Next;
 
-    /// Returns how long the BMC may be busy or unreachable before the work fails. The default is
+    /// Returns how long a busy or unreachable BMC is retried before the work fails. The default is
     /// shorter before the first command: failing then loses little, and a user who has mistyped an
     /// address gets the error soon.
     fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
         view.default_retry_timeout()
     }
 
-    /// Whether the lock protects the machine now, so that a call is retried until its time limit
-    /// regardless of the error.
+    /// Whether releasing the lock now could harm the machine. If so, a call is retried until its
+    /// time limit, regardless of the error.
     fn keeps_lock(&self, _: NodeView<'_>) -> bool {
         false
     }
@@ -145,7 +148,7 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
 }
 
 /// Returns the work that runs in a provision state, if any. `requested` is the verb that leads to
-/// the state, with its arguments, as long as the transition has not been made.
+/// the state, with its arguments. It is `None` if the node is already in the state.
 fn in_state(state: ProvisionState, requested: Option<(Verb, &Json)>) -> Option<Arc<dyn WorkKind>> {
     Some(match state {
         ProvisionState::Verifying => Arc::new(verify::Verify),
@@ -236,35 +239,35 @@ pub(super) fn of_queued(change: &Queued) -> Arc<dyn WorkKind> {
     ))
 }
 
-/// The inputs of request validation besides the node record. A caller may leave unknown values at
-/// their defaults, because the owner validates the request again.
+/// The inputs of request validation besides the node record. A caller can leave unknown values at
+/// their defaults, because the node's conductor validates the request again.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rules {
     /// The node that this one takes its power from.
     pub parent: Option<Parent>,
-    /// How long a `wait` step may be, in seconds.
+    /// The maximum length of a `wait` step, in seconds.
     pub wait_step_max: Option<u32>,
     /// The services and features that the configuration provides.
     pub provided: Provided,
-    /// Whether a machine may be inspected with a ramdisk that baton does not serve.
+    /// Whether it is allowed to inspect a machine with a ramdisk that baton does not serve.
     pub allows_unmanaged: bool,
 }
 
 /// The contents of the Raft entry that takes the lock.
 #[derive(Debug)]
 pub(super) struct LockEntry {
-    /// How long the work may take.
+    /// The time limit of the work.
     pub(super) limit: Duration,
     /// Further changes, besides the lock and the provision state transition.
     pub(super) changes: Vec<NodeChange>,
-    /// The first command, if it is already known. The entry that opens the intent then also
-    /// announces it.
+    /// The first BMC command, if it is already known. The entry that takes the lock then also
+    /// announces this command.
     pub(super) first: Option<BmcCommand>,
 }
 
 impl LockEntry {
-    /// Ironic has no limit for provision work, so a node may hang in it forever. This value equals
-    /// Ironic's callback timeouts of 30 minutes.
+    /// The default time limit of provision work. Ironic has no such limit, so a node can hang in
+    /// that work forever. This value equals Ironic's callback timeouts of 30 minutes.
     const PROVISION_LIMIT: Duration = Duration::from_secs(1800);
 
     /// Creates the entry for work that a provision verb starts.
@@ -379,8 +382,8 @@ pub(super) enum Action {
 }
 
 impl Action {
-    /// Longer than any call takes, including its time in the queue. It only guards against a lost
-    /// response.
+    /// Longer than any call takes, including its time in the queue of BMC calls. This timeout only
+    /// guards against a lost response.
     const RESPONSE_TIMEOUT: Duration = Duration::from_secs(180);
 
     const fn call(call: Call) -> Self {
@@ -400,7 +403,7 @@ impl Action {
         }
     }
 
-    /// Creates the action that requests a power change from the owners of the parent or child
+    /// Creates the action that requests a power change from the conductors of the parent or child
     /// nodes.
     fn relatives(
         targets: Relatives,
@@ -411,8 +414,8 @@ impl Action {
         Self::SwitchRelatives {
             targets,
             request,
-            // The time limit of their power change, plus the time that they may wait for their
-            // locks.
+            // The time limit of the power change of those nodes, plus the time that they are
+            // allowed to wait for their locks.
             limit: plan::limit(request, None, settings) + settings.lock_wait,
             number,
         }
@@ -450,7 +453,7 @@ fn check_maintenance(node: &NodeRecord, operation: &str) -> Result<(), Refused> 
     Err(Refused::new(400, text))
 }
 
-/// Returns the error message for work that a new owner cannot resume.
+/// Returns the error message for work that the node's new conductor cannot resume.
 pub(super) fn cannot_resume_message(node: &NodeRecord, host: &str, reason: &str) -> String {
     format!(
         "The {} state can't be resumed by conductor {host}{reason}. Moving to fail state.",

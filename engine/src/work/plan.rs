@@ -78,7 +78,8 @@ fn restoring_boot_device(node: &NodeRecord, actions: Vec<Action>) -> Vec<Action>
     };
     let order = BootOrder {
         device,
-        // IPMI keeps a persistent device. It is set again in case something else has changed it.
+        // IPMI BMCs keep a persistent boot device. The device is still set again, in case something
+        // else has changed it.
         persistent: PowerDriver::of(node) == PowerDriver::Ipmi,
         mode: boot::wanted_mode(node),
     };
@@ -109,7 +110,8 @@ pub(super) fn fake_call(node: &NodeRecord, settings: &NodeSettings) -> Action {
     Action::Settle(settings.fake_delay.sample(mixed >> 32))
 }
 
-/// Returns an upper bound of the time that a request may take, for the limit of its intent.
+/// Returns an upper bound of the time that a request can take. It becomes the time limit of the
+/// node's lock.
 pub(super) fn limit(
     request: PowerRequest,
     timeout: Option<Duration>,
@@ -123,7 +125,7 @@ pub(super) fn limit(
         settings.change_timeout
     });
     let halves = if request.is_reboot() { 2 } else { 1 };
-    // The timeout applies twice: until the BMC accepts a command, and until the machine has
-    // switched.
+    // The timeout applies twice to each power change: until the BMC accepts the command, and until
+    // the machine has switched. A reboot consists of two power changes.
     one * halves * 2 + MARGIN
 }

@@ -1,5 +1,8 @@
-//! Power changes, for a user's request or for power sync that enforces the recorded state. `plan`
-//! has the commands of each driver.
+//! Power changes, for a user's request or for power sync that enforces the recorded state. The
+//! module `plan` has the commands of each driver.
+//!
+//! Each command is *announced* before it is sent: it is committed to the Raft log. So a conductor
+//! that takes over the node's lock knows what the *previous holder* of the lock may have sent.
 
 use super::{
     Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
@@ -24,8 +27,8 @@ use baton_model::node::{boot, hold_rules};
 use baton_model::planted::planted;
 use std::time::Duration;
 
-/// How long a command of a previous holder may take to have its effect. It is longer than a machine
-/// stays off during a power cycle.
+/// How long to wait for a command of a previous holder to take effect. The time is longer than a
+/// machine stays off during a power cycle.
 const LATE_EFFECT: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Copy, Debug)]
@@ -111,8 +114,9 @@ impl Power {
         Next::Done(changes)
     }
 
-    /// Returns the correction that puts the node on hold, if its health has become critical while
-    /// the power-on was queued.
+    /// Checks whether the machine's health has become critical while a power-on by power sync was
+    /// queued. If so, returns a correction with that fault, which holds the power-on back until an
+    /// operator decides.
     fn new_fault(self, view: NodeView<'_>, response: &CallResponse) -> Option<Correction> {
         let (settings, CallResponse::Power(read)) = (view.context.settings, response) else {
             return None;
@@ -268,8 +272,8 @@ impl WorkKind for Power {
 
     fn begin(&self, view: NodeView<'_>) -> Next {
         let node = view.node;
-        // Power sync may no longer act on the node, for example because it is in maintenance by
-        // now.
+        // Power sync is no longer allowed to act on the node, for example because the node is in
+        // maintenance by now.
         if self.is_by_sync() && !view.context.is_synced(node) {
             return Next::Done(vec![NodeChange::TargetPower(None)]);
         }
@@ -413,8 +417,8 @@ mod tests {
         work.on_response(view, outcome).expect("it decides at once")
     }
 
-    /// Every announced command leads to a decision, and only an unconfirmed command that must not
-    /// be repeated fails the reboot.
+    /// Every announced command leads to a decision. The reboot fails only if the command must not
+    /// be repeated and the BMC is not known to have accepted it.
     #[test]
     fn every_interrupted_reboot_is_decided() {
         use PowerAction::{Cycle, Nmi, Off, On, Reset, SoftOff, SoftReset};

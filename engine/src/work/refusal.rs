@@ -21,8 +21,8 @@ impl CommandFailure<'_> {
         !self.command.is_repeatable() && self.error.is_transient() && !self.error.had_no_effect()
     }
 
-    /// Returns the retry delay from `[redfish]` if a busy BMC has rejected a boot device, or `None`
-    /// after the last attempt. For other failures the delay is zero.
+    /// If a busy BMC has rejected a boot device, returns the retry delay from the configuration
+    /// section `[redfish]`, or `None` after the last attempt. For other failures the delay is zero.
     pub(super) fn boot_retry_delay(&self, view: NodeView<'_>) -> Option<Duration> {
         let is_boot = matches!(self.command, BmcCommand::SetBootDevice(_));
         if is_boot && matches!(self.error.bmc(), Some(BmcError::Busy { .. })) {
@@ -32,8 +32,8 @@ impl CommandFailure<'_> {
         }
     }
 
-    /// Returns the same boot command for one boot only, if a Redfish BMC has declined a persistent
-    /// boot device (Ironic `redfish/management.py`).
+    /// If a Redfish BMC has declined a persistent boot device, returns a command that sets the same
+    /// device for one boot only (Ironic `redfish/management.py`).
     pub(super) fn for_one_boot(&self, view: NodeView<'_>) -> Option<BmcCommand> {
         let mut command = self.command.clone();
         let order = match &mut command {

@@ -81,7 +81,8 @@ impl WorkKind for Rescue {
         } else if view.node.interfaces.rescue == RescueInterface::Fake {
             self.end(view, None)
         } else if has_password(view.node) && agent::may_be_gone(view) {
-            // The agent stops responding once it has received the password.
+            // The previous conductor may have sent the password already, and the agent stops
+            // responding after it has received the password. So boot the ramdisk again.
             agent::begin_boot(view, 0)
         } else {
             agent::ensure_running(view).unwrap_or_else(|| {
@@ -100,8 +101,9 @@ impl WorkKind for Rescue {
         }
     }
 
-    /// Saves that the agent has the password. The next conductor needs to know that, and connecting
-    /// the networks may take long.
+    /// Saves that the agent has received the password, by removing the password from the record. A
+    /// conductor that takes over needs to know that, and the remaining actions, which connect the
+    /// networks, can take long.
     fn on_response(&self, view: NodeView<'_>, _: ActionResponse<'_>) -> Result<Next, Box<str>> {
         Ok(Next::Save(vec![with_password(view.node, None)]))
     }

@@ -1,7 +1,9 @@
-//! Rules for the power of a machine that hold for every kind of work.
+//! Rules for changing the power of a machine. They apply to every kind of work (operation that
+//! holds a node's lock).
 //!
-//! The work engine calls [`check_command`] before it sends any command, so new work cannot miss
-//! them. The checks of requests use the same rules, to refuse before the lock is taken.
+//! The runner of all work calls [`check_command`] before it sends any command, so a new kind of
+//! work cannot miss the rules. The validation of requests uses the same rules, to refuse a request
+//! before the lock is taken.
 
 use super::steps;
 use baton_model::machine::{BmcCommand, PowerAction};
@@ -11,7 +13,7 @@ use baton_model::node::power::Caller;
 use baton_model::node::record::NodeRecord;
 use std::fmt::Display;
 
-/// Whether the holder of the node's lock may send this command now.
+/// Checks whether the holder of the node's lock is allowed to send this command now.
 pub(super) fn check_command(
     node: &NodeRecord,
     relative_flashes: bool,
@@ -32,15 +34,17 @@ pub(super) fn check_command(
         _ => None,
     };
     check_not_writing(node, caller)?;
-    // A relative that asks for the change has checked its own state.
+    // A firmware update of the parent or a child blocks the change, unless an operator or a parent
+    // or child node has requested it. A parent or child that requests the change has already
+    // checked its own state.
     if relative_flashes && !matches!(caller, Some(Caller::Operator | Caller::Relative)) {
         return Err(refusal(node, "its parent or a child has a firmware update"));
     }
     Ok(())
 }
 
-/// Refuses a power-off with `disable_power_off`: the BMC of such a machine is unreachable once it
-/// is off.
+/// Refuses a power-off for a node with `disable_power_off`: the BMC of such a machine is
+/// unreachable while the machine is off.
 pub(super) fn check_power_off(node: &NodeRecord, request: impl Display) -> Result<(), Refused> {
     if !node.disable_power_off {
         return Ok(());
@@ -52,8 +56,9 @@ pub(super) fn check_power_off(node: &NodeRecord, request: impl Display) -> Resul
     Err(Refused::new(409, text))
 }
 
-/// While firmware may be written, only an operator's own power request changes the power: it is the
-/// emergency stop. `caller` is `None` for baton's own work.
+/// Refuses a power change while firmware might be being written, or while the deploy agent runs a
+/// step that must not be interrupted. Only an operator's own power request is allowed then, because
+/// it is the emergency stop. `caller` is `None` for baton's own work.
 pub(crate) fn check_not_writing(node: &NodeRecord, caller: Option<Caller>) -> Result<(), Refused> {
     if caller == Some(Caller::Operator) {
         return Ok(());

@@ -35,9 +35,9 @@ fn forget_instance(view: NodeView<'_>, state: Option<PowerState>) -> Next {
     Next::Save(changes)
 }
 
-/// Returns the action that empties all virtual drives, whatever the boot interface, because users
-/// can insert media too. If the node has an owner or a lessee, who may have done so, a failure to
-/// eject fails the undeployment.
+/// Returns the action that empties all virtual drives, regardless of the boot interface, because
+/// API users can insert media too. If a project is the node's owner or lessee, it may have inserted
+/// a medium, so a failure to eject then fails the undeployment.
 fn eject_all(node: &NodeRecord) -> Option<Action> {
     let has_drives = PowerDriver::of(node) == PowerDriver::Redfish
         || BootMethod::of(node) == Some(BootMethod::Media);
@@ -67,8 +67,9 @@ impl WorkKind for TearDown {
     }
 
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
-        // In a waiting state, the running work has already been ended for this request, so the
-        // limit must not refuse it.
+        // Do not check the limit of concurrent undeployments in a waiting provision state: the
+        // running operation has already been ended for this request, so the request must not be
+        // refused.
         let is_free = !view.node.provision_state.is_waiting();
         let limit = is_free.then_some(NodeChange::CheckLimit {
             work: LimitedWork::Unprovisioning,

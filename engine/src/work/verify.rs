@@ -9,7 +9,7 @@ use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use std::time::Duration;
 
-/// How long a machine may report a transitional power state.
+/// How long to wait while a machine reports a transitional power state.
 const TRANSITION_LIMIT: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]

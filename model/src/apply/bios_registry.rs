@@ -1,4 +1,5 @@
-//! The part of `apply` that stores each BIOS registry once, for as long as a node has it.
+//! The part of `apply` (which executes Raft log entries) that stores BIOS attribute registries.
+//! Nodes with the same registry share one copy, which is kept as long as any node refers to it.
 
 use super::Entry;
 use crate::machine::BiosRegistry;
@@ -12,7 +13,9 @@ impl Entry<'_> {
             return;
         }
         if self.state.objects().get(Kind::BiosRegistry, id).is_none() {
-            // Its last node was deleted after the proposal was made.
+            // The proposer left out the body because the registry was stored already. But the last
+            // node that referred to the registry has been deleted in the meantime, and the registry
+            // with it.
             if body.is_empty() {
                 return;
             }

@@ -1,4 +1,7 @@
-//! The part of `apply` that changes conductor records.
+//! The part of `apply` (which executes Raft log entries) that changes conductor records.
+//!
+//! A *draining* conductor hands its nodes to other conductors and takes no new ones. It drains
+//! because it is shutting down, or because an operator has given a *drain order* for its host name.
 
 use super::Entry;
 use crate::command::{ConductorUp, DrainOrder, Refusal, Reply, Session};

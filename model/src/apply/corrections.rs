@@ -1,5 +1,10 @@
-//! The rules for power corrections: which are carried out, which are held, and what operators
-//! decide.
+//! The rules for power corrections. A *correction* switches a machine back to its recorded power
+//! state.
+//!
+//! A correction is either queued for execution, or the node is *held*: the machine is left as it is
+//! until an operator decides. The reasons are a hardware fault, an operator's hold on all
+//! corrections, and the *brake*, which engages when too many machines need a correction within a
+//! short time.
 
 use super::Entry;
 use crate::command::{NodeChange, Reply};
@@ -13,7 +18,8 @@ use crate::node::record::NodeRecord;
 use crate::state::Change;
 
 impl Entry<'_> {
-    /// Queues the correction, or holds the node and returns the change that records its state.
+    /// Queues the correction and returns `None`. If the correction is not allowed now, marks the
+    /// node as held and returns the change that records the machine's actual power state.
     pub(super) fn correct(
         &self,
         record: &mut NodeRecord,
@@ -96,8 +102,8 @@ impl Entry<'_> {
                 self.put(record);
             }
         }
-        // The operator has seen what engaged the brake, so it does not count against the next
-        // machine.
+        // The operator has now decided about all nodes that the brake stopped. Forget the recent
+        // corrections, so that they do not engage the brake again at the next correction.
         if was_braked && !self.state.is_braked() {
             self.corrections().recent.clear();
         }

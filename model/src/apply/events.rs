@@ -1,4 +1,10 @@
-//! The part of `apply` that changes the outbox of power events.
+//! The part of `apply` (which executes Raft log entries) that changes the outbox. The outbox has
+//! one power event per instance, which tells Nova that the machine was switched.
+//!
+//! The *owner* of a node is the conductor that manages it. The `sender` of an event is the
+//! conductor session that sends it. An event is *in doubt* if an earlier request to Nova could
+//! still be in flight. A *dead letter* is an event that could not be delivered and waits for an
+//! operator.
 
 use super::Entry;
 use crate::command::{
@@ -16,7 +22,8 @@ impl Entry<'_> {
     /// the change.
     pub(super) fn enqueue_event(&mut self, mut event: OutboxEvent, record: &NodeRecord) {
         let former = self.state.event_of(event.instance);
-        // Changes that Nova has not been notified of are merged into one.
+        // If Nova has not received the previous event, the two events are merged: `before` becomes
+        // the state that Nova still shows.
         if let Some(unheard) = former.and_then(|former| state_shown_to_nova(self.state, former)) {
             event.before = Some(unheard);
         }
@@ -27,8 +34,8 @@ impl Entry<'_> {
             // A request for the instance may be in flight, so the recorded sender is kept.
             Some(former) => event.sender = former.sender,
             None => {
-                // The fence lets a draining holder act on a node that it does not own; its owner
-                // will send.
+                // The proposer can be a draining conductor that holds the node's lock but is no
+                // longer its owner. The event is sent by the owner in any case.
                 event.sender = self.state.owner_session(record).unwrap_or(event.sender);
                 if self.state.outbox_len() >= WAITING_MAX {
                     let reason = DeadReason::NoRoom;
@@ -65,7 +72,8 @@ impl Entry<'_> {
             };
             self.put_event(OutboxEvent {
                 status,
-                // The currently recorded sender may have sent the event too.
+                // If another conductor has become the sender in the meantime, its request for this
+                // event could still be in flight.
                 in_doubt: done.in_doubt || event.sender.conductor != self.by,
                 ..event.clone()
             });
@@ -159,8 +167,8 @@ impl Entry<'_> {
         }
     }
 
-    /// Removes the settled event of an instance that has left its node. A waiting event is still
-    /// sent.
+    /// Removes the event of an instance that has left its node, if the event is delivered or dead.
+    /// A waiting event stays and is still sent.
     pub(super) fn forget_settled(&mut self, instance: Uuid) {
         let settled = |event: &&OutboxEvent| !event.is_waiting();
         if self.state.event_of(instance).filter(settled).is_some() {
@@ -175,9 +183,9 @@ impl Entry<'_> {
             .is_some_and(|record| record.instance_uuid == Some(instance))
     }
 
-    /// Stores an event without the duplicate check of `touch`, which would be slow for commands
-    /// that name many instances. These change each record at most once, because the change makes
-    /// the record ineligible.
+    /// Stores an event. Unlike `touch`, it does not check `changes` for a duplicate, which would be
+    /// slow for commands that name many instances. Such a command cannot change an event twice:
+    /// after the first change, the event no longer meets the command's condition.
     fn put_event(&mut self, event: OutboxEvent) {
         self.changes.push(Change::Outbox(event.instance));
         self.state.put_event(event);

@@ -1,4 +1,6 @@
-//! The rules for [`Logins`]: when a password is kept, and when it is dropped.
+//! The rules for [`Logins`]. When the BMC password in `driver_info` is changed, the node keeps the
+//! previous password, in case the BMC does not accept the new one yet. This module decides when the
+//! previous password is kept, and when it is dropped.
 
 use crate::driver::passwords::is_same_target;
 use crate::hardware::PowerInterface;
@@ -9,7 +11,7 @@ use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use serde_json::{Map, Value};
 
-/// The keys that name a BMC.
+/// The `driver_info` keys that identify a BMC.
 const ADDRESSES: [&str; 3] = ["ipmi_address", "ipmi_port", "redfish_address"];
 
 fn store(node: &mut NodeRecord, logins: Logins) {
@@ -17,7 +19,8 @@ fn store(node: &mut NodeRecord, logins: Logins) {
     node.logins = (!is_empty).then(|| Box::new(logins));
 }
 
-/// Stores the owner's login report from the log entry `index`.
+/// Stores what the node's conductor reports about its logins at the BMC. `index` is the Raft log
+/// entry with the report.
 pub(super) fn report(node: &mut NodeRecord, report: LoginReport, index: LogIndex) {
     let mut logins = *node.logins.take().unwrap_or_default();
     logins.reason = report.reason;
@@ -56,7 +59,8 @@ pub(super) fn follow_edit(old: &NodeRecord, new: &mut NodeRecord, index: LogInde
             value.clone(),
         )])))
     };
-    // The password of a node in `enroll` has never worked.
+    // A node in `enroll` has not been verified, so its old password is not known to work and is not
+    // kept.
     let is_kept = is_same_interface
         && is_same_target(key, &before, &after)
         && old.provision_state != ProvisionState::Enroll;

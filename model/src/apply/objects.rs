@@ -1,4 +1,5 @@
-//! The part of `apply` that makes, changes and deletes objects.
+//! The part of `apply` (which executes Raft log entries) that creates, changes and deletes
+//! *objects*: all records other than nodes, such as ports, allocations and history rows.
 
 use super::Entry;
 use crate::authority::handover;
@@ -17,7 +18,8 @@ use serde_json::{Map, Value};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Limit of ports that one inspection creates; see [`SERIAL_BITS`]. The largest machines have about
+/// The maximum number of ports that one inspection creates. One proposal can create at most 64
+/// objects, because they are numbered with [`SERIAL_BITS`] bits. The largest machines have about
 /// forty network ports.
 pub(super) const PORTS_MAX: usize = 48;
 
@@ -38,8 +40,9 @@ fn with_first_versions(new: &Json, old: &Json) -> Json {
     Json::from_map(&all)
 }
 
-/// Records each changed version as flashed, as Ironic does. Keeps the old network cards if `new`
-/// has none: HPE hides them while the machine is off.
+/// Returns the `new` firmware components with their `last_version_flashed`. As in Ironic, a version
+/// that differs from the one in `old` counts as flashed. If `new` has no network cards, those of
+/// `old` are kept, because HPE's BMCs hide the cards while the machine is off.
 fn with_history(new: &Json, old: &Json) -> Json {
     const CURRENT: &str = "current_version";
     const FLASHED: &str = "last_version_flashed";
@@ -124,14 +127,16 @@ impl Entry<'_> {
         self.touch(Change::Object(kind, id));
     }
 
-    /// Adds the history rows for the change to `new`, and drops the oldest rows beyond the limits.
+    /// Adds the rows of the node history that describe the change from the stored record to `new`.
+    /// Then drops the oldest rows that exceed the limits on number and size.
     pub(super) fn write_history(&mut self, new: &NodeRecord, host: &str, summary: Option<&str>) {
         let Some(old) = self.state.node(new.id) else {
             return;
         };
         let serial = self.next_serial();
         let mut rows = history::rows(old, new, host, summary, self.at, serial);
-        // Older versions do not write these rows.
+        // Older versions of baton do not write these rows, so they need feature level 2, at which
+        // all conductors know them.
         if rows.is_empty() && self.state.level() >= 2 {
             let enforced = history::held(old, new, host, self.at, serial)
                 .or_else(|| history::enforced(old, new, host, self.at, serial));
@@ -274,7 +279,8 @@ impl Entry<'_> {
         Ok(self.done())
     }
 
-    /// Deletes the report of a node if the change to `new` makes it outdated.
+    /// Deletes the node's inspection report (the data of the agent's collectors) if the change from
+    /// the stored record to `new` makes the report outdated.
     pub(super) fn forget_report(&mut self, new: &NodeRecord) {
         if self.state.objects().get(Kind::Report, new.id.0).is_some()
             && let Some(old) = self.state.node(new.id)
@@ -309,8 +315,9 @@ impl Entry<'_> {
         }
     }
 
-    /// If the edit to `new` takes the node from its owner or lessee, removes what would connect the
-    /// next project to their networks and volumes. An instance keeps its VIFs and volumes.
+    /// If the edit that results in `new` takes the node from its owner or lessee project, removes
+    /// what would connect the next project to the networks and volumes of the former one. The VIFs
+    /// and volumes stay if an instance still uses the node.
     pub(super) fn forget_former_project(&mut self, new: &NodeRecord) {
         let old = self.state.node(new.id);
         let Some(old) = old.filter(|old| handover::loses_project(old, new)) else {

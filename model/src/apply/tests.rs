@@ -447,7 +447,9 @@ fn a_discovered_machine_gets_one_node_with_its_ports_and_its_inventory() {
     assert!(log.state.node(NodeId(Uuid::from_u128(71))).is_none());
 }
 
-/// Older versions refuse both edits, so they are allowed from feature level 2.
+/// Tests two edits that older versions of baton refuse, and that are therefore allowed only from
+/// feature level 2: giving a node in use its first resource class, and removing the instance of a
+/// locked node in maintenance.
 #[test]
 fn a_node_in_use_gets_its_first_class_and_leaves_its_instance_in_maintenance() {
     let mut log = Log::new();

@@ -1,9 +1,13 @@
-//! Records which project wrote each value that names a project's resource.
+//! Records the *author* of each value that names a project's resource, such as an image or a
+//! network. The author is the project that wrote the value. baton later uses the resource only with
+//! the rights of that project, which is expressed as a `Tenant`: the list of projects whose
+//! resources may be used.
 //!
-//! The authors are stored as JSON inside the record, which older versions keep and ignore, so they
-//! work at every feature level. Each author entry has a hash of its value. A value that an older
-//! version, an inspection rule or a deployment has replaced therefore has no author, and is used as
-//! older versions use it.
+//! The authors are stored as JSON inside the record. Older versions of baton keep and ignore that
+//! JSON, so authors also work in a cluster with mixed versions. Each author is stored with a hash
+//! of the value. If an older version, an inspection rule or a deployment replaces the value, the
+//! hash no longer matches. The value then has no author, and the rules of the versions without
+//! authors apply to it.
 
 use crate::json::Json;
 use crate::machine::Tenant;
@@ -15,10 +19,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The key among the kept fields of a node, and in the body of an object. The API does not show it.
+/// The JSON key under which the authors are stored, in `NodeRecord::kept` or in the body of an
+/// object. The API does not show it.
 const AUTHORS: &str = "authors";
 
-/// The key among the kept fields of a node whose last inspection a project has started.
+/// A key in `NodeRecord::kept`. It is present if the node's last inspection was started by a
+/// project and not by an operator.
 const INSPECTED_BY_PROJECT: &str = "inspected_by_project";
 
 const IMAGE: &str = "instance_info/image_source";
@@ -44,7 +50,7 @@ const MACHINE_KEYS: [&str; 6] = [
     "kernel_append_params",
 ];
 
-/// The key of a registry's login, in `instance_info` and in `driver_info`.
+/// The key of the credentials for a container registry, in `instance_info` and in `driver_info`.
 const PULL_SECRET: &str = "image_pull_secret";
 
 /// Keys of `instance_info` that decide what the instance boots, or that can contain a login.
@@ -95,8 +101,9 @@ pub(super) fn volume_values(object: &Object) -> Values {
     Values::from([(path.to_owned(), value)])
 }
 
-/// Returns the FNV-1a hash, cut to 16 bits for a secret so that it reveals nothing. The hash only
-/// has to detect a change that bypassed the API of this version.
+/// Returns the FNV-1a hash of a value. The hash of a secret is cut to 16 bits, so that it does not
+/// reveal the secret. A weak hash is enough: it only has to detect that the value was changed
+/// without an update of its author.
 fn hash(path: &str, value: &Value) -> u32 {
     let hash = value.to_string().bytes().fold(0x811c_9dc5, |hash, byte| {
         (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
@@ -142,9 +149,9 @@ impl Authors {
         object.body = Json::from_map(&body);
     }
 
-    /// Returns the authors after `caller` has changed the values. Unchanged values keep their
-    /// authors, so an operator who writes a whole field back does not approve a project's values in
-    /// it.
+    /// Returns the authors after `caller` has changed the values from `before` to `after`.
+    /// Unchanged values keep their authors. So if an operator reads a whole field and writes it
+    /// back, the values that a project put there do not gain the operator's rights.
     pub(super) fn after(&self, before: &Values, after: &Values, caller: Option<&str>) -> Self {
         let author = |(path, value): (&String, &Value)| {
             let author = if before.get(path) == Some(value) {
@@ -155,7 +162,8 @@ impl Authors {
                     hash: hash(path, value),
                 }
             } else {
-                // Other values without an author count as an operator's.
+                // An operator is stored as the author only of an image or a volume. For all other
+                // values, a missing author already means an operator.
                 return None;
             };
             Some((path.clone(), author))
@@ -169,8 +177,9 @@ impl Authors {
     }
 }
 
-/// Returns the projects whose resources may be used for this author. An author that has lost the
-/// node grants no access to the next project.
+/// Returns the projects whose resources may be used for a value by this author: all projects for an
+/// operator, and otherwise the author's own. If the author is no longer the node's owner or lessee,
+/// the result is no project, so that the next project cannot use the author's resources.
 fn tenant(node: &NodeRecord, author: &Author) -> Tenant {
     match &author.project {
         None => Tenant::default(),
@@ -181,7 +190,8 @@ fn tenant(node: &NodeRecord, author: &Author) -> Tenant {
     }
 }
 
-/// Returns the owner and the lessee, which is the rule of the versions that stored no authors.
+/// Returns the node's owner and lessee, whose resources may be used for a value without an author.
+/// Versions of baton that stored no authors use this rule for all values.
 fn tenant_without_author(node: &NodeRecord) -> Tenant {
     Tenant(node.owner.iter().chain(&node.lessee).cloned().collect())
 }
@@ -238,8 +248,9 @@ pub(crate) fn is_of_former_project(node: &NodeRecord, connector: &Object) -> boo
     author.is_some_and(|by| tenant(node, by) == Tenant::nobody())
 }
 
-/// Whether `image_pull_secret` of `field` may be sent to the registry that `image_source` names. A
-/// project could name a server of its own, so it gets only the secret that it has written.
+/// Whether the `image_pull_secret` in `field` may be sent to the registry that `image_source`
+/// names. A project could name its own server in `image_source` to capture the secret. So if a
+/// project wrote `image_source`, the same project must have written the secret.
 #[must_use]
 pub fn may_send_pull_secret(node: &NodeRecord, field: &str) -> bool {
     let project = |path: &str| author_in(node, path)?.project;
@@ -255,8 +266,8 @@ pub fn record_inspection_author(node: &NodeRecord, is_by_project: bool) -> Optio
         .then(|| NodeEdit::Keep(Kept::field(INSPECTED_BY_PROJECT, &value)))
 }
 
-/// Whether a project can choose what an inspection reports: it has started it, or has chosen the
-/// driver, the BMC or the ramdisk.
+/// Whether a project can influence what an inspection reports. That is so if a project started the
+/// inspection, or chose the driver, the BMC or the ramdisk.
 #[must_use]
 pub fn project_controls_inspection(node: &NodeRecord) -> bool {
     let mut keys = MACHINE_KEYS.iter();

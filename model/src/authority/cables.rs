@@ -1,7 +1,7 @@
-//! Ensures that a switch port belongs to one node at a time.
+//! Ensures that a switch port is used by one node at a time.
 //!
-//! Two ports may name the same switch port, such as after recabling, so this is checked before a
-//! switch is changed.
+//! Two Ironic ports can name the same switch port in `local_link_connection`, for example after
+//! recabling. So baton checks for another user of the switch port before it changes a switch.
 
 use crate::ids::NodeId;
 use crate::node::record::NodeRecord;

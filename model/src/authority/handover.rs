@@ -15,9 +15,9 @@ pub(crate) fn loses_project(old: &NodeRecord, new: &NodeRecord) -> bool {
     has_left(old.owner.as_deref(), new) || has_left(old.lessee.as_deref(), new)
 }
 
-/// Whether a project loses the node and no instance needs the data prepared for it. `instance_uuid`
-/// reserves the node for an instance, unless the deployment has failed and the project that uses
-/// the node leaves.
+/// Whether a project loses the node and no instance needs the data that the project has prepared on
+/// it. A node with an `instance_uuid` counts as needed by that instance. The exception is a failed
+/// deployment whose project (the lessee, or else the owner) is the one that leaves.
 pub(crate) fn ends_use(old: &NodeRecord, new: &NodeRecord) -> bool {
     let user = old.lessee.as_deref().or(old.owner.as_deref());
     let is_abandoned = new.provision_state == ProvisionState::DeployFailed && has_left(user, new);
@@ -26,8 +26,9 @@ pub(crate) fn ends_use(old: &NodeRecord, new: &NodeRecord) -> bool {
         && (new.instance_uuid.is_none() || is_abandoned)
 }
 
-/// The edit that removes the config drive, and all of `instance_info` if a project that leaves has
-/// chosen what to boot. Values that the change to `new` sets are for the next project, and stay.
+/// Returns the edit that removes a leaving project's data from `instance_info`. The config drive is
+/// always removed. All other values are removed too if a leaving project has chosen what to boot.
+/// Values that differ between `old` and `new` were just set for the next project, and stay.
 pub(super) fn forget_instance_info(old: &NodeRecord, new: &NodeRecord) -> Option<NodeEdit> {
     if !ends_use(old, new) {
         return None;
@@ -36,7 +37,8 @@ pub(super) fn forget_instance_info(old: &NodeRecord, new: &NodeRecord) -> Option
     let forgets_all = projects.any(|project| has_left(Some(&*project), new));
     let (before, mut info) = (old.instance_info.to_map(), new.instance_info.to_map());
     let count = info.len();
-    // A deployment stores the config drive without an author.
+    // The config drive is always removed, because a deployment stores it without recording which
+    // project it came from.
     info.retain(|key, value| {
         before.get(key) != Some(&*value) || !forgets_all && key != "configdrive"
     });

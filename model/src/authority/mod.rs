@@ -57,12 +57,13 @@ fn objects<'a, 'b>(
     }
 }
 
-/// Records `caller` as the author of the values that a command sets, and returns the values among
-/// them that are reserved for operators. `caller` is a project, or `None` for a caller who may
-/// change all nodes. An edit that takes a node from a project is extended to remove its
-/// `instance_info`.
+/// Extends `command` so that it records `caller` as the author of the values that it sets. Returns
+/// those of the values that only operators may set. `caller` is a project, or `None` for a caller
+/// who may change all nodes. An edit that takes a node from a project is also extended to remove
+/// that project's `instance_info`.
 ///
-/// The command must be refused if its record is no longer the one in `state`.
+/// The result is based on the record in `state`. The caller must ensure that the command is refused
+/// if that record changes before the command is applied.
 #[must_use]
 pub fn attribute(
     state: &ClusterState,
@@ -81,8 +82,9 @@ pub fn attribute(
         let after = node_values(&new);
         let authors = stored.after(&before, &after, caller);
         match command {
-            // Outdated authors stay: the extra edit to remove them would make `apply` refuse a flag
-            // change during work.
+            // If no tracked value changes, add no edit, even if some stored authors are outdated.
+            // While work runs on a node, only flags such as `maintenance` can be edited, so an
+            // extra edit would get such a request refused.
             _ if before == after || authors == stored => {}
             Command::NodeCreate(record) => authors.into_edit().apply(record),
             Command::NodeEdit(edit) => edit.edits.push(authors.into_edit()),

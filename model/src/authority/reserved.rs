@@ -1,4 +1,6 @@
-//! Values that only operators may set, because no service can check which project may use them.
+//! Finds the *reserved* values in a change: values that only operators may set. They name things
+//! that belong to no project, such as a VLAN, so no OpenStack service can check whether a project
+//! may use them.
 
 use super::authors::NETWORK_KEYS;
 use crate::endpoint::MachineKey;
@@ -13,7 +15,8 @@ use serde_json::Value;
 pub enum Reason {
     /// It names a switch port or a VLAN.
     Switch,
-    /// It names a file or port of the conductor, or a URL whose content the machine gets as it is.
+    /// It names a file or TCP port on the conductor's host, or a URL that the conductor fetches and
+    /// passes to the machine unchanged.
     Conductor,
     /// It names a server of Nova, which gets the power events of the machine.
     Instance,
@@ -52,8 +55,8 @@ fn driver_info_reason(key: &str, value: &Value) -> Option<Reason> {
     if value.is_null() || value == "" {
         None
     } else if key == "idle_network" || NETWORK_KEYS.contains(&key) && text.contains('/') {
-        // Every VLAN setting has a slash. The network interface may change later, so it does not
-        // count.
+        // A network that is given as a VLAN setting always contains a slash. The node's network
+        // interface is ignored here, because it could be changed after this check.
         Some(Reason::Switch)
     } else {
         let is_fetched = BOOT_FILE_KEYS.contains(&key) && glance_id(text).is_none();
@@ -104,7 +107,8 @@ pub(super) fn in_node(
     if new.instance_uuid.is_some() && new.instance_uuid != old.instance_uuid {
         found.push(Reserved::new("instance_uuid", Reason::Instance));
     }
-    // Of two nodes with one BMC, the older one controls the machine.
+    // If two nodes name the same BMC, the older node controls the machine. So a project could take
+    // over another project's machine by pointing an older node at its BMC.
     let other = machine(new)
         .filter(|key| machine(old) != Some(*key))
         .and_then(|key| state.rival(key, new.id));
@@ -114,9 +118,11 @@ pub(super) fn in_node(
     found
 }
 
-/// Returns a reserved value in the arguments of `steps`, if any. The owner of a node chooses the
-/// BMC that receives a firmware file, so the owner must prove with a checksum that it knows the
-/// content.
+/// Returns a reserved value in the arguments of `steps`, if any.
+///
+/// The conductor fetches a firmware URL and sends the content to the BMC. The project that owns the
+/// node chooses that BMC, so it could read any URL that the conductor can reach. The project must
+/// therefore prove with a checksum that it already knows the content.
 #[must_use]
 pub fn in_steps(steps: &[Value]) -> Option<Reserved> {
     let lists = steps
@@ -161,7 +167,8 @@ fn in_port(
     let before = Value::Object(old.map(|old| old.body.to_map()).unwrap_or_default());
     let after = Value::Object(new.body.to_map());
     let mut found = Vec::new();
-    // A switch port that no record names any more would stay in its VLAN.
+    // Removing a switch port from the record is reserved too, because that switch port would then
+    // stay in its current VLAN.
     let links = [&before, &after].map(|body| &body["local_link_connection"]);
     if (is_moved || links[0] != links[1]) && links.iter().any(|link| !link["port_id"].is_null()) {
         found.push(Reserved::new("local_link_connection", Reason::Switch));
@@ -170,7 +177,8 @@ fn in_port(
     if new.kind == Kind::Port && (is_moved || had != vlans) && !vlans.is_null() {
         found.push(Reserved::new("extra/switchport", Reason::Switch));
     }
-    // Addresses are unique within a kind only.
+    // A MAC address is unique among ports and among port groups, but not across both. So check
+    // whether an object of the other kind has the address on another node.
     let address = after["address"].as_str();
     let address = address.filter(|_| is_moved || before["address"] != after["address"]);
     let holder = address.and_then(|address| state.objects().by_address(other_kind, address));

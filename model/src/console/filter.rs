@@ -4,7 +4,8 @@
 
 use crate::text::is_printable;
 
-/// The longest sequence that passes. Two 24-bit colours need 36 bytes.
+/// The maximum number of parameter bytes in an escape sequence that passes. Setting a 24-bit
+/// foreground and background colour needs 36 bytes.
 const SEQUENCE_MAX: usize = 48;
 /// Last characters of the control sequences that only draw (ECMA-48 §8.3, and `r`, `s`, `u` of DEC
 /// and SCO).
@@ -30,8 +31,9 @@ enum ParserState {
     Charset,
     /// After `ESC [`.
     Sequence,
-    /// In a title or another control string. Any control character ends it, so that noise hides one
-    /// line at most.
+    /// In a control string, such as one that sets the window title. Any control character,
+    /// including a line feed, ends the string. So if line noise starts one by accident, at most one
+    /// line is hidden.
     String,
 }
 
@@ -81,13 +83,15 @@ impl Filter {
 
     fn draws(&self, last: u8) -> bool {
         let held = self.held.as_slice();
-        // Some terminals take minutes to insert a billion lines.
+        // Allow at most three digits per parameter: some terminals take minutes to insert a billion
+        // lines.
         let is_small = |number: &[u8]| number.len() <= 3 && number.iter().all(u8::is_ascii_digit);
         match last {
             b'h' | b'l' => MODES.contains(&held),
-            // It would erase what the user had in the terminal before.
+            // `ESC [ 3 J` would erase the scrollback of the user's terminal.
             b'J' if held.contains(&b'3') => false,
-            // With several numbers, xterm starts to track the mouse.
+            // `ESC [ T` with one parameter scrolls. With several parameters, it makes xterm track
+            // the mouse.
             b'T' => is_small(held),
             _ => DRAWING.contains(&last) && held.split(|byte| *byte == b';').all(is_small),
         }

@@ -8,15 +8,17 @@ use std::collections::VecDeque;
 
 /// How long output is kept: a crash in the evening can still be read in the morning.
 const AGE_MAX_MS: u64 = 24 * 3_600_000;
-/// The resolution of line timestamps. The marks of one day take 23 KiB.
+/// The resolution of line timestamps: `marks` gets at most one entry per minute. For one day, that
+/// is 1,440 entries of 16 bytes, or 23 KiB.
 const MARK_EVERY_MS: u64 = 60_000;
-/// The amount of output that a new reader gets first: enough for one firmware screen, which colours
-/// each field.
+/// The amount of past output that a new reader gets first. It is enough for one screen of a
+/// firmware setup, which is large because each field has its own colour sequence.
 const TAIL_BYTES: u64 = 16 << 10;
 /// Limit of lines that a search returns, keeping the newest. A Linux boot prints about 2,000.
 const FOUND_MAX: usize = 5000;
 
-/// The kernel of a ramdisk prints this parameter, and its value gives control of the deploy agent.
+/// A kernel parameter whose value is masked in the output. The kernel of the deploy ramdisk prints
+/// it at boot, and the value gives control of the deploy agent.
 const SECRET: &str = "ipa-agent-token=";
 
 /// A bounded buffer of filtered console output. Positions count the bytes since it was created.
@@ -29,7 +31,8 @@ pub struct History {
     bytes_max: usize,
     /// The position of the first byte of `text`.
     start: u64,
-    /// When the text from each of these positions on was printed.
+    /// Timestamps of the output: each pair is a position and the time at which the text from there
+    /// on was printed.
     marks: VecDeque<(u64, WallMs)>,
 }
 
@@ -83,7 +86,8 @@ impl History {
 
     fn make_room(&mut self, bytes: usize) {
         if self.text.len() + bytes > self.bytes_max {
-            // An eighth at once, so that the text is seldom moved.
+            // Drop at least an eighth of the buffer at once, so that the remaining text is seldom
+            // moved in memory.
             self.forget_before(self.start + (self.bytes_max / 8).max(bytes) as u64);
         }
     }
@@ -104,7 +108,8 @@ impl History {
         })
     }
 
-    /// Appends an excerpt. An excerpt that does not continue the text replaces the text.
+    /// Appends an excerpt. If the excerpt does not start where the stored text ends, it replaces
+    /// the stored text.
     pub fn absorb(
         &mut self,
         Excerpt {
@@ -123,7 +128,8 @@ impl History {
         self.marks.extend(marks);
         self.make_room(text.len());
         self.text.push_str(&text);
-        // The other conductor may keep more.
+        // The excerpt can be longer than `bytes_max`, because the conductor that sent it can have a
+        // higher limit.
         self.forget_before(self.end().saturating_sub(self.bytes_max as u64));
         self.text.shrink_to(self.bytes_max);
     }
@@ -174,7 +180,8 @@ impl History {
     }
 }
 
-/// A filtered line without its sequences. Where the cursor jumps, a space keeps the words apart.
+/// Removes the escape sequences from a filtered line. A cursor movement becomes a space, which
+/// keeps the words apart.
 fn plain(line: &str) -> String {
     let (mut out, mut rest) = (String::new(), line.chars());
     while let Some(character) = rest.next() {

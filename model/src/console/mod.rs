@@ -20,7 +20,7 @@ pub fn is_enabled(node: &NodeRecord) -> bool {
     node.console_enabled && node.interfaces.console.is_served()
 }
 
-/// Whether this change of a record begins a [`Tenancy`] of a console.
+/// Whether the change from `old` to `new` starts a new [`Tenancy`] of the node's console.
 pub(crate) fn has_new_tenant(old: Option<&NodeRecord>, new: &NodeRecord) -> bool {
     new.interfaces.console.is_served()
         && old.is_none_or(|old| {
@@ -32,8 +32,8 @@ pub(crate) fn has_new_tenant(old: Option<&NodeRecord>, new: &NodeRecord) -> bool
 /// and its connections are closed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tenancy {
-    /// Distinguishes two tenants whose other fields are equal, even on a conductor that missed the
-    /// records between them.
+    /// The Raft log index at which this tenancy began. It distinguishes two tenancies whose other
+    /// fields are equal, even on a conductor that did not see the node's states between them.
     pub since: LogIndex,
     projects: [Option<Box<str>>; 2],
     instance: Option<Uuid>,
@@ -45,7 +45,7 @@ pub struct Tenancy {
 enum Stage {
     Free,
     Deployed,
-    /// The tenant has left, and the instance may still print.
+    /// The instance is being torn down, but its operating system can still print to the console.
     Leaving,
 }
 

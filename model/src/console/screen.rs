@@ -6,9 +6,11 @@ use std::collections::VecDeque;
 const LINES_MAX: usize = 3;
 /// The longest line that is kept.
 const CHARACTERS_MAX: usize = 160;
-/// What the kernel prints in front of its parameters.
+/// What the kernel prints in front of its parameters. The first letter is left out to match both
+/// `Command line` and `command line`.
 const COMMAND_LINE: &str = "ommand line";
-/// Hexadecimal digits in a row that may be a secret, such as the token of the deploy agent.
+/// A word with at least this number of consecutive hexadecimal digits is masked, because it could
+/// be a secret, such as the token of the deploy agent.
 const SECRET_DIGITS: usize = 16;
 
 /// Collects the last lines of console output.
@@ -83,7 +85,7 @@ impl Screen {
 /// Returns a line as text, with possible secrets removed.
 fn readable(line: &[u8]) -> String {
     let text = String::from_utf8_lossy(line);
-    // Passwords of the ramdisk may stand in the kernel's parameters.
+    // Cut off the kernel's parameters, which can contain passwords of the ramdisk.
     let end = text.find(COMMAND_LINE).map(|at| at + COMMAND_LINE.len());
     let text = text.get(..end.unwrap_or(text.len())).unwrap_or_default();
     let words = text.split_whitespace().map(|word| {

@@ -8,7 +8,8 @@ use crate::node::record::NodeRecord;
 use crate::secret::Secret;
 use std::sync::Arc;
 
-/// Longest text: room for the fingerprints of four host keys.
+/// The maximum length of a value in `driver_info`. It leaves room for the fingerprints of four SSH
+/// host keys.
 const TEXT_MAX: usize = 255;
 
 /// The keys of `redfish-ssh` besides those of Redfish.
@@ -78,8 +79,10 @@ pub struct SshTarget {
     pub username: String,
     /// The password of that user.
     pub password: Secret<String>,
-    /// Whether the console may be opened through the BMC's shell. False with baton's own account on
-    /// a machine that tenants use, because nothing reliably keeps them out of that shell.
+    /// Whether the console may be opened by a command in the BMC's shell. False if a tenant uses
+    /// the machine and the SSH user is the one that baton uses for Redfish. Nothing reliably keeps
+    /// the tenant from leaving the console for that shell, where the tenant would have baton's
+    /// rights.
     pub may_use_shell: bool,
     /// `redfish_ssh_port`
     pub port: Option<u16>,
@@ -89,8 +92,8 @@ pub struct SshTarget {
     pub host_keys: Option<String>,
 }
 
-/// Whether a tenant uses the machine: a project, or a user of Nova (whose instance has no
-/// allocation).
+/// Whether a tenant uses the machine: the node has an owner or lessee project, or an instance of
+/// Nova. An `instance_uuid` counts as Nova's unless an allocation has set it.
 const fn is_rented(node: &NodeRecord) -> bool {
     node.owner.is_some()
         || node.lessee.is_some()
@@ -135,7 +138,8 @@ impl ConsoleTarget {
                 let (username, password) = match text("redfish_ssh_username")? {
                     None => (own.to_owned(), redfish.password.expose().to_string()),
                     Some(user) => {
-                        // An empty password would count towards a lockout.
+                        // Require the password: logins with an empty one would fail, and could make
+                        // the BMC lock the account.
                         let key = "redfish_ssh_password";
                         let missing = || invalid(key, "set together with redfish_ssh_username");
                         (user, text(key)?.ok_or_else(missing)?)
@@ -159,8 +163,8 @@ impl ConsoleTarget {
             }
             _ => {
                 let bmc = ipmi::parse(node, info)?;
-                // The packets of a serial console name no controller, so keys would reach another
-                // machine.
+                // Serial-over-LAN packets cannot address a controller behind the BMC, so keystrokes
+                // would reach the wrong machine.
                 if bmc.bridge.is_some() {
                     return Err(DriverInfoError::Invalid(format!(
                         "Node {node} has ipmi_bridging, and serial over LAN cannot be bridged."

@@ -262,7 +262,8 @@ pub fn parse(
     })
 }
 
-/// A credential as text; numbers are taken as they are written, and null is unset.
+/// Returns a credential as text. A JSON number is converted to its digits, and null counts as
+/// unset.
 fn text_of(driver_info: &Map<String, Value>, key: &str) -> Option<Box<str>> {
     driver_info
         .get(key)
@@ -304,13 +305,15 @@ fn parse_port(driver_info: &Map<String, Value>, key: &str) -> Result<Option<u16>
     }
 }
 
-/// `int(value)` of Python as far as ports and cipher suites go; `None` where it raises.
+/// Python's `int(value)`, for the range of values that ports and cipher suites need. Returns `None`
+/// where Python raises an exception.
 fn python_int(value: &Value) -> Option<i64> {
     match value {
         Value::Bool(flag) => Some(i64::from(*flag)),
         Value::Number(number) => number.as_i64().or_else(|| {
             let whole = number.as_f64()?.trunc();
-            // Far above any port or suite, far below where f64 loses integers.
+            // 1e9 is far above any port or cipher suite number, and far below the range in which
+            // `f64` cannot represent every integer.
             (whole.abs() < 1e9).then(|| format!("{whole:.0}").parse().ok())?
         }),
         Value::String(text) => text.trim().parse().ok(),

@@ -1,4 +1,6 @@
-//! The target of each password in `driver_info`, and the only way to edit a stored `driver_info`.
+//! Removes a password from `driver_info` when an edit changes its *target*: the server, account and
+//! machine that the password is used for. Every edit of a stored `driver_info` must go through this
+//! module.
 //!
 //! The API never shows a password. If a password were kept when its target changes, anyone who may
 //! edit the node could have it sent to their own address, or used for another account or machine.
@@ -64,15 +66,18 @@ pub fn edit(stored: &Info, new: &mut Info, is_set: impl Fn(&str) -> bool) {
     }
 }
 
-/// Whether the password under this key in `stored` may also be used with `new`. This is also a rule
-/// of `apply`, for the previous password.
+/// Whether the password with the key `password` has the same target in `stored` and in `new`. The
+/// code that applies Raft log entries also calls this, to decide whether a node keeps its previous
+/// password, so the result must be the same in all versions of baton.
 #[must_use]
 pub fn is_same_target(password: &str, stored: &Info, new: &Info) -> bool {
     let is_verified = setting(stored, "redfish_verify_ca") != "false";
     let is_same = |key: &&str| match *key {
-        // Any server at the address got the password already, so no change can make it worse.
+        // Without verification, the password was already sent to any server that responded at the
+        // address. No change of these two settings can make that worse.
         "redfish_verify_ca" | "redfish_ssh_host_key" if !is_verified => true,
-        // An enrollment in several requests may name the user last.
+        // Setting the user name for the first time keeps the password: a node that is enrolled in
+        // several requests can get its password before its user name.
         "ipmi_username" | "redfish_username" if setting(stored, key).is_empty() => true,
         _ => setting(stored, key) == setting(new, key),
     };
@@ -81,7 +86,8 @@ pub fn is_same_target(password: &str, stored: &Info, new: &Info) -> bool {
         .any(|(key, target)| *key == password && target.iter().all(is_same))
 }
 
-/// The value of a key, the same for all ways to write it: `623`, `"623"`, or the default.
+/// Returns the value of a key in a normalised form. For example, `ipmi_port` gives the same result
+/// for `623`, `"623"` and a missing key.
 fn setting(info: &Info, key: &str) -> String {
     let value = info.get(key).filter(|value| !value.is_null());
     match (key, value.map(python::display)) {
@@ -95,7 +101,8 @@ fn setting(info: &Info, key: &str) -> String {
         ("redfish_address", Some(text)) => {
             redfish::parse_address(&text).map_or(text, |(origin, root)| origin + &root)
         }
-        // An empty command is not the vendor's default one.
+        // The prefix makes an empty command differ from a missing key, which selects the vendor's
+        // default command.
         ("redfish_ssh_command", Some(text)) => format!("={text}"),
         (_, text) => text.unwrap_or_default(),
     }

@@ -40,8 +40,9 @@ pub fn bool_from_str(text: &str) -> Option<bool> {
     }
 }
 
-/// A flag as people write it: `false`, `"No"`, `"off"`, `0`. `None` where it is not set; any other
-/// word is false, as in oslo.utils `strutils.bool_from_string(value)`.
+/// Reads the boolean under `key`, which can be written as `false`, `"No"`, `"off"`, `0` and so on.
+/// Returns `None` if it is missing or null. An unknown word counts as false, as in oslo.utils
+/// `strutils.bool_from_string(value)`.
 #[must_use]
 pub fn flag(map: &Map<String, Value>, key: &str) -> Option<bool> {
     let value = map.get(key).filter(|value| !value.is_null())?;
@@ -81,7 +82,8 @@ fn write_repr(value: &Value, out: &mut String) {
     }
 }
 
-/// A quoted Python string: single quotes, unless the text holds single quotes only.
+/// Writes a quoted Python string. It uses single quotes, unless the text contains a single quote
+/// and no double quote.
 fn write_quoted(text: &str, out: &mut String) {
     let quote = if text.contains('\'') && !text.contains('"') {
         '"'

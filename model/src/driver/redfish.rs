@@ -53,11 +53,11 @@ pub struct RedfishTarget {
     pub username: Option<Box<str>>,
     /// Password.
     pub password: Secret<Box<str>>,
-    /// How to authenticate; `None` as `[redfish] auth_type` says.
+    /// How to authenticate; `None` uses the option `[redfish] auth_type`.
     pub auth: Option<RedfishAuth>,
     /// Which certificates to accept.
     pub verify_ca: VerifyCa,
-    /// Lowest TLS version; `None` as `[redfish] tls_minimum_version` says.
+    /// Lowest TLS version; `None` uses the option `[redfish] tls_minimum_version`.
     pub tls_minimum: Option<TlsMinimum>,
 }
 
@@ -151,7 +151,7 @@ pub fn parse(
     })
 }
 
-/// A credential as text; numbers are taken as they are written.
+/// Returns a credential as text. A JSON number is converted to its digits.
 fn text_of(value: Option<&Value>) -> Option<Box<str>> {
     value
         .filter(|value| !value.is_null())
@@ -179,7 +179,8 @@ pub(super) fn parse_address(address: &str) -> Option<(String, String)> {
         "http://" => "http",
         _ => return None,
     };
-    // Credentials have keys of their own.
+    // Refuse `user:password@` in the address. Credentials belong in `redfish_username` and
+    // `redfish_password`.
     if url.login.is_some() {
         return None;
     }

@@ -16,7 +16,8 @@ pub const FAILURES: &str = "fake_failures";
 #[must_use]
 pub fn failure(node: &NodeRecord, slot: Slot, operation: &str) -> Option<String> {
     let is_fake = slot.implementation(&node.interfaces) == FAKE;
-    // Most nodes have no such key, and finding that out should not cost a parsed document.
+    // Search the raw JSON text first. Most nodes have no such key, and this avoids parsing their
+    // `driver_info`.
     if !is_fake || !node.driver_info.as_str().contains(FAILURES) {
         return None;
     }

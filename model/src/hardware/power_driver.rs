@@ -10,7 +10,7 @@ pub enum PowerDriver {
     Ipmi,
     /// Redfish.
     Redfish,
-    /// No machine: the recorded state is the state.
+    /// There is no machine, so the recorded power state counts as the real one.
     Fake,
     /// An interface that cannot read or change power (disabled, unknown, `agent`).
     None,

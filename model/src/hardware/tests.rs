@@ -212,7 +212,7 @@ fn an_image_of_glance_needs_a_login_there() {
         images: true,
         ..without
     };
-    // As Nova writes it, and as people may.
+    // A bare id, as Nova writes it, and the `glance://` form that operators can use.
     for source in [
         "d629f6cc-c7a7-4379-b49d-7d8701c2f670",
         "glance://d629f6cc-c7a7-4379-b49d-7d8701c2f670",

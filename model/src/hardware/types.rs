@@ -65,9 +65,9 @@ impl HardwareType {
         (self.own)(slot)
     }
 
-    /// Whether a node of this type may use an interface. `fake-hardware` takes any that some type
-    /// supports, so that real interfaces can be tried beside fake ones; its own list only chooses
-    /// defaults (Ironic `drivers/fake_hardware.py`).
+    /// Whether a node of this type may use an interface. `fake-hardware` accepts every interface
+    /// that any type supports, so that real interfaces can be tried beside fake ones. The list of
+    /// `fake-hardware` itself is only used to choose defaults (Ironic `drivers/fake_hardware.py`).
     #[must_use]
     pub fn accepts(&self, slot: Slot, name: &str) -> bool {
         self.supported(slot).contains(&name)
@@ -139,8 +139,9 @@ const fn redfish_hardware(slot: Slot) -> &'static [&'static str] {
         Slot::Power => &["redfish"],
         Slot::Raid => &["redfish", "no-raid", "agent"],
         Slot::Vendor => &["redfish", "no-vendor"],
-        // The serial consoles are not in Ironic. `no-console` is the default, since a node has only
-        // one console.
+        // Ironic's `redfish` type has no serial consoles; baton adds them. `no-console` comes first
+        // and is thus the default: a node has only one console interface, which the operator has to
+        // choose.
         Slot::Console => &[
             "no-console",
             "ipmitool-socat",
@@ -151,7 +152,8 @@ const fn redfish_hardware(slot: Slot) -> &'static [&'static str] {
     }
 }
 
-/// Ironic's lists, and after each alias the interface that it stands for.
+/// The interfaces that Ironic lists for `idrac`. Each vendor-specific name, such as
+/// `idrac-redfish`, is followed by the generic interface that implements it in baton.
 const fn idrac_hardware(slot: Slot) -> &'static [&'static str] {
     match slot {
         Slot::Bios => &["idrac-redfish", "redfish", "no-bios"],

@@ -14,7 +14,8 @@ use crate::node::record::NodeRecord;
 use serde_json::Value;
 use uuid::Uuid;
 
-/// What the configuration provides, so that nodes need not name it or can refer to it.
+/// Which defaults and services the conductor's configuration provides. A node need not set a value
+/// that has a default, and can only use a service that is configured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Provided {
     /// A kernel with the deploy agent.
@@ -29,9 +30,10 @@ pub struct Provided {
     pub volumes: bool,
     /// Switches whose ports baton sets itself.
     pub switches: bool,
-    /// PXE servers of the site that boot the agent for an inspection.
+    /// The site has its own PXE servers, which boot the agent for an inspection.
     pub unmanaged_boot: bool,
-    /// Neutron may move a machine that is on to another network (`allow_disabling_power_off`).
+    /// Whether Neutron is allowed to move a machine to another network while the machine is powered
+    /// on (`allow_disabling_power_off`).
     pub rewires_running: bool,
 }
 
@@ -297,8 +299,8 @@ fn live_medium(node: &NodeRecord) -> Validation {
     Validation::Bad(format!("{reason} for node {}", node.id).into())
 }
 
-/// The id of an image of Glance, if `image_source` is one: alone, as Nova writes it, or after
-/// `glance://`.
+/// Returns the id of the Glance image that `source` names, if any. The id is either the whole text,
+/// as Nova writes it, or comes after `glance://`.
 #[must_use]
 pub fn glance_id(source: &str) -> Option<Uuid> {
     let id = source.strip_prefix("glance://").unwrap_or(source);

@@ -1,5 +1,5 @@
-//! The network cards of an inventory: their lists in `plugin_data`, and which ports the node gets
-//! and keeps.
+//! Processes the network cards in an inspection's inventory: lists them in `plugin_data`, and
+//! decides which Ironic ports the node gets and keeps.
 
 use super::lldp;
 use super::options::{AddPorts, Hook, InspectionOptions, KeepPorts};
@@ -15,7 +15,7 @@ struct Card {
     port: FoundPort,
     /// The card as it appears in `all_interfaces`.
     shown: Value,
-    /// Whether `add_ports` chooses it.
+    /// Whether the option `add_ports` selects this card.
     is_valid: bool,
 }
 
@@ -60,8 +60,8 @@ impl<'a> Cards<'a> {
         for sent in listed.take(PER_NODE_MAX) {
             let name = sent["name"].as_str().unwrap_or_default();
             let collected = plugin_data.get("lldp_raw").map(|all| &all[name]);
-            // Prefer the LLDP data in the inventory, which came with the agent's token; the
-            // collector's data did not.
+            // Prefer the LLDP data in the inventory to that from the agent's `lldp` collector. The
+            // inventory was authenticated with the agent's token, and the collector's data was not.
             let collected = collected.filter(|_| sent["lldp"].get(0).is_none());
             let lldp_for = |hook| {
                 let is_on = options.hooks.contains(&hook);
@@ -78,7 +78,7 @@ impl<'a> Cards<'a> {
             let is_pxe = booted.as_deref() == Some(&*port.mac);
             let mut shown = sent.clone();
             shown["pxe_enabled"] = is_pxe.into();
-            // Without the zone, as in `fe80::1%eth0`.
+            // Remove the IPv6 zone, such as `%eth0` in `fe80::1%eth0`.
             let address = sent["ipv6_address"].as_str();
             shown["ipv6_address"] = json!(address.and_then(|text| text.split('%').next()));
             let mut card = Card {
@@ -118,7 +118,8 @@ impl<'a> Cards<'a> {
         })
     }
 
-    /// The ports among `objects` and the new ones, changed as the options say.
+    /// Returns the node's existing ports (from `objects`) and its new ports, after applying the
+    /// inspection options to them.
     pub(crate) fn ports(&self, objects: &[Arc<Object>]) -> Ports {
         let mut ports = Ports::new(objects, &self.added);
         let kept = self
@@ -130,7 +131,8 @@ impl<'a> Cards<'a> {
                 KeepPorts::Added => card.is_valid,
             });
         let kept: Vec<&str> = kept.map(|card| &*card.port.mac).collect();
-        // An inventory without cards does not mean that all cards were removed.
+        // Delete ports only if `kept` has a card. It is empty with `KeepPorts::All`, and also if
+        // the inventory lists no cards, which does not mean that all cards were removed.
         if !kept.is_empty() {
             let used = objects.iter().filter(|port| vif::vif_of(port).is_some());
             let used: Vec<Value> = used.map(|port| json!(port.id)).collect();
@@ -140,8 +142,9 @@ impl<'a> Cards<'a> {
                     || port.get("uuid").is_some_and(|id| used.contains(id))
             });
         }
-        // After a boot from virtual media no card is the PXE card, and the node must still be able
-        // to boot from the network.
+        // Update `pxe_enabled` only if the machine booted from one of its cards. After a boot from
+        // virtual media it would be cleared on all ports, and the node could no longer boot from
+        // the network.
         let booted = self
             .all
             .iter()

@@ -1,4 +1,5 @@
-//! The hooks that are not about network cards.
+//! The inspection hooks (Ironic's processing steps for inspection data) other than those for
+//! network cards.
 
 use super::options::{Device, Hook, InspectionOptions};
 use crate::node::boot::set_capability;
@@ -9,8 +10,9 @@ use std::sync::Arc;
 
 type Fields = Map<String, Value>;
 
-/// Limit of accelerators in the properties of a node, which many API responses include. The largest
-/// machines have 16, each in 8 parts.
+/// The maximum number of accelerators in the properties of a node. They are limited because many
+/// API responses include the properties. The largest machines have 16 accelerators, each of which
+/// can appear as 8 devices.
 const ACCELERATORS_MAX: usize = 128;
 
 /// The accelerators that Ironic knows without configuration, by their device id.
@@ -33,7 +35,8 @@ pub(crate) fn run(
     properties: &mut Fields,
 ) -> Result<(), String> {
     for hook in &options.hooks {
-        // An agent reports PCI devices through a collector, and a BMC in the inventory.
+        // The deploy agent reports PCI devices through a collector, whose data is in `plugin_data`.
+        // A BMC reports them in the inventory.
         let devices = items(
             plugin_data
                 .get("pci_devices")
@@ -74,8 +77,9 @@ fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Whether a device is of this kind, which has its device id under `key`. Linux writes `10de`, and
-/// Redfish `0x10DE`.
+/// Whether a PCI device has the vendor id and the device id of `kind`. `key` is the field of `kind`
+/// with the device id. Case and a `0x` prefix are ignored, because Linux writes `10de` and Redfish
+/// `0x10DE`.
 fn is_of(device: &Value, kind: &Device, key: &str) -> bool {
     let is_same = |found: &Value, wanted: Option<&String>| {
         let both = found.as_str().zip(wanted);
@@ -163,7 +167,8 @@ fn new_disk<'a>(objects: &[Arc<Object>], inventory: &'a Value) -> Option<&'a str
         let serials = items(&inventory["disks"])
             .iter()
             .filter_map(|disk| disk["serial"].as_str());
-        // SCSI has one byte for its length.
+        // Ignore implausible serial numbers: SCSI stores the length in one byte, so 255 is the
+        // maximum.
         serials
             .filter(|serial| (1..=255).contains(&serial.len()))
             .collect()
@@ -180,7 +185,7 @@ fn new_disk<'a>(objects: &[Arc<Object>], inventory: &'a Value) -> Option<&'a str
     new.next().is_none().then_some(first)
 }
 
-/// The error among the data of collectors, fit for `last_error`.
+/// Returns the error that the agent reported in its collector data, as a text for `last_error`.
 pub fn agent_error(collected: &Map<String, Value>) -> Option<String> {
     let error = collected
         .get("error")?

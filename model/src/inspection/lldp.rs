@@ -5,7 +5,7 @@ use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use serde_json::{Map, Value, json};
 use std::net::IpAddr;
 
-/// The length of a value has nine bits.
+/// The maximum length of an LLDP value, whose length field has nine bits.
 const VALUE_BYTES_MAX: usize = 511;
 /// A frame of 1500 bytes cannot hold more non-empty values.
 const VALUES_MAX: usize = 256;
@@ -30,8 +30,8 @@ const MEDIA: &str = "Unknown,AUI,10BASE-5,FOIRL,10BASE-2,10BASE-T duplex mode un
     100BASE-BX10U,100BASE-LX10,1000BASE-BX10D,1000BASE-BX10U,1000BASE-LX10,1000BASE-PX10D,1000BASE-PX10U,1000BASE-PX20D,\
     1000BASE-PX20U";
 
-/// Reads pairs of a type and a value in hexadecimal digits, as the agent sends them. Malformed ones
-/// are left out.
+/// Parses the LLDP TLVs as the agent sends them: pairs of a type number and a hex-encoded value.
+/// Malformed pairs are skipped.
 pub(super) fn parse(values: &Value) -> Map<String, Value> {
     let mut switch = Switch(Map::new());
     for pair in values.as_array().into_iter().flatten().take(VALUES_MAX) {
@@ -104,7 +104,7 @@ impl Switch {
         Some(())
     }
 
-    /// The values of IEEE 802.1, from their subtype on.
+    /// Parses an organisationally specific TLV of IEEE 802.1. `bytes` starts at the subtype.
     fn read_bridge(&mut self, bytes: &[u8]) -> Option<()> {
         match bytes {
             [1, id @ ..] => self.set("port_untagged_vlan_id", number(id)?),
@@ -124,7 +124,8 @@ impl Switch {
     }
 }
 
-/// The names whose bits are set. The lowest bit has none.
+/// Returns those of the comma-separated names in `all` whose bit is set. The first name belongs to
+/// bit 1; bit 0 has no name.
 fn names(all: &str, bits: u16) -> Vec<&str> {
     let set = all
         .split(',')

@@ -26,9 +26,9 @@ pub struct InspectionOptions {
     pub physical_networks: Vec<(String, String)>,
     /// `extra_hardware_strict`
     pub extra_hardware_strict: bool,
-    /// The opposite of `power_off`.
+    /// The negation of the option `power_off`.
     pub leaves_on: bool,
-    /// The opposite of `require_managed_boot`.
+    /// The negation of the option `require_managed_boot`.
     pub allows_unmanaged: bool,
 }
 
@@ -47,11 +47,12 @@ pub enum Hook {
     PhysicalNetwork,
     /// The data of the collector `extra-hardware` as a tree.
     ExtraHardware,
-    /// The one new disk becomes the root device.
+    /// If exactly one disk was added since the previous inspection, makes it the root device.
     RaidDevice,
     /// Parses LLDP data into `parsed_lldp`.
     ParseLldp,
-    /// `local_link_connection` of ports, also from the collector `lldp`.
+    /// Sets `local_link_connection` of ports from LLDP data, including the data of the agent's
+    /// `lldp` collector.
     LocalLinkConnection,
     /// The lists of network cards; always done.
     ValidateInterfaces,

@@ -1,4 +1,4 @@
-//! [`Ports`]: the ports of a node while hooks and rules change them.
+//! [`Ports`]: a working copy of a node's ports, which inspection hooks and inspection rules change.
 
 use crate::command::PortEdit;
 use crate::json::Json;
@@ -20,7 +20,8 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    /// The ports among `objects`, as they are once `apply` has added `found`.
+    /// Returns the ports among `objects`, together with the ports that will be created for the
+    /// network cards in `found`.
     pub(super) fn new(objects: &[Arc<Object>], found: &[FoundPort]) -> Self {
         let mut now = BTreeMap::<String, Fields>::new();
         for port in objects.iter().filter(|object| object.kind == Kind::Port) {
@@ -72,7 +73,8 @@ pub(super) fn link(port: &mut Fields, link: &Json) {
     }
 }
 
-/// All ports of a port group have the same physical network, so none can change it alone.
+/// Whether the port is in a port group. Its physical network must then not be changed, because all
+/// ports of a group have the same one.
 pub(super) fn is_in_group(port: &Fields) -> bool {
     port.get("portgroup_uuid").is_some_and(Value::is_string)
 }
@@ -95,8 +97,8 @@ fn difference(before: &Fields, now: &Fields) -> Result<Json, String> {
     Ok(Json::from_map(&changed))
 }
 
-/// Whether an inspection may give a field this value; null removes it. The lengths are those of the
-/// API.
+/// Checks that an inspection may give the port field `name` this value; null removes the field. The
+/// length limits are the same as in the API.
 pub(crate) fn check_field(name: &str, value: &Value) -> Result<(), String> {
     let text = |max: usize| {
         let length = value.as_str().map_or(0, |text| text.chars().count());

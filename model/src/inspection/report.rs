@@ -1,8 +1,9 @@
 //! The stored data of a running inspection: one object of [`Kind::Report`], which the API never
 //! shows.
 //!
-//! The agent sends the data of its collectors once, to any conductor, and they cannot be requested
-//! again. `apply` deletes the object when the machine is booted again or the inspection ends.
+//! The agent sends the data of its collectors only once, to any conductor, and the data cannot be
+//! requested again. So it is stored in the replicated state. The object is deleted when the machine
+//! is booted again or the inspection ends.
 
 use crate::json::Json;
 use crate::machine::WebCall;
@@ -22,7 +23,8 @@ use std::sync::Arc;
 pub struct Report {
     /// The data that the agent sent besides its inventory and logs.
     pub collected: Json,
-    /// Another report of the same boot was different, so one of them is not the agent's.
+    /// Whether a second, different report arrived for the same boot. One of the two then did not
+    /// come from the real agent.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_conflict: bool,
     /// The `api-call` requests of rules, to be sent after the findings are stored.
@@ -71,9 +73,11 @@ pub const fn is_inspected(node: &NodeRecord) -> bool {
     )
 }
 
-/// Returns the body of a node's report after receiving `collected`; `None` if nothing changes. The
-/// agent sends these data before it has a token, so of two different reports neither is known to be
-/// genuine. Later reports are ignored.
+/// Returns the body of a node's report after receiving `collected`; `None` if nothing changes.
+///
+/// The agent sends this data before it has a token, so the sender is not authenticated. If a second
+/// report differs from the first, neither is known to be genuine, and the report is marked with
+/// `has_conflict`. Further reports are ignored.
 #[must_use]
 pub fn after(state: &ClusterState, node: &NodeRecord, collected: &Json) -> Option<Json> {
     Ramdisk::of(node).filter(|ramdisk| is_inspected(node) && ramdisk.url.is_none())?;
@@ -84,7 +88,8 @@ pub fn after(state: &ClusterState, node: &NodeRecord, collected: &Json) -> Optio
         },
         Some(first) => {
             let first = Report::among(std::slice::from_ref(first));
-            // Older versions keep the first one.
+            // Older versions of baton ignore a second report. So conflicts are recorded only from
+            // feature level 3, which all conductors must support.
             let is_conflict = state.level() >= 3 && first.collected.to_map() != collected.to_map();
             (is_conflict && !first.has_conflict).then_some(Report {
                 has_conflict: true,

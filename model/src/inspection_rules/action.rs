@@ -52,13 +52,15 @@ pub fn check(action: &Value) -> Result<(), String> {
             if op.ends_with("-port-attribute") {
                 return check_field(field, &Value::Null);
             }
-            // Rules written for Ironic set `driver` on discovered machines; setting the same driver
-            // again changes nothing.
+            // Accept `driver`, although rules cannot change it. Rules written for Ironic set it on
+            // discovered machines, and setting the driver that the node already has changes
+            // nothing.
             if field == "driver" {
                 return Ok(());
             }
             super::edit(field, &Value::Null).map(drop).or_else(|error| {
-                // The value is not known yet.
+                // Only the field name can be checked now, so ignore errors about the null that is
+                // passed in place of the value.
                 if error.contains("cannot change") {
                     Err(error)
                 } else {

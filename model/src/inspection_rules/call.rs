@@ -6,8 +6,8 @@ use crate::machine::WebCall;
 use serde_json::{Map, Value};
 use std::time::Duration;
 
-/// Most requests of one inspection. With [`TIMEOUT_SECONDS_MAX`], they keep the node locked for
-/// eight minutes at worst.
+/// The maximum number of requests in one inspection. If each takes [`TIMEOUT_SECONDS_MAX`], they
+/// keep the node locked for eight minutes.
 pub(super) const CALLS_MAX: usize = 8;
 const TIMEOUT_SECONDS_MAX: f64 = 60.0;
 /// Ironic's default.
@@ -19,7 +19,8 @@ const REQUEST_BYTES_MAX: usize = 8 << 10;
 pub(super) const OPTIONAL: &[&str] =
     &["headers", "proxies", "timeout", "retries", "backoff_factor"];
 
-/// The request that these arguments stand for. Errors show no values, which may be secret.
+/// Builds the request from the arguments of an `api-call` action, filling placeholders from `view`.
+/// Error messages do not repeat the values, which can be secret.
 pub(super) fn read(
     arguments: &Map<String, Value>,
     view: &Map<String, Value>,
@@ -31,7 +32,8 @@ pub(super) fn read(
     let url = given("url").and_then(Value::as_str).unwrap_or_default();
     let rest = url.strip_prefix("https://").or(url.strip_prefix("http://"));
     let host = rest.and_then(|rest| rest.split(['/', '?']).next());
-    // Otherwise a machine could choose the host that the conductor calls.
+    // The host must not contain a placeholder. Placeholders are filled with data that the machine
+    // reports, so a machine could choose the host that the conductor calls.
     if host.is_none_or(|host| host.is_empty() || host.contains('{')) {
         return Err(
             "the 'url' of 'api-call' must begin with http:// or https:// and a fixed host"

@@ -27,8 +27,8 @@ use std::sync::Arc;
 pub use action::check as check_action;
 pub use condition::check as check_condition;
 
-/// How large the fields that rules change may be in the end. They could otherwise grow with each
-/// inspection, beyond what fits into one change of the state.
+/// The maximum total size of the node fields that rules have changed. Without a limit, the fields
+/// could grow with each inspection until they no longer fit into a Raft log entry.
 const CHANGED_BYTES_MAX: usize = 256 << 10;
 
 /// The result of applying the inspection rules.
@@ -40,8 +40,8 @@ pub struct Outcome {
     pub port_edits: Vec<PortEdit>,
     /// The `api-call` requests to send.
     pub calls: Vec<WebCall>,
-    /// The data stored beside the inventory. They list the rules that matched, so that users can
-    /// trace the changes.
+    /// The data that is stored beside the inventory. It lists the rules that matched, so that users
+    /// can trace the changes.
     pub plugin_data: Map<String, Value>,
 }
 
@@ -55,7 +55,7 @@ struct Subject {
     plugin_data: Map<String, Value>,
     /// The messages of `log` actions.
     log: Vec<String>,
-    /// How many bytes actions may still insert.
+    /// The remaining number of bytes that actions are allowed to insert through placeholders.
     left: Cell<usize>,
 }
 
@@ -70,7 +70,8 @@ impl Subject {
             "uuid": node.id,
             "name": node.name,
             "driver": node.driver,
-            // Masked, to distinguish a password that a rule sets from the stored one.
+            // Passwords are masked here. An unmasked password afterwards must therefore have been
+            // set by a rule.
             "driver_info": masked(&node.driver_info, Audience::Automation),
             "properties": object(&node.properties),
             "instance_info": object(&node.instance_info),
@@ -113,7 +114,9 @@ impl Subject {
     }
 }
 
-/// Returns the new `driver_info`, given the masked form that rules have `edited`.
+/// Returns the new `driver_info`. `edited` is its masked form after the rules have changed it. A
+/// password that is still masked gets its stored value back, unless the rules have changed where it
+/// would be sent.
 fn driver_info(node: &NodeRecord, edited: &Value) -> Value {
     let stored = node.driver_info.to_map();
     let mut new = edited.clone();

@@ -3,8 +3,9 @@
 use serde_json::{Map, Value};
 use std::cell::Cell;
 
-/// Limit of bytes that the rules of one inspection may insert. Rules can insert their own output
-/// again, so a few of them could exhaust the memory.
+/// The maximum number of bytes that the rules of one inspection may insert through placeholders. A
+/// rule can insert the output of earlier rules, so without a limit a few rules could exhaust the
+/// memory.
 pub(super) const INSERTED_BYTES_MAX: usize = 256 << 10;
 
 /// Fills the placeholders in every string of `value`. A string that is a single placeholder becomes
@@ -61,14 +62,15 @@ fn fill_text(
     while let Some(at) = rest.find(['{', '}']) {
         let (before, found) = rest.split_at(at);
         filled.push_str(before);
-        // As in Python, two brackets stand for one.
+        // As in Python's format strings, `{{` and `}}` are escapes for one brace.
         if let Some(doubled) = ["{{", "}}"].iter().find(|two| found.starts_with(**two)) {
             filled.push_str(&doubled[1..]);
             rest = &found[2..];
             continue;
         }
         let place = found.strip_prefix('{').and_then(|it| it.split_once('}'));
-        // Any other bracket belongs to the text, which may be a password.
+        // A brace that does not start a placeholder with a known name is copied unchanged, because
+        // the text could be a password that contains braces.
         let place =
             place.filter(|(place, _)| parts(place).next().is_some_and(|it| view.contains_key(it)));
         let Some((place, after)) = place else {

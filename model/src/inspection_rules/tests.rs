@@ -194,7 +194,7 @@ fn what_cannot_be_done_fails_with_the_rule_and_the_reason() {
     );
     assert!(applied(&[set("properties", "text")]).is_err());
     assert!(applied(&[set("/properties/memory_mb/deep", "1")]).is_err());
-    // A rule cannot carry a password elsewhere.
+    // A rule cannot copy a password into another field.
     let extra = |path: &str, value: &str| {
         let mut node = node();
         for edit in applied(&[set(path, value)]).expect("it is a text").edits {

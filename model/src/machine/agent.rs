@@ -34,8 +34,8 @@ impl Flow {
 pub enum AgentCall {
     /// Return the hardware inventory.
     ReadInventory,
-    /// Let a user log in with the rescue password of the node. The agent ends then, and the ramdisk
-    /// stays.
+    /// Let a user log in with the rescue password of the node. The agent then exits, and the
+    /// ramdisk keeps running.
     Rescue,
     /// List the available steps.
     ListSteps(Flow),
@@ -52,8 +52,8 @@ pub enum AgentCall {
     },
     /// Write what is in memory to the disks, and make the written disk bootable.
     FinishDisk,
-    /// End the API of the agent, in a machine that is not switched off before it enters the
-    /// networks of its instance. An agent that is gone already is no error.
+    /// Shut down the agent's API. This is for a machine that is not switched off before it joins
+    /// the networks of its instance. It is not an error if the agent is gone already.
     LockDown,
 }
 

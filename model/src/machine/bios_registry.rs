@@ -14,7 +14,8 @@ pub struct BiosRegistry {
 }
 
 impl BiosRegistry {
-    /// The fields of the API. Their order is stored: append only.
+    /// The fields that the API shows for a setting. Stored registries refer to them by position, so
+    /// only append to this list.
     pub const FIELDS: [&str; 9] = [
         "attribute_type",
         "allowable_values",

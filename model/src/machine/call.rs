@@ -26,12 +26,13 @@ pub enum Call {
     ReadIndicators,
     /// Reads the BMC's event subscriptions.
     ReadSubscriptions,
-    /// Sends a command, only within this BMC session. Ending the session therefore fences the
-    /// command.
+    /// Sends a command, but only within the given BMC session. Another conductor can therefore end
+    /// that session to ensure that a delayed command has no effect.
     Send {
         /// The command.
         command: BmcCommand,
-        /// The BMC session that was announced for the command in the Raft log.
+        /// The BMC session that was recorded in the Raft log, together with the command, before
+        /// sending it.
         session: BmcSession,
     },
     /// Ends a BMC session, even one that another conductor opened.
@@ -89,19 +90,22 @@ impl Call {
         }
     }
 
-    /// Whether it may change the machine. Every such call needs an open intent that announces it.
+    /// Whether the call may change the machine. Such a call must be recorded in the node's lock
+    /// (its `Intent`) before it is sent.
     #[must_use]
     pub const fn is_write(&self) -> bool {
         matches!(self, Self::Send { .. })
     }
 
-    /// Whether it polls the progress of an upload, which the conductor can return without the BMC.
+    /// Whether the call polls the progress of a firmware upload. The uploading conductor knows that
+    /// progress without asking the BMC.
     #[must_use]
     pub fn is_about_upload(&self) -> bool {
         matches!(self, Self::ReadTask(task) if task.starts_with(Receipt::UPLOAD))
     }
 
-    /// Whether it may be sent only while the lease on the node is valid.
+    /// Whether the call may be sent only while this conductor has the lease on the node: its
+    /// session in the cluster is alive and it holds the node's lock.
     #[must_use]
     pub const fn needs_lease(&self) -> bool {
         match self {
@@ -133,8 +137,9 @@ impl Call {
         }
     }
 
-    /// Whether the BMC needs long to compute the response, or gets about a hundred requests. The
-    /// BMC's usual latency does not predict that time: Ironic gives each single request 60 s.
+    /// Whether the BMC needs long to compute the response, or the call consists of about a hundred
+    /// requests. The BMC's usual latency does not predict the duration of such a call. For
+    /// comparison, Ironic allows 60 s for each single request.
     #[must_use]
     pub const fn is_laborious(&self) -> bool {
         match self {
@@ -155,8 +160,9 @@ pub enum BmcSession {
     Ipmi(u32),
     /// The path of the Redfish session resource (DSP0266 §13.3.4.4).
     Redfish(Box<str>),
-    /// The BMC is used without sessions (Redfish basic authentication), so nothing at the BMC stops
-    /// a late command: a successor waits until the command's time limit has passed.
+    /// The BMC is used without sessions (Redfish basic authentication), so a delayed command cannot
+    /// be stopped at the BMC. A conductor that takes over the node instead waits until the
+    /// command's time limit has passed.
     Unbound,
 }
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 /// A single command to a machine. The caller has to wait for its effect.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum BmcCommand {
-    /// Changes the machine's power, or interrupts it.
+    /// Changes the machine's power state, or sends it a diagnostic interrupt (NMI).
     Power(PowerAction),
     /// Set the boot device: IPMI boot flags; Redfish boot override.
     SetBootDevice(BootOrder),
@@ -108,8 +108,9 @@ impl BmcCommand {
         )
     }
 
-    /// Returns the time limit from submission to the BMC's response. Nothing is sent after it, so a
-    /// successor also waits this long for a BMC session that cannot be ended.
+    /// Returns the time limit from the submission of the command to the BMC's response. The command
+    /// is never sent after this time. So a conductor that takes over the node, and cannot end the
+    /// previous BMC session, waits this long to rule out a delayed command.
     #[must_use]
     pub const fn limit(&self) -> Duration {
         if self.is_laborious() {

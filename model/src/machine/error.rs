@@ -37,7 +37,8 @@ pub enum BmcError {
         /// The error message of the operating system.
         reason: Box<str>,
     },
-    /// The credentials were refused. Trips the auth breaker.
+    /// The BMC refused the credentials. baton then stops logging in to this BMC for a while, so
+    /// that the account is not locked.
     #[error("BMC {bmc} refused user `{username}` ({reason})")]
     Refused {
         /// Address and port.

@@ -5,15 +5,15 @@ use super::health::Health;
 use crate::ids::WallMs;
 use serde::{Deserialize, Serialize};
 
-/// Number of newest entries that are read and kept: about 5 KiB per machine, and one page of 60 KiB
-/// from the most verbose BMC known.
+/// The number of newest entries that are read and kept. They take about 5 KiB per machine. The most
+/// verbose BMC known returns them in one page of 60 KiB.
 pub const LOG_ENTRIES_MAX: u16 = 30;
 
 /// One event.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LogEntry {
-    /// A hash of its time and content. Ids do not identify an entry: they start again when the log
-    /// is cleared.
+    /// A hash of the entry's time and content, which identifies it. The BMC's own ids cannot be
+    /// used for that, because they start again when the log is cleared.
     pub mark: u64,
     /// When it happened by the clock of the BMC, which may be wrong by years.
     pub at: Option<WallMs>,
@@ -21,7 +21,8 @@ pub struct LogEntry {
     pub severity: Health,
     /// What happened, in one short line without control characters.
     pub text: Box<str>,
-    /// The number of the IPMI sensor, if it is one of the BMC itself.
+    /// The number of the IPMI sensor that caused the event, if the sensor belongs to the BMC
+    /// itself.
     pub sensor: Option<u8>,
 }
 
@@ -31,7 +32,7 @@ pub struct LogEntry {
 pub enum LogSource {
     /// Where the search for the log begins.
     Start,
-    /// The first of these Redfish resources, which may lead to the log.
+    /// Redfish resources that could lead to the log. The call reads the first one.
     Search(Vec<Box<str>>),
     /// The beginning of a Redfish collection of entries.
     Head {
@@ -44,9 +45,10 @@ pub enum LogSource {
     },
     /// The Redfish entries at this path and query.
     Page(Box<str>),
-    /// The first of these Redfish entries.
+    /// The paths of single Redfish log entries. The call reads the first one.
     Entries(Vec<Box<str>>),
-    /// The summary of an IPMI log, with its mark.
+    /// The summary of an IPMI event log. The number is the hash of the previous response, to detect
+    /// changes.
     Summary(u64),
     /// The IPMI entry with this id.
     Record(u16),
@@ -56,7 +58,7 @@ pub enum LogSource {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct LogPart {
     /// Set if the log has changed: its number of entries, and the source to poll for the next
-    /// change. The newest entries follow.
+    /// change. The newest entries are then delivered in `entries`, by this call or the next ones.
     pub changed: Option<(u64, LogSource)>,
     /// Entries, the oldest first.
     pub entries: Vec<LogEntry>,
@@ -84,8 +86,8 @@ pub struct LogReport {
     pub problem: Option<Box<str>>,
 }
 
-/// The last critical entry that was reported to operators. It is in the node record, so that the
-/// next conductor does not report it again.
+/// The last critical event log entry that was reported to operators. It is stored in the node
+/// record, so that a conductor that takes over the node does not report it again.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LogAlarm {
     /// The `mark` of the entry.

@@ -53,11 +53,12 @@ impl FoundPort {
         let mac = card["mac_address"].as_str().filter(|mac| is_mac(mac))?;
         let mac = mac.to_ascii_lowercase();
         let tlv = |kind: u64| {
-            // One frame cannot hold more values.
+            // Look at 256 TLVs at most; one LLDP frame cannot hold more.
             let values = lldp.as_array()?.iter().take(256);
             let mut values = values.filter(|value| value[0].as_u64() == Some(kind));
             let hex = values.next()?[1].as_str();
-            // A name has 255 bytes at most, after its subtype.
+            // A value has at most 256 bytes, or 512 hex digits: one byte for the subtype and 255
+            // for the name.
             let hex = hex.filter(|hex| hex.len() <= 512)?;
             HEXLOWER_PERMISSIVE.decode(hex.as_bytes()).ok()
         };

@@ -87,7 +87,7 @@ impl Receipt {
 pub struct Task {
     /// The state of the job.
     pub state: TaskState,
-    /// Its last message asks for a restart.
+    /// Whether the task's last message asks for a restart.
     pub wants_restart: bool,
     /// The BMC's message.
     pub message: Box<str>,
@@ -112,7 +112,7 @@ pub enum TaskState {
     Uploaded,
 }
 
-/// Firmware as a step names it.
+/// A firmware file, as given in the arguments of a clean, deploy or service step.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct FirmwareSource {
     /// The URL of the file.

@@ -10,8 +10,8 @@ pub enum PowerReading {
     On,
     /// Off and settled.
     Off,
-    /// In transition to on (Redfish `PoweringOn`). It matches no expected state, so it ends no
-    /// wait.
+    /// In transition to on (Redfish `PoweringOn`). It counts as neither on nor off, so code that
+    /// waits for one of these states keeps waiting.
     PoweringOn,
     /// In transition to off (Redfish `PoweringOff`).
     PoweringOff,

@@ -9,8 +9,8 @@ use std::fmt;
 use std::time::Duration;
 
 /// An operation inside a machine, or on its behalf. The calls are idempotent: repeating one does
-/// not start it again, but returns its progress. A new owner can therefore continue where the
-/// previous one stopped.
+/// not start it again, but returns its progress. A conductor that takes over the node can therefore
+/// continue where the previous one stopped.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum ProvisionCall {
     /// Send a request to the deploy agent.
@@ -123,7 +123,8 @@ impl ProvisionError {
 pub struct Tenant(pub Vec<Box<str>>);
 
 impl Tenant {
-    /// Returns a tenant that may use only public resources: no project has an empty id.
+    /// Returns a tenant that may use only public resources. An empty list would allow all projects,
+    /// so the list has one empty id, which matches no project.
     #[must_use]
     pub fn nobody() -> Self {
         Self(vec!["".into()])

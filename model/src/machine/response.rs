@@ -155,8 +155,8 @@ pub struct Inventory {
     pub cpus: Option<u64>,
     /// The CPU architecture, such as `x86_64`.
     pub cpu_arch: Option<Box<str>>,
-    /// The disk that an image would be written to, in GiB, less one for what a partition table
-    /// takes.
+    /// The size of the disk that an image would be written to, in GiB, minus 1 GiB for the
+    /// partition table.
     pub local_gb: u64,
     /// How the firmware boots.
     pub boot_mode: Option<BootMode>,

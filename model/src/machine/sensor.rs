@@ -133,7 +133,8 @@ pub enum SensorId {
         /// Its sensor type (IPMI 2.0, table 42-3).
         sensor_type: u8,
     },
-    /// A member of Redfish's `Thermal` or `Power`, by the key that Ironic gives it.
+    /// A member of Redfish's `Thermal` or `Power` resource, identified by the key that Ironic uses
+    /// for it.
     Member(Box<str>),
 }
 
@@ -163,13 +164,13 @@ impl Sensor {
 /// A resource of the BMC that has sensors or lists further sources.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum SensorSource {
-    /// Where the search for all of them begins.
+    /// The starting point for discovering all sources of a machine.
     All,
     /// The Redfish resource at this path.
     Resource(Box<str>),
     /// The IPMI sensor data record with this id.
     Record(u16),
-    /// The IPMI sensor that this record describes.
+    /// The IPMI sensor that these bytes of a sensor data record describe.
     Described(Box<[u8]>),
 }
 

@@ -6,7 +6,8 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::{Value, json};
 
-/// Each secret part has an upper-case letter, and nothing else has one.
+/// A pattern for URLs. Each secret part has an upper-case letter and no other part has one, so an
+/// upper-case letter in the output is a leak.
 const URL: &str = "(https?|oci)://([A-Z]{1,3}(:[A-Z][A-Z:@%!]{0,4})?@)?(h|h:80|\\[::1\\])\
                    (/[a-z.@]{0,4}){0,2}(\\?s=[A-Z][A-Z/@&=]{0,4})?";
 

@@ -35,7 +35,8 @@ pub fn findings(node: &NodeRecord, found: Findings) -> impl Iterator<Item = Node
         .filter_map(|(kind, body)| Some(NodeChange::Findings { kind, body: body? }))
 }
 
-/// Removes the body of a registry that is stored already, to keep it out of the log.
+/// Removes the body of each BIOS registry in `changes` that the cluster has stored already, to keep
+/// the body out of the Raft log.
 pub fn omit_known_registry(changes: &mut [NodeChange], state: &ClusterState) {
     for change in changes {
         if let NodeChange::BiosRegistry(registry) = change

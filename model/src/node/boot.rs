@@ -9,8 +9,8 @@ use crate::json::Json;
 use crate::machine::{BootDevice, BootMode, BootOrder, BootState};
 use serde_json::{Map, Value};
 
-/// Devices that a management interface can boot from, in Ironic's order; `None` for one that cannot
-/// choose.
+/// Returns the boot devices that a management interface supports, in Ironic's order; `None` if the
+/// interface cannot set a boot device at all.
 #[must_use]
 pub const fn devices_of(management: &ManagementInterface) -> Option<&'static [BootDevice]> {
     use BootDevice::{Bios, Cdrom, Disk, Pxe, Safe, UefiHttp};
@@ -81,7 +81,8 @@ pub fn wanted_mode(node: &NodeRecord) -> BootMode {
         .unwrap_or(BootMode::Uefi)
 }
 
-/// Whether the firmware is to get iPXE by UEFI HTTP boot, where baton sets the DHCP options.
+/// Whether the machine's firmware loads iPXE by UEFI HTTP boot. This matters where baton sets the
+/// DHCP options.
 #[must_use]
 pub fn loads_ipxe_over_http(node: &NodeRecord) -> bool {
     matches!(
@@ -116,7 +117,8 @@ pub fn mode_to_set(node: &NodeRecord) -> Option<BootMode> {
 /// `boot_mode_utils.is_secure_boot_requested`).
 #[must_use]
 pub fn wants_secure_boot(node: &NodeRecord) -> bool {
-    // Most nodes ask for nothing, and finding that out should not cost a parsed document.
+    // Search the raw JSON text first. Most nodes do not request secure boot, and this avoids
+    // parsing their `instance_info`.
     node.instance_info.as_str().contains("secure_boot")
         && capability(&node.instance_info.to_map(), "secure_boot")
             .is_some_and(|word| word.eq_ignore_ascii_case("true"))
@@ -135,8 +137,8 @@ pub(super) fn capability(map: &Map<String, Value>, key: &str) -> Option<String> 
     }
 }
 
-/// Sets one of the `capabilities` of a node's properties, or takes it away, in the form that they
-/// have.
+/// Sets one of the `capabilities` in a node's properties, or removes it if `value` is `None`.
+/// `capabilities` keeps its form: an object or a comma-separated text.
 pub fn set_capability(properties: &mut Map<String, Value>, name: &str, value: Option<&str>) {
     let all = properties.entry("capabilities").or_insert(Value::Null);
     if let Value::Object(map) = all {
@@ -156,11 +158,11 @@ pub fn set_capability(properties: &mut Map<String, Value>, name: &str, value: Op
     *all = list.join(",").into();
 }
 
-/// The key that stores a persistent boot device which the BMC keeps for one boot only (Ironic
-/// `redfish/management.py`).
+/// The key in `driver_internal_info` for a boot device that should be persistent, but that the
+/// Redfish BMC keeps for one boot only (Ironic `redfish/management.py`).
 const REDFISH: &str = "redfish_boot_device";
-/// The corresponding key for IPMI. `IPMI_NEXT` allows one boot from another device (Ironic
-/// `drivers/utils.py`).
+/// The corresponding key for IPMI. While `IPMI_NEXT` is false, the stored device is not set again,
+/// which allows one boot from another device (Ironic `drivers/utils.py`).
 const IPMI: &str = "persistent_boot_device";
 const IPMI_NEXT: &str = "is_next_boot_persistent";
 
@@ -182,9 +184,9 @@ pub fn remembered(node: &NodeRecord) -> Option<BootDevice> {
     }
 }
 
-/// Returns whether a boot device that baton chooses is persistent, if
-/// `force_persistent_boot_device` decides that. Its legacy values are booleans, of which only true
-/// has an effect.
+/// Returns the override in `driver_info/force_persistent_boot_device`: whether the boot devices
+/// that baton sets are always (`true`) or never (`false`) persistent. `None` means no override. Of
+/// the legacy boolean values, true means `Always` and false has no effect.
 pub fn forced_persistence(node: &NodeRecord) -> Option<bool> {
     const KEY: &str = "force_persistent_boot_device";
     let info = node.driver_info.to_map();
@@ -236,8 +238,8 @@ pub fn change(node: &NodeRecord, state: BootState) -> Option<NodeChange> {
     is_changed.then_some(NodeChange::Boots { mode, secure })
 }
 
-/// `driver_internal_info` once the machine has booted with a device that was chosen for that boot
-/// only.
+/// Returns `driver_internal_info` without the marker for a one-time boot device, to be stored after
+/// that boot. Returns `None` if there is no marker.
 #[must_use]
 pub fn after_boot(node: &NodeRecord) -> Option<Json> {
     if !node.driver_internal_info.as_str().contains(IPMI_NEXT) {

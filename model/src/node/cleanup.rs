@@ -1,6 +1,8 @@
-//! The mark of a node whose networks and volumes have to be cleaned up.
+//! The *mark*: a flag in `driver_internal_info` which says that the node's networks and volumes
+//! have to be cleaned up.
 //!
-//! The entry that ends work early sets it. It stays until `work/clean_up.rs` has succeeded.
+//! It is set by the Raft log entry that ends work (such as a deployment) early. It stays until the
+//! clean-up has succeeded (`work/clean_up.rs`).
 
 use super::provision::ProvisionState;
 use super::ramdisk::{self, Ramdisk};
@@ -16,12 +18,13 @@ fn has_commanded(node: &NodeRecord) -> bool {
     intent.is_some_and(|intent| intent.write.is_some())
 }
 
-/// Whether the work on this node may have changed its machine. If not, a system that may still run
-/// there is left alone.
+/// Whether the current work on this node may have changed its machine. If not, the clean-up leaves
+/// the machine alone, because an operating system could still be running on it.
 pub fn is_touched(node: &NodeRecord) -> bool {
     use ProvisionState::{Deleting, Deploying, Unrescuing};
     let state = node.provision_state;
-    // Without a power-off, the first effect of these flows is a request to the network service.
+    // With `disable_power_off`, these flows do not begin with a BMC command. Their first effect is
+    // a request to Neutron, which `has_commanded` does not detect.
     let connects_first = state == Unrescuing || state == Deploying && ramdisk::is_live(node);
     has_commanded(node)
         || ramdisk::is_left(node)
@@ -40,7 +43,9 @@ pub fn is_needed(node: &NodeRecord, provided: Provided) -> bool {
     is_touched(node) && provided.connects(node)
 }
 
-/// [`is_needed`] as `apply` decides it at feature level 2, for a broken lock. It must not change.
+/// The version of [`is_needed`] that `apply` uses from feature level 2 on, when an administrator
+/// takes a node's lock away. It must not change, because all versions of baton have to compute the
+/// same state from the Raft log.
 pub(crate) fn is_needed_at_level_2(node: &NodeRecord) -> bool {
     let is_touched = has_commanded(node)
         || Ramdisk::of(node).is_some()

@@ -1,23 +1,27 @@
-//! The conductors that do not get a node because they cannot reach its BMC (ADR 40).
+//! *Detours*: if a node's conductor cannot reach the BMC but another conductor can, the node
+//! *moves* to the other conductor and *avoids* the first one (ADR 40).
 
 use crate::ids::WallMs;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The feature level from which conductors try each other's BMCs.
+/// The cluster feature level from which conductors probe BMCs for each other.
 pub const LEVEL: u32 = 3;
 
-/// A route that has worked for a day is not flapping.
+/// After a day without a move, the count of moves starts again: a network route that has worked
+/// that long is not flapping.
 const FORGET_AFTER_MS: u64 = 24 * 3_600_000;
 
-/// With the default options, a route that fails again and again is tried every 80 minutes.
+/// How often the probe interval doubles at most, which makes it 16 times as long. With the default
+/// options, a route that keeps failing is then probed every 80 minutes.
 const DOUBLINGS_MAX: u8 = 4;
 
-/// The conductors that a node avoids. It stays in the record when the node returns, to count the
-/// moves.
+/// The conductors that a node avoids because they cannot reach its BMC. The value stays in the
+/// record when no conductor is avoided any more, to keep the count of moves.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Detour {
-    /// Their host names, each with the time of the move. Another conductor reached the BMC then.
+    /// The host names of the avoided conductors, each with the time when the node moved away from
+    /// it. At that time, another conductor could reach the BMC.
     pub avoided: Vec<(Box<str>, WallMs)>,
     /// How often the node has moved for this reason, with less than a day between two moves.
     pub moves: u8,
@@ -51,7 +55,8 @@ impl Detour {
         next
     }
 
-    /// The time between two probes of an avoided conductor. It doubles with each move.
+    /// Returns the time between two probes that check whether an avoided conductor reaches the BMC
+    /// again. It starts at `shortest` and doubles with each further move.
     #[must_use]
     pub fn probe_interval(&self, shortest: Duration) -> Duration {
         shortest.saturating_mul(1 << self.moves.saturating_sub(1).min(DOUBLINGS_MAX))

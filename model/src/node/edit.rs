@@ -33,8 +33,8 @@ pub enum NodeEdit {
     ResourceClass(Option<Box<str>>),
     Owner(Option<Box<str>>),
     Lessee(Option<Box<str>>),
-    /// Manual maintenance. Setting it replaces the maintenance of a fault, so that only an operator
-    /// can end it. Clearing it also clears the reason and the fault.
+    /// Manual maintenance. Setting it also clears `fault`, so baton no longer ends the maintenance
+    /// automatically and only an operator can. Clearing it also clears the reason and the fault.
     Maintenance {
         on: bool,
         reason: Option<Box<str>>,
@@ -50,9 +50,9 @@ pub enum NodeEdit {
     Keep(Kept),
     /// Pins the node to the conductor with this host name; admin endpoint only.
     Pin(Option<Box<str>>),
-    /// The deploy agent of the present boot has got its token.
+    /// Records that the deploy agent of the current boot has fetched its token.
     TokenGiven,
-    /// Admin endpoint only.
+    /// Sets `rack_name`; admin endpoint only.
     #[serde(serialize_with = "Since::<3>::variant")]
     Rack(Option<Box<str>>),
 }
@@ -161,7 +161,7 @@ impl NodeEdit {
     }
 
     /// Whether the edit gives a resource class to a node that has none. That is allowed in every
-    /// state, because Nova has not counted such a node.
+    /// state, because Nova does not count a node without a class as a resource.
     #[must_use]
     pub const fn is_first_class(&self, node: &NodeRecord) -> bool {
         matches!(self, Self::ResourceClass(_)) && node.resource_class.is_none()

@@ -1,9 +1,10 @@
-//! Firmware updates exclude all work at the parent and the children of their node. A DPU loses its
-//! power with its server, and a server can hang when its DPU restarts.
+//! While a node's firmware is updated, no work may run on its *relatives*: its parent node and its
+//! child nodes. A DPU loses its power with its server, and a server can hang when its DPU restarts.
 //!
-//! Relatives have other conductors, so only `apply` can decide which of two requests was first.
-//! That makes this a rule of `apply`: it reads the records alone, not the catalog of steps, and a
-//! change needs a new feature level.
+//! Relatives can be managed by different conductors, so only the order in the Raft log can decide
+//! which of two requests was first. The check therefore runs in `apply`, which executes log entries
+//! on every conductor and must give the same result everywhere. So the check reads only the
+//! records, not the catalog of steps, and changing it requires a new feature level.
 
 use super::edit::Refused;
 use super::intent::IntentKind;
@@ -16,8 +17,8 @@ use crate::machine::Flow;
 use crate::state::ClusterState;
 use serde_json::Value;
 
-/// Returns the parent and the children, even those with their own power supply: a restart resets
-/// the bus between them.
+/// Returns the parent and the children of the node. Children with their own power supply are
+/// included, because a restart also resets the bus between parent and child.
 fn relatives<'a>(
     state: &'a ClusterState,
     node: &NodeRecord,
@@ -27,7 +28,8 @@ fn relatives<'a>(
     all.map(|relative| &**relative)
 }
 
-/// The flow that holds the lock of the node, if it writes firmware now or in a later step.
+/// Returns the progress of the cleaning, deployment or servicing that holds the node's lock, if its
+/// current step or a later one writes firmware.
 fn flashing(node: &NodeRecord) -> Option<Progress> {
     let IntentKind::Provision { .. } = node.intent.as_ref()?.kind else {
         return None;
@@ -46,15 +48,18 @@ fn flashing(node: &NodeRecord) -> Option<Progress> {
     found.then_some(progress)
 }
 
-/// Whether the parent or a child of the node has a firmware update, or may still have one whose
-/// work has ended early. `apply` does not use this.
+/// Whether the parent or a child of the node has a firmware update. That includes an update that
+/// could still be running in the BMC after baton's work ended early. `apply` does not call this
+/// function, so it can change without a new feature level.
 #[must_use]
 pub fn relative_flashes(state: &ClusterState, node: &NodeRecord) -> bool {
     relatives(state, node).any(|relative| relative.unfinished.job || flashing(relative).is_some())
 }
 
-/// Whether the work of `node` can run during the flow of a relative: either that flow requested it,
-/// or another child is only ensuring that its parent is on.
+/// Whether `node` may take its lock although a relative's `flow` updates firmware. Two power
+/// requests on behalf of a relative are allowed: one that the running step of `flow` makes for
+/// child nodes, and a power-on of a machine that is on already, with which another child ensures
+/// that its parent is on.
 fn is_harmless(node: &NodeRecord, flow: &Progress) -> bool {
     let kind = node.intent.as_ref().map(|intent| &intent.kind);
     let Some(IntentKind::Power {
@@ -72,7 +77,8 @@ fn is_harmless(node: &NodeRecord, flow: &Progress) -> bool {
 /// Checks that no firmware update conflicts with the lock that `node` is taking.
 pub(crate) fn check(state: &ClusterState, node: &NodeRecord) -> Result<(), Refused> {
     for relative in relatives(state, node) {
-        // A held node does nothing until it gets a lock again.
+        // A node in a hold state, such as `clean hold`, does nothing until it takes a lock again,
+        // and this check runs then.
         let is_held = matches!(
             relative.provision_state,
             DeployHold | CleanHold | ServiceHold

@@ -1,4 +1,5 @@
-//! A machine that is not in the expected power state, and that baton does not switch.
+//! A *held* node: its machine is not in the expected power state, but baton does not make the
+//! *correction* that would switch it back.
 //!
 //! The record of such a node has the true power state, which users and Nova see. [`Held`] stores
 //! the expected state until an operator resumes the correction or accepts the actual state.
@@ -23,15 +24,16 @@ pub struct Held {
 /// Why a machine was not corrected.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum HoldReason {
-    /// Too many machines differed within a short time.
+    /// Too many machines were found in the wrong power state within a short time.
     Brake,
-    /// An operator holds all corrections.
+    /// An operator has suspended all corrections.
     Hold,
     /// Its BMC reported a hardware fault.
     Fault,
     /// The machine was on before its BMC stopped responding, or the BMC failed to start it again.
     Outage,
-    /// It was free in the backup that the cluster was restored from, and may be in use now.
+    /// The cluster was restored from a backup in which the machine had no instance. It could be in
+    /// use by now.
     Restore,
 }
 

@@ -1,4 +1,8 @@
-//! When a node is [`Held`], what it refuses meanwhile, and what ends the hold.
+//! When a node is [`Held`], which requests it refuses meanwhile, and what ends the hold.
+//!
+//! A held node's machine is not in its expected power state, and baton waits for an operator's
+//! decision instead of making the *correction* that switches it back. The operator can *resume* the
+//! correction or *accept* the actual state.
 
 use super::edit::Refused;
 use super::held::{Held, HoldReason};
@@ -7,15 +11,17 @@ use super::power::{Caller, PowerRequest, PowerState, show};
 use super::provision::{ProvisionState, Verb};
 use super::record::NodeRecord;
 
-/// The maintenance reason after a restore. Maintenance is used because Nova, Metal3 and allocations
-/// all skip such a node.
+/// The maintenance reason for a node whose power state differs from the backup that the cluster was
+/// restored from. Maintenance is used because Nova, Metal3 and allocations all skip a node in
+/// maintenance.
 const RESTORE_MAINTENANCE: &str = "The power state of this free machine differs from the backup that \
     the cluster was restored from, so it may be in use. Check it. If it is free, run \
     `baton corrections accept NAME`; if not, adopt it first.";
 
 impl Held {
-    /// Returns the hold for a free node from a backup, which ends if the first read finds the same
-    /// state. Other nodes get none, because their expected state is out of date.
+    /// Returns the hold for a node that was `available` or `manageable` in the backup that is being
+    /// restored. The hold ends if the first read of the BMC finds the power state from the backup.
+    /// Nodes in other states get no hold, because their power state in the backup is out of date.
     pub(crate) fn after_restore(node: &NodeRecord) -> Option<Self> {
         if node.is_held_for(HoldReason::Restore) {
             return node.held.as_deref().cloned();
@@ -32,8 +38,9 @@ impl Held {
 }
 
 impl NodeRecord {
-    /// Returns the hold if an operator has to decide about it now: the machine is known to differ,
-    /// no correction is pending, and the node was not put into maintenance.
+    /// Returns the hold if an operator has to decide about it now. That is so if the machine's
+    /// power state is known, no power change is pending, and the node is not in maintenance. A hold
+    /// after a restore is always returned.
     #[must_use]
     pub fn awaiting_decision(&self) -> Option<&Held> {
         let differs = self.power_state.is_some() && self.target_power_state.is_none();
@@ -63,8 +70,10 @@ impl NodeRecord {
         }
     }
 
-    /// Ends the hold if the work that takes the lock determines the power state. A request for the
-    /// expected state ends the hold only when it succeeds.
+    /// Ends the hold if the `work` that takes the node's lock determines the power state itself:
+    /// provision work, or an operator's request for the state opposite to the expected one. A
+    /// request for the expected state ends the hold only when it succeeds; see `update_hold`. A
+    /// hold after a restore is not ended here.
     pub(crate) fn supersede_hold(&mut self, work: &IntentKind) {
         let decides = |held: &Held| match work {
             IntentKind::Power {
@@ -77,7 +86,8 @@ impl NodeRecord {
             .take_if(|held| held.reason != HoldReason::Restore && decides(held));
     }
 
-    /// Updates the hold after a change of the record. This is a rule of `apply`.
+    /// Updates the hold after the record has changed from `old`. It runs when a Raft log entry is
+    /// applied, so all versions of baton must get the same result.
     pub(crate) fn update_hold(&mut self, old: &Self) {
         let (Some(held), Some(actual)) = (&self.held, self.power_state) else {
             return;
@@ -114,9 +124,10 @@ pub fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     Err(Refused::new(409, text))
 }
 
-/// Refuses Nova's requests for the expected state of a held node. Nova enforces its recorded state,
-/// and baton cannot distinguish that from a user's request. Only after an outage may Nova start a
-/// healthy machine.
+/// Refuses Nova's request to switch a held node to its expected state. Nova sends such requests by
+/// itself to enforce the state that it has recorded, which would bypass the hold, and baton cannot
+/// tell them from those of Nova's users. The exception is a hold after an outage, when Nova may
+/// start a machine that has no hardware fault.
 pub fn check_compute(node: &NodeRecord, request: PowerRequest) -> Result<(), Refused> {
     let forbids = |held: &&Held| {
         request.target() == held.expected

@@ -19,11 +19,12 @@ use serde_json::{Map, Value};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// Half of the size limit of a proposal. Inventories of large machines have about 100 KiB.
+/// The size limit of a stored inventory: half of the 1 MiB that one proposal for the Raft log may
+/// have. Inventories of large machines have about 100 KiB.
 const FINDINGS_BYTES_MAX: usize = 512 << 10;
 
-/// Limit for all changes of an inspection. A proposal may have 1 MiB, and a larger one would never
-/// be stored.
+/// The size limit for all changes of an inspection together. They go into one proposal for the Raft
+/// log, and a proposal above 1 MiB would never be stored.
 const CHANGES_BYTES_MAX: usize = 896 << 10;
 
 /// The inputs of an inspection, besides the node.
@@ -81,8 +82,8 @@ impl Inspected {
         describe(&mut properties, found);
         hooks::run(options, objects, &document, &mut known, &mut properties)?;
         let cards = Cards::of(options, &document, &found.ports, &mut known)?;
-        // Ironic's `ESSENTIAL_PROPERTIES` require this value. They include the architecture too,
-        // but accept any value for it.
+        // Ironic's `ESSENTIAL_PROPERTIES` require `memory_mb`. They also include `cpu_arch`, but
+        // any value is accepted for it, so it is not checked here.
         if properties.get("memory_mb").is_none_or(Value::is_null) {
             return Err(format!(
                 "Failed to discover the following properties: memory_mb on node {}. The machine does not report it; set it manually",
@@ -132,7 +133,8 @@ impl Inspected {
         Ok(all)
     }
 
-    /// Keeps the switch ports of the node as they are: a report may name those of other machines.
+    /// Removes all changes of `local_link_connection`. This is for inspections whose data a project
+    /// controls: the project could report the switch ports of other machines.
     fn forget_switch_ports(&mut self) {
         for port in &mut self.ports {
             port.link = Json::EMPTY;
@@ -159,8 +161,9 @@ pub fn bmc_of(found: &Inventory) -> Option<IpAddr> {
         .find(|address| !address.is_unspecified())
 }
 
-/// Fills in `node` for a discovered machine. Only the address of its BMC is set; inspection rules
-/// can set the rest. Their `api-call` requests are not sent, since anyone can trigger a discovery.
+/// Fills in `node` for a discovered machine. Of `driver_info`, only the address of the BMC is set;
+/// inspection rules can set the rest. The `api-call` requests of those rules are not sent, because
+/// anyone can trigger a discovery.
 ///
 /// # Errors
 /// The reason why the machine cannot be enrolled.

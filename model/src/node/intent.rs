@@ -1,8 +1,8 @@
 //! Intents: a node's exclusive lock, together with a description of the work that holds it.
 //!
-//! An intent is committed before its first effect, and removed by the same log entry that records
-//! the result. The next owner of the node can therefore see which work was running, for whom, and
-//! since when.
+//! An intent is committed to the Raft log before the work has any effect, and removed by the same
+//! log entry that records the result. A conductor that takes over the node can therefore see which
+//! work was running, for whom, and since when.
 
 use super::power::{Caller, PowerRequest};
 use super::provision::Verb;
@@ -23,16 +23,17 @@ pub struct Intent {
     pub holder: ConductorId,
     /// The holder's session number.
     pub incarnation: Incarnation,
-    /// The node's epoch when the holder took the lock.
+    /// The node's epoch (its fencing number) when the holder took the lock.
     pub epoch: Epoch,
     /// When it was opened, by the holder's wall clock; only for display.
     pub since: WallMs,
-    /// The time limit in seconds, after which the owner of the node fails the work.
+    /// The time limit in seconds, after which the node's conductor fails the work.
     pub limit_s: u32,
     /// The API request that asked for it.
     pub request: Option<RequestId>,
-    /// The last BMC write that was announced. No write is sent before its announcement is
-    /// committed, so a successor can tell which BMC session to end, and what may have happened.
+    /// The last BMC write that was announced, that is, stored here. No write is sent before its
+    /// announcement is committed to the Raft log. So a conductor that takes over can tell which BMC
+    /// session to end, and which command may have been executed.
     pub write: Option<BmcWrite>,
 }
 

@@ -48,7 +48,8 @@ pub enum Stage {
     Fetch,
     /// The firmware versions before the update are being read.
     Look,
-    /// The job is sent, unless the lock shows that it was already announced.
+    /// The job is to be sent. It is not sent if the node's lock already names it as its BMC
+    /// command, because it may have been sent before.
     Send,
     /// The BMC's task for the job is being polled.
     Watch,
@@ -63,9 +64,11 @@ pub enum Stage {
 pub struct CurrentJob {
     /// The stage that has to run next, or is running.
     pub stage: Stage,
-    /// Distinguishes the announcement of this job from that of any other job.
+    /// Identifies this job when it is recorded as the BMC command in the node's lock; see
+    /// `is_announced`.
     pub id: u64,
-    /// The unguessable part of the URL of the job's file. The API masks keys with this name.
+    /// The unguessable part of the URL of the job's file. The field is named `token` because the
+    /// API masks the values of such keys.
     pub token: Box<str>,
     /// The firmware file, once a conductor has fetched and checked it.
     pub file: Option<FirmwareFile>,
@@ -109,7 +112,8 @@ fn all_steps(info: &Map<String, Value>) -> impl Iterator<Item = &Value> {
     lists.flatten()
 }
 
-/// Whether the job with this id is the command that is announced in the node's lock.
+/// Whether the job with this id is announced: recorded in the node's lock as the BMC command that
+/// is about to be sent or was sent.
 pub fn is_announced(node: &NodeRecord, id: u64) -> bool {
     let write = node
         .intent

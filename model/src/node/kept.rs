@@ -5,8 +5,9 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Fields by their names in the API, each as JSON text, so that a list of thousands is written
-/// without parsing one. A new field needs no new stored format: it is one more name in this map.
+/// A map from API field names to values. Each value is JSON text, so a list of thousands of nodes
+/// can be written to a response without parsing any value. A new field needs no new stored format:
+/// it is one more name in this map.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Kept(BTreeMap<Box<str>, Box<str>>);
 

@@ -5,21 +5,25 @@ use crate::json::Json;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The feature level from which this is stored.
+/// The cluster feature level from which the login state is stored.
 pub const LEVEL: u32 = 3;
 
-/// The budget of a BMC: the most refused logins in a fraction of `auth_breaker_open`. By default,
-/// two in 75 s and three in 15 minutes. iDRAC and Supermicro lock after three in at most 60 s, and
-/// GB200 after four in 600 s.
+/// The limits on refused logins at one BMC, which keep it from locking the account. Each pair
+/// `(n, d)` allows at most `n` refusals within the time `auth_breaker_open / d`. With the default
+/// of 15 minutes, that is two refusals in 75 s and three in 15 minutes.
+///
+/// iDRAC and Supermicro lock the account after three refusals in at most 60 s, and GB200 after four
+/// in 600 s.
 const BUDGET: [(usize, u32); 2] = [(2, 12), (REFUSALS_KEPT, 1)];
 
-/// Older refusals do not matter to [`BUDGET`].
+/// How many of the newest refusals are stored. Older ones do not matter to [`BUDGET`].
 const REFUSALS_KEPT: usize = 3;
 
 /// The refused logins and the previous password of a node. A node whose login works has none.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Logins {
-    /// When the BMC refused a login, since it last accepted one. The newest is the last.
+    /// The times at which the BMC has refused a login, counting only those after its last accepted
+    /// login. The newest is the last.
     pub refused: Vec<WallMs>,
     /// The log entry that recorded the newest refusal.
     pub refused_index: LogIndex,
@@ -53,7 +57,7 @@ pub enum Stage {
     Refused,
 }
 
-/// The part of [`Logins`] that the owner of the node decides.
+/// The part of [`Logins`] that the node's conductor updates from the results of its logins.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct LoginReport {
     /// Replaces [`Logins::refused`].
@@ -88,14 +92,15 @@ impl LoginReport {
     }
 }
 
-/// Returns the absolute difference of two wall-clock times, so that a refusal from a clock that is
-/// far ahead counts as old too.
+/// Returns the age of the time `at`, as an absolute difference. A refusal that was recorded by a
+/// clock far in the future thus counts as old, and does not block logins until then.
 pub const fn age(at: WallMs, now: WallMs) -> Duration {
     Duration::from_millis(now.0.abs_diff(at.0))
 }
 
-/// Returns the time until the budget allows one login plus `reserve` more; `None` if it does
-/// already.
+/// Returns how long to wait until `BUDGET` allows one more refused login and still has room for
+/// `reserve` further ones; `None` if it does so now. `refused` has the times of past refusals, and
+/// `window` is `auth_breaker_open`.
 #[must_use]
 pub fn budget_wait(
     refused: impl IntoIterator<Item = WallMs>,

@@ -1,13 +1,13 @@
-//! When the problems of a node began. `apply` maintains these times, so that a repeated failure
-//! does not change them.
+//! *Onsets*: the times at which the problems of a node began. They are updated whenever a Raft log
+//! entry changes the node, and a repeated failure does not change them.
 
 use super::record::{Fault, NodeRecord, Onsets};
 use crate::ids::WallMs;
 use crate::machine::Health;
 
 impl Onsets {
-    /// Returns the onsets of a node. For a problem that an older version recorded, the last change
-    /// of the node is the best estimate.
+    /// Returns the onsets of a node. A problem that an older version of baton recorded has no
+    /// stored onset, so the time of the node's last change is used as an estimate.
     #[must_use]
     pub fn of(node: &NodeRecord) -> Self {
         let known = node.onsets.as_deref().copied().unwrap_or_default();
@@ -23,7 +23,8 @@ impl Onsets {
     pub(crate) fn after(old: &NodeRecord, new: &NodeRecord, at: WallMs) -> Option<Box<Self>> {
         let before = Self::of(old);
         let since = |known: Option<WallMs>, is_same: bool| known.filter(|_| is_same).unwrap_or(at);
-        // Each attempt clears the refusal in the record before the result of the login is known.
+        // Each login attempt clears `login_refused` before its result is known. So keep the onset
+        // while an attempt could be running: while the node is locked or has a power fault.
         let is_in_doubt = new.is_locked() || new.fault == Some(Fault::Power);
         let onsets = Self {
             fault: new

@@ -129,7 +129,8 @@ impl PowerRequest {
         matches!(self, Self::SoftOff | Self::SoftReboot)
     }
 
-    /// Whether doing it twice does harm: after a takeover such a request is not simply repeated.
+    /// Whether the request is a reboot. A second reboot would do harm, so a conductor that takes
+    /// over the node does not simply repeat it.
     #[must_use]
     pub const fn is_reboot(self) -> bool {
         matches!(self, Self::Reboot | Self::SoftReboot)
@@ -137,8 +138,8 @@ impl PowerRequest {
 }
 
 impl From<PowerState> for PowerRequest {
-    /// The hard request that forces a state; `Error` is never forced and maps to `Off` only for
-    /// totality.
+    /// Returns the hard request that leads to this state. It is never called with `Error`, which
+    /// maps to `Off` only to complete the match.
     fn from(state: PowerState) -> Self {
         match state {
             PowerState::On => Self::On,
@@ -158,7 +159,8 @@ impl fmt::Display for PowerRequest {
 pub enum Caller {
     /// A person or a tool.
     Operator,
-    /// Nova. The race guard lets it undo changes that it requested itself.
+    /// Nova. baton refuses Nova's requests that would undo a power change it has not been told
+    /// about, but not if Nova requested that change itself.
     Compute,
     /// The conductor of a parent or child node, as part of a request for that node.
     Relative,
@@ -181,12 +183,13 @@ pub enum PowerCause {
     Compute,
     /// The node was adopted: nothing changed, but Nova has not been notified of its state.
     Adoption,
-    /// A request for another state failed, so the machine may still change to that one.
+    /// A request for the other power state failed or was cut short. Its command could still take
+    /// effect later.
     Unmet,
 }
 
 impl PowerCause {
-    /// The cause for operators, after "changed by".
+    /// Returns a text for operators that completes the phrase "changed by".
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

@@ -363,7 +363,7 @@ impl ProvisionState {
         )
     }
 
-    /// States in which a conductor works on the node; each holds an open intent.
+    /// States in which a conductor works on the node, and holds its lock.
     #[must_use]
     pub const fn is_working(self) -> bool {
         matches!(
@@ -440,7 +440,7 @@ impl ProvisionState {
         }
     }
 
-    /// Returns how a new owner handles a node in this state (Ironic:
+    /// Returns how a conductor that takes over a node in this state handles it (Ironic:
     /// `conductor/base_manager.py:_fail_transient_state`).
     #[must_use]
     pub const fn at_takeover(self) -> Takeover {
@@ -492,7 +492,7 @@ impl ProvisionState {
 pub enum Takeover {
     /// No work was running.
     Keep,
-    /// Keep waiting; the deadline counts on at the new owner.
+    /// Keep waiting; the timeout continues to run at the new conductor.
     KeepWaiting,
     /// Do the work again from its start: it is idempotent.
     Resume,
@@ -575,8 +575,9 @@ impl Verb {
         })
     }
 
-    /// Whether a user may ask for this move in `state`. The table holds events and verbs alike;
-    /// `manage` in `cleaning` and `clean` in `deleting` are baton's own.
+    /// Whether a user may request this verb in `state`. `MOVES` contains internal events as well as
+    /// users' verbs. `manage` in `cleaning` and `clean` in `deleting` have the names of users'
+    /// verbs, but only baton itself triggers them.
     #[must_use]
     pub fn is_for_users(self, state: ProvisionState) -> bool {
         match self {

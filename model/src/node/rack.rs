@@ -1,4 +1,4 @@
-//! The rack of a machine: the unit in which starts are paced and failures are shown.
+//! The rack of a machine. Power-ons are spaced out per rack, and failures are shown per rack.
 
 use super::record::NodeRecord;
 use crate::hardware::bmc_target;
@@ -17,7 +17,8 @@ impl NodeRecord {
     }
 }
 
-/// The usual size of one management network: /24 for IPv4, /64 for IPv6.
+/// Returns the network of an address, assuming the usual size of a management network: /24 for
+/// IPv4, /64 for IPv6.
 fn block_of(address: IpAddr) -> String {
     match address {
         IpAddr::V4(address) => {

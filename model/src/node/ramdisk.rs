@@ -19,14 +19,15 @@ const CERTIFICATE: &str = "agent_verify_ca";
 const TOKEN: &str = "agent_secret_token";
 const BOOT: &str = "agent_boot";
 
-/// The hash of the rescue password, in the arguments of the request and in `instance_info`, where
-/// Ironic has it too.
+/// The key of the hashed rescue password. It is used in the arguments of a rescue request and, as
+/// in Ironic, in `instance_info`.
 pub const HASHED_PASSWORD: &str = "hashed_rescue_password";
 
 /// Limit of ramdisk boots for the same purpose: the first, and one retry if no agent calls.
 pub const BOOTS_MAX: u32 = 2;
 
-/// Random bits for the secrets of one boot: 128 for the addresses of its files, 256 for the agent.
+/// Random bits for the secrets of one boot: 128 for the URLs of its boot files, and 256 for the
+/// agent's token.
 pub type Randomness = [u64; 6];
 
 /// How the ramdisk gets into the machine.
@@ -84,7 +85,8 @@ pub fn is_live(node: &NodeRecord) -> bool {
     node.interfaces.deploy == DeployInterface::Ramdisk || boots_from_volume(node)
 }
 
-/// Whether the machine may run a ramdisk that no work has ended.
+/// Whether the machine could still be running a ramdisk, because one was booted and no work has
+/// shut it down since.
 pub fn is_left(node: &NodeRecord) -> bool {
     Ramdisk::of(node).is_some() || node.unfinished.ramdisk && PowerDriver::of(node).has_bmc()
 }
@@ -107,9 +109,11 @@ pub const fn is_rescued(node: &NodeRecord) -> bool {
     )
 }
 
-/// Returns the `driver_info` key and the URL of an operator's own ISO image with the deploy agent.
-/// Its kernel parameters contain the address of the API. The same agent performs a rescue, so
-/// separate rescue files are optional.
+/// Returns the `driver_info` key and the URL of an ISO image with the deploy agent that an operator
+/// has provided. Such an image must have the address of the API in its kernel parameters.
+///
+/// The deploy agent can also perform a rescue, so a rescue uses `deploy_iso` unless separate rescue
+/// files are set.
 pub(crate) fn named_medium(node: &NodeRecord, is_rescue: bool) -> Option<(&'static str, String)> {
     if !boots_iso(node) || !node.driver_info.as_str().contains("_iso") {
         return None;
@@ -178,7 +182,7 @@ struct Boot {
     was_looked_up: bool,
     /// Steps that the agent has carried out.
     steps_run: u32,
-    /// The list of steps that is known, and its version.
+    /// The flow for which the agent's steps have been listed, and the version of that list.
     listed: Option<(Flow, Json)>,
 }
 
@@ -223,7 +227,8 @@ impl Ramdisk {
     /// The ramdisk that the node boots or runs.
     #[must_use]
     pub fn of(node: &NodeRecord) -> Option<Self> {
-        // Most nodes have none, and finding that out should not cost a parsed document.
+        // Search the raw JSON text first. Most nodes have no ramdisk, and this avoids parsing their
+        // `driver_internal_info`.
         if !node.driver_internal_info.as_str().contains(BOOT) {
             return None;
         }
@@ -236,13 +241,13 @@ impl Ramdisk {
         })
     }
 
-    /// Whether the node waits for its machine to boot one.
+    /// Whether the node is waiting for the first heartbeat of a ramdisk that its machine boots.
     #[must_use]
     pub fn is_awaited(node: &NodeRecord) -> bool {
         node.provision_state.is_waiting() && Self::of(node).is_some_and(|boot| boot.url.is_none())
     }
 
-    /// Part of the addresses of its files.
+    /// Returns the unguessable part of the URLs of this boot's files.
     #[must_use]
     pub fn files_token(&self) -> &str {
         &self.boot.files_token
@@ -254,8 +259,9 @@ impl Ramdisk {
         &self.token
     }
 
-    /// Returns the token for the first lookup only. An agent on an ISO image that baton has made
-    /// has it already.
+    /// Returns the agent token for the response to a lookup. Only the first lookup gets it. An
+    /// agent on an ISO image that baton has built never gets it, because the image already contains
+    /// the token.
     #[must_use]
     pub fn token_to_give(&self, node: &NodeRecord) -> Option<&str> {
         let is_free = !self.boot.was_looked_up && self.url.is_none();
@@ -263,9 +269,12 @@ impl Ramdisk {
         (is_free && !has_it).then_some(&self.token)
     }
 
-    /// Returns the token to embed in baton's ISO image; `None` after a lookup. Such a boot has used
-    /// the network, where the key of its files is public, and the node may have got another boot
-    /// interface since.
+    /// Returns the agent token to embed in an ISO image that baton builds.
+    ///
+    /// Returns `None` if an agent has already fetched the token by a lookup. The machine has then
+    /// booted from the network, where the secret part of its file URLs is not protected. If the
+    /// node was switched to an ISO boot interface afterwards, anyone could download the image and
+    /// read the token.
     #[must_use]
     pub fn token_for_medium(&self, node: &NodeRecord) -> Option<&str> {
         (boots_iso(node) && !self.boot.was_looked_up).then_some(&self.token)

@@ -1,5 +1,9 @@
-//! The replicated record of a node: Ironic's fields, and the few of our own that ownership and
-//! locking need.
+//! The replicated record of a node: Ironic's fields, and baton's own fields for locking and for
+//! deciding which conductor manages the node.
+//!
+//! That conductor is called the node's *owner*, which is unrelated to Ironic's field `owner` (a
+//! project). An *intent* is the node's lock together with a description of the work that holds it.
+//! `Since::<N>` marks a field that feature level `N` has added to the stored format.
 
 use super::detour::Detour;
 use super::held::Held;
@@ -26,7 +30,7 @@ use uuid::Uuid;
 /// Why baton itself put a node into maintenance; Ironic's `fault`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum Fault {
-    /// The BMC could not be read, or the state not forced.
+    /// The BMC could not be read, or power sync could not switch the machine to its recorded state.
     #[serde(rename = "power failure")]
     Power,
     /// A clean step failed on the machine.
@@ -73,7 +77,8 @@ pub struct Interfaces {
     pub rescue: hardware::RescueInterface,
     pub storage: StorageInterface,
     pub vendor: hardware::VendorInterface,
-    /// By slot: the vendor-specific alias that the API shows in place of the interface above.
+    /// Vendor-specific interface names, by kind of interface, such as `power` → `idrac-redfish`.
+    /// The API shows them in place of the generic names above.
     #[serde(default, with = "Since::<2>")]
     pub aliases: BTreeMap<Box<str>, Box<str>>,
 }
@@ -178,8 +183,8 @@ pub struct NodeRecord {
     pub next_intent: IntentId,
     /// The API requests that were carried out last, the newest last; see [`REQUESTS_REMEMBERED`].
     pub requests: Vec<RequestId>,
-    /// The last command of a previous lock holder, which may still be in flight. Its BMC session is
-    /// ended before any other write.
+    /// The last BMC command of a previous lock holder, which could still be in flight. The BMC
+    /// session of that command is ended before any other command is sent.
     pub unfenced: Option<BmcWrite>,
     /// The host name of the conductor that an operator has pinned the node to. It owns the node
     /// while it is up.
@@ -189,11 +194,11 @@ pub struct NodeRecord {
     /// Set if the BMC refused the login. No conductor retries for a long time, unless there is a
     /// new `login_reason`.
     pub login_refused: Option<Box<RefusedLogin>>,
-    /// The entry of the log with the last reason to try the login: the node was created, its
-    /// credentials were set, its maintenance was ended, a user asked for work after a refusal, or
-    /// the login worked again.
+    /// The index of the last Raft log entry that gave a reason to try the BMC login again: the node
+    /// was created, its credentials were set, its maintenance was ended, a user asked for work
+    /// after a refusal, or the login worked again.
     pub login_reason: LogIndex,
-    /// The entry of the log since which its console has the same tenant; see
+    /// The index of the Raft log entry at which the current tenant got the node's console; see
     /// [`Tenancy`](crate::console::Tenancy).
     #[serde(default, with = "Since::<2>")]
     pub tenant_since: LogIndex,
@@ -212,7 +217,8 @@ pub struct NodeRecord {
     /// The rack that an operator has set; see [`Self::rack`].
     #[serde(default, with = "Since::<3>")]
     pub rack_name: Option<Box<str>>,
-    /// The power state that baton expects and does not restore by itself.
+    /// Set if the machine is not in the expected power state, and baton waits for an operator's
+    /// decision instead of switching it back.
     #[serde(default, with = "Since::<3>")]
     pub held: Option<Box<Held>>,
     /// The power change that waits for its turn.
@@ -318,7 +324,7 @@ pub struct NodeRecord {
 }
 
 impl NodeRecord {
-    /// Returns `login_reason`, or [`LogIndex`] 0 once the login was refused.
+    /// Returns `login_reason`, or [`LogIndex`] 0 while the BMC is recorded as refusing the login.
     #[must_use]
     pub const fn reason_to_log_in(&self) -> LogIndex {
         match self.login_refused {
@@ -375,7 +381,8 @@ impl NodeRecord {
         !self.maintenance && !self.provision_state.is_excluded_from_power_sync()
     }
 
-    /// Returns `health`. It is stored in `kept`, where all versions read it.
+    /// Returns `health`. It is stored in `kept`, so that every version of baton can read the
+    /// record.
     #[must_use]
     pub fn health(&self) -> Option<Health> {
         Health::from_name(self.kept.get("health")?.trim_matches('"'))
@@ -401,8 +408,10 @@ impl NodeRecord {
         self.provision_state.is_waiting() && self.has_provision_lock()
     }
 
-    /// The lock that keeps users from editing or deleting the node and its objects, in a cluster of
-    /// this feature level. This is a rule of `apply`.
+    /// Returns the lock if it keeps users from editing or deleting the node and its ports and other
+    /// objects. `level` is the cluster's feature level: from level 3 on, work that only waits for
+    /// the machine does not block edits. It is used when Raft log entries are applied, so all
+    /// versions of baton must get the same result.
     #[must_use]
     pub fn lock_against_edits(&self, level: u32) -> Option<&Intent> {
         let gives_way = level >= 3 && self.waits_with_lock();

@@ -1,25 +1,28 @@
-//! The clean-up that remains after interrupted work. It is in the record, so it survives a
-//! takeover.
+//! The clean-up that remains after work on a node, such as a deployment, was interrupted. It is
+//! stored in the node record, so a conductor that takes over the node can finish it.
 
 use super::provision::ProvisionState;
 use serde::{Deserialize, Serialize};
 
-/// The feature level that adds [`Unfinished`]. Below it, only networks and volumes are cleaned up.
+/// The cluster feature level that adds [`Unfinished`]. Below it, only networks and volumes are
+/// cleaned up.
 pub const LEVEL: u32 = 3;
 
 /// The pending clean-up of a node. The default means that there is none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Unfinished {
-    /// The waiting work has released its lock for a request.
+    /// Set if work that waits for the machine has released the node's lock so that a user's request
+    /// can run.
     pub suspended: Option<Suspended>,
     /// The power change that the clean-up has to make.
     pub power: Option<PowerCleanup>,
     /// The clean-up has to eject the virtual medium.
     pub eject: bool,
-    /// The machine was last started for a ramdisk whose token is revoked. The flow that runs now,
-    /// or else the next one, has to end that ramdisk.
+    /// The machine was last started to boot a ramdisk whose agent token has been revoked. The
+    /// current work on the node, or else the next one, has to shut that ramdisk down.
     pub ramdisk: bool,
-    /// The BMC may still run a job, such as a firmware update. Ends with the maintenance.
+    /// The BMC could still be running a job, such as a firmware update. The flag is cleared when
+    /// the node leaves maintenance.
     pub job: bool,
     /// A former holder of the lock may still send requests to Neutron, Cinder or a switch.
     pub late_requests: bool,
@@ -44,12 +47,13 @@ pub enum PowerCleanup {
 }
 
 impl Unfinished {
-    /// Clears the items that are obsolete in the state that the node enters. This is a rule of
-    /// `apply`.
+    /// Clears the items that are obsolete in the provision state that the node enters. It runs when
+    /// a Raft log entry is applied, so all versions of baton must get the same result.
     pub(crate) const fn enter(&mut self, state: ProvisionState) {
         self.suspended = None;
         if state.is_working() {
-            // The new work takes over from a clean-up that has not run.
+            // The new work replaces a clean-up that has not run. If a virtual medium was still to
+            // be ejected, the new work has to shut down its ramdisk instead.
             self.ramdisk |= self.eject;
             (self.eject, self.power) = (false, None);
         } else if state.is_stable() {

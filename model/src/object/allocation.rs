@@ -1,9 +1,9 @@
 //! Allocations: choosing the node for a claim.
 //!
-//! The proposer searches for matching nodes and ranks them; `apply` takes the first that still
-//! matches and binds it in the same entry. An allocation is therefore decided as soon as it exists,
-//! two allocations never get the same node, and nothing has to be taken over when a conductor
-//! fails.
+//! The conductor that receives the request searches for matching nodes, ranks them, and proposes
+//! the list to the Raft log. When that log entry is applied, the first node that still matches is
+//! bound to the allocation. An allocation is therefore decided as soon as it exists, two
+//! allocations never get the same node, and nothing has to be taken over when a conductor fails.
 
 use super::{Kind, Object};
 use crate::command::Refusal;
@@ -17,8 +17,10 @@ use serde_json::{Map, Value};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Limit of nodes proposed for one allocation. A node is lost only to another allocation applied in
-/// the milliseconds between search and commit; with sixteen, a new search is hardly ever needed.
+/// The maximum number of nodes that are proposed for one allocation. A proposed node is only taken
+/// by another allocation if that one is applied in the milliseconds between the search and the
+/// commit. With sixteen nodes, it hardly ever happens that all are taken and a new search is
+/// needed.
 pub const CHOICES_MAX: usize = 16;
 
 /// See [`super::ObjectCommand::Allocate`].

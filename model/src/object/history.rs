@@ -1,4 +1,5 @@
-//! Node history: rows made by the entries that changed the node.
+//! Builds the rows of a node's history. They are derived from the node record before and after a
+//! change, when the Raft log entry of that change is applied.
 
 use super::{Kind, Object, SERIAL_BITS, derived_id};
 use crate::ids::WallMs;
@@ -14,8 +15,9 @@ use serde_json::{Value, json};
 /// Most rows kept per node; the oldest go first. Ironic keeps 300 in its database.
 pub const ROWS_MAX: usize = 64;
 
-/// Most text kept per node, at every member: a fleet of 100,000 nodes that all have a full history
-/// stays near 3 GiB. Rows that end a deployment take up to 2,000 bytes, the others some 400.
+/// The maximum size of one node's history. Every conductor stores all histories, so 100,000 nodes
+/// with a full one take about 3 GiB on each. A row that ends a deployment takes up to 2,000 bytes,
+/// and the others about 400.
 pub(crate) const BYTES_MAX: usize = 32 << 10;
 
 /// Returns the history rows for a change of a record: one for a new error, for the start and the
@@ -83,7 +85,8 @@ pub(crate) fn enforced(
     Some(row(old, new, host, at, serial, "INFO", &event))
 }
 
-/// Returns the row for a correction that is held, or prevented by a hardware fault.
+/// Returns the row for a machine in the wrong power state that power sync does not switch back, for
+/// example because of a hardware fault.
 pub(crate) fn held(
     old: &NodeRecord,
     new: &NodeRecord,
@@ -167,8 +170,9 @@ fn row(
     row
 }
 
-/// Returns the `event_type` of the work that a node was doing at log serial `place`. It comes from
-/// the first later history row if that work has ended, and otherwise from the current state.
+/// Returns the `event_type` of the work that a node was doing at the Raft log position `place` (a
+/// `Position::serial`). If that work has ended, the type comes from the first history row that work
+/// has written from that position on. Otherwise it comes from the current provision state.
 pub(crate) fn work_at(state: &ClusterState, node: &NodeRecord, place: u64) -> String {
     let before = (place << SERIAL_BITS).saturating_sub(1);
     let rows = state

@@ -2,8 +2,9 @@
 //!
 //! Ports, chassis, allocations, templates and the like differ in their fields and in a few rules.
 //! The API interprets the fields ([`Object::body`] holds them by name). [`rules`] checks
-//! uniqueness, references and when an object may change, inside `apply`, which sees a consistent
-//! state. [`request_checks`] has further checks that run before a change is proposed.
+//! uniqueness, references and when an object may change. Those checks run in `apply`, which
+//! executes Raft log entries and so sees a consistent state. [`request_checks`] has further checks
+//! that run before a change is proposed to the log.
 
 pub mod allocation;
 pub mod history;
@@ -28,17 +29,18 @@ use uuid::{Builder, Uuid};
 
 pub use store::Objects;
 
-/// Largest body of one object in bytes: a runbook of a thousand steps fits, and sixty of them fit
-/// in one snapshot piece.
+/// The maximum size of an object's body. It is large enough for a runbook of a thousand steps, and
+/// small enough that sixty such objects fit into one piece of a Raft snapshot.
 pub const BODY_BYTES_MAX: usize = 256 << 10;
 
 /// Most objects of one kind on one node. The largest machines have some forty network ports; this
 /// is six times that.
 pub const PER_NODE_MAX: usize = 256;
 
-/// The low bits of a serial, which number the objects of one proposal. An inspection creates the
-/// most: two history rows, three objects of findings and about forty ports. The higher bits are the
-/// proposal's position in the log.
+/// An object's `serial` consists of the Raft log position of the proposal that created it, followed
+/// by this number of low bits, which count the objects of that proposal. Six bits allow 64 objects.
+/// An inspection creates the most: two history rows, three objects with its findings and about
+/// forty ports.
 pub(crate) const SERIAL_BITS: u32 = 6;
 
 /// The type of an object. Persisted: append variants only.
@@ -182,10 +184,11 @@ impl Object {
         keys
     }
 
-    /// The switch port that a port names, however the id of the switch is written. An id of zeros
-    /// names no switch.
+    /// Returns a key for the switch port in this port's `local_link_connection`. The key ignores
+    /// case and the separators in `switch_id`. A `switch_id` of all zeros is a placeholder, so
+    /// `switch_info` is used instead.
     fn cable(&self) -> Option<Box<str>> {
-        // To look for the key is much faster than to read the body.
+        // Searching the raw JSON text for the key is much faster than parsing the body.
         if self.kind != Kind::Port || !self.body.as_str().contains("\"switch_id\"") {
             return None;
         }
@@ -250,8 +253,8 @@ pub(crate) enum Key {
 /// Derives a deterministic UUID from the node's UUID and the object's serial, which is unique
 /// within its kind.
 pub(crate) fn derived_id(node: NodeId, serial: u64) -> Uuid {
-    /// Odd, with bits all over (2^64 divided by the golden ratio), so that neighbours differ
-    /// everywhere.
+    /// The multiplier of Fibonacci hashing (2^64 divided by the golden ratio), written twice. It is
+    /// odd and its bits are well spread, so consecutive serials give UUIDs that differ throughout.
     const MIX: u128 = 0x9e37_79b9_7f4a_7c15_9e37_79b9_7f4a_7c15;
     let mixed = node.0.as_u128() ^ u128::from(serial).wrapping_mul(MIX);
     Builder::from_random_bytes(mixed.to_be_bytes()).into_uuid()

@@ -1,9 +1,10 @@
 //! A large copy-on-write map.
 //!
-//! The state machine copies the whole state for each snapshot, and applies no entries meanwhile. A
-//! node may have dozens of history rows, so objects are by far the largest part of the state. They
-//! are split into parts that copies share until one of them changes a part. A copy thus only clones
-//! pointers, and the rest of the cost is spread over the following changes.
+//! The Raft state machine clones the whole state for each snapshot, and applies no log entries
+//! meanwhile, so cloning must be fast. A node can have dozens of history rows, so objects (all
+//! records other than nodes) are by far the largest part of the state. This map splits them into
+//! parts, which the original and the clone share until one of the two changes a part. Cloning thus
+//! copies only pointers, and each part is copied later, when it is first changed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

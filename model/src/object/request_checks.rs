@@ -1,9 +1,10 @@
-//! Checks of user requests that run in the API, before the change is proposed.
+//! Checks of user requests that run in the API, before the change is proposed to the Raft log.
 //!
-//! [`rules`](super::rules) keep the records consistent. They are part of `apply`, so all versions
-//! in a cluster must share them. The checks here only refuse requests, with Ironic's statuses and
-//! texts, and may differ between versions. Another request may change the same records in the
-//! milliseconds until the proposal is applied; that does no harm.
+//! The checks in [`rules`](super::rules) keep the records consistent. They run when a log entry is
+//! applied, so they must be the same in all versions of baton in a cluster. The checks here only
+//! refuse requests, with Ironic's statuses and texts, and may differ between versions. Another
+//! request could change the same records in the milliseconds between a check and the commit. That
+//! does no harm, because consistency does not depend on these checks.
 
 use super::rules::{members, text};
 use super::vif::vif_of;
@@ -122,8 +123,9 @@ fn check_move(state: &ClusterState, old: &Object, new: &Object) -> Result<(), Re
     Err(Refused::new(409, text))
 }
 
-/// Checks that the first port of a group is on the group's physical network; `apply` compares later
-/// ports with that port (Ironic `conductor/utils.py`, `validate_port_physnet`).
+/// Checks that the first port of a port group is on the group's physical network (Ironic
+/// `conductor/utils.py`, `validate_port_physnet`). Further ports need no check here, because
+/// `rules` compares them with the ports that are already in the group.
 fn check_network(state: &ClusterState, old: Option<&Object>, new: &Object) -> Result<(), Refused> {
     const NETWORK: &str = "physical_network";
     if new.kind != Kind::Port {

@@ -1,5 +1,5 @@
-//! The rules of `apply` for creating, changing and deleting objects, with Ironic's statuses and
-//! texts.
+//! The rules for creating, changing and deleting objects (all records other than nodes), with
+//! Ironic's statuses and texts. They are checked when a Raft log entry is applied.
 
 use super::{BODY_BYTES_MAX, Key, Kind, Object, PER_NODE_MAX};
 use crate::command::Refusal;
@@ -128,7 +128,7 @@ pub(crate) fn check_delete(state: &ClusterState, object: &Object) -> Result<(), 
             }
         }
         Kind::Allocation => return check_release(node, object.id),
-        // An instance uses it (Ironic `manager.py`, `destroy_port`).
+        // Refuse to delete a port that an instance uses (Ironic `manager.py`, `destroy_port`).
         Kind::Port
             if node.provision_state == ProvisionState::Active
                 && !node.maintenance
@@ -221,7 +221,8 @@ fn duplicate(kind: Kind, key: &Key) -> String {
     }
 }
 
-/// The node of an object, which has to exist.
+/// Returns the node that an object belongs to, if it belongs to one. Fails if that node does not
+/// exist.
 fn owner<'a>(
     state: &'a ClusterState,
     object: &Object,

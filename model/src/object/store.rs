@@ -38,8 +38,9 @@ impl Objects {
         self.holder(kind, &super::Key::Address(address.into()))
     }
 
-    /// The ports that name the same switch port as this one, itself included. Any `switch_id` can
-    /// be a placeholder, so ports with different `switch_info` are at different switches.
+    /// Returns the ports that name the same switch port as `port`, including `port` itself.
+    /// Operators can use any value as a placeholder for `switch_id`. So two ports with equal ids
+    /// but different `switch_info` count as connected to different switches.
     pub(crate) fn with_same_cable(&self, port: &Object) -> impl Iterator<Item = &Arc<Object>> {
         let range = |cable: Box<str>| (cable.clone(), Uuid::nil())..=(cable, Uuid::max());
         let found = port.cable().map(|cable| self.by_cable.range(range(cable)));
@@ -76,7 +77,8 @@ impl Objects {
             .filter_map(move |(_, id)| self.get(kind, *id))
     }
 
-    /// How many [`Self::of_node`] finds from the start.
+    /// Returns the number of objects of this kind on the node, which is what [`Self::of_node`]
+    /// yields without `after`.
     #[must_use]
     pub fn count_of_node(&self, node: NodeId, kind: Kind) -> usize {
         self.by_node

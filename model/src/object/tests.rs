@@ -364,7 +364,8 @@ fn history_keeps_errors_and_ends_within_its_bound() {
     assert_eq!(newest["conductor"], "one");
 }
 
-/// Older versions keep the VIFs, so they are removed from feature level 2.
+/// Older versions of baton keep the VIFs of a removed instance, so the VIFs are removed only from
+/// feature level 2, which all conductors must support.
 #[test]
 fn an_instance_that_goes_takes_its_vifs_along() {
     let mut world = World::new();

@@ -1,5 +1,5 @@
-//! The virtual interfaces (VIFs) of an instance. The port or port group that one uses keeps its id
-//! in `internal_info`, as in Ironic (`drivers/modules/network/common.py`).
+//! The virtual interfaces (VIFs) of an instance. As in Ironic, the id of a VIF is stored in the
+//! `internal_info` of the port or port group that it uses (`drivers/modules/network/common.py`).
 
 use super::{Kind, Object};
 use crate::ids::NodeId;
@@ -14,7 +14,7 @@ const VIF: &str = "tenant_vif_port_id";
 /// The VIF that uses a port or port group.
 #[must_use]
 pub fn vif_of(port: &Object) -> Option<String> {
-    // To look for the key is much faster than to read the body.
+    // Searching the raw JSON text for the key is much faster than parsing the body.
     if !port.body.as_str().contains(VIF) {
         return None;
     }
@@ -22,7 +22,8 @@ pub fn vif_of(port: &Object) -> Option<String> {
     Some(body.get("internal_info")?.get(VIF)?.as_str()?.to_owned())
 }
 
-/// The port or port group with this VIF, or without any.
+/// Returns a copy of the port or port group with this VIF attached, or with its VIF removed for
+/// `None`.
 #[must_use]
 pub fn with_vif(port: &Object, vif: Option<&str>) -> Object {
     let mut body = port.body.to_map();

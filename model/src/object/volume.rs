@@ -17,7 +17,8 @@ use uuid::Uuid;
 
 /// The port of iSCSI (RFC 7143).
 const PORT: u16 = 3260;
-/// The longest name of iSCSI (RFC 7143), and more than any host name.
+/// The maximum length of an iSCSI name (RFC 7143). The same limit is used for host names, for which
+/// it is ample.
 const NAME_BYTES_MAX: usize = 223;
 
 /// A volume target.
@@ -25,7 +26,7 @@ const NAME_BYTES_MAX: usize = 223;
 pub struct Target {
     /// `volume_id`
     pub volume: Box<str>,
-    /// The tenant on whose behalf the volume is used.
+    /// The projects whose rights apply when the volume is attached.
     pub tenant: Tenant,
     /// `boot_index`
     pub index: u64,
@@ -83,9 +84,10 @@ pub fn connector(state: &ClusterState, node: NodeId) -> Map<String, Value> {
     all
 }
 
-/// Returns the volume connectors that this change of a node deletes: those of projects that are no
-/// longer its owner or lessee. The next tenant's volumes would otherwise be exported to them. An
-/// instance keeps them until it is undeployed.
+/// Returns the volume connectors to delete when the node changes to `new`: those written by
+/// projects that are no longer its owner or lessee. Otherwise the next tenant's volumes would be
+/// exported to the initiators that a former project chose. While an instance is deployed, its
+/// connectors stay.
 pub(crate) fn former_connectors(state: &ClusterState, new: &NodeRecord) -> Vec<Uuid> {
     let is_vacant = |node: &NodeRecord| node.provision_state.is_vacant();
     let was_vacant = state.node(new.id).is_some_and(|old| is_vacant(old));
@@ -154,7 +156,8 @@ impl Iscsi {
     /// Which key is missing or wrong.
     pub fn read(properties: &Json) -> Result<Self, String> {
         let all = Value::Object(properties.to_map());
-        // The command line client sends numbers as texts, and the other way round.
+        // Accept both strings and numbers, because the command line client sends numbers as
+        // strings, and strings of digits as numbers.
         let text = |value: &Value| match value {
             Value::String(text) => Some(text.clone()),
             Value::Number(number) => Some(number.to_string()),
@@ -206,7 +209,8 @@ fn is_name(text: &str) -> bool {
             .all(|byte| byte.is_ascii_alphanumeric() || b".-_:".contains(&byte))
 }
 
-/// Host, protocol and port of a root path. `iscsiadm` prints the group of a portal after a comma.
+/// Converts an iSCSI portal to the `host:protocol:port` part of a root path, with an empty
+/// protocol. A portal group after a comma, as `iscsiadm` prints it, is dropped.
 fn portal(text: &str) -> Option<String> {
     let text = text.split(',').next()?;
     let v6 = |host: &str| {

@@ -1,11 +1,15 @@
 //! The race guard, which keeps Nova from undoing a power change that it has not been notified of.
 //!
-//! Nova periodically compares its records with the machines and enforces its own state. Between a
-//! power change and its event, that would undo the change, so Nova is shown the previous state
-//! until then ([`state_shown_to_nova`]). Every conductor also records when it applied an
-//! undelivered change, and refuses Nova's contradicting requests for a bounded time, measured on
-//! its own clock from that moment. Changes that Nova expects do not count ([`is_expected`]): a user
-//! may stop a server as soon as it is deployed.
+//! Nova periodically compares its records with the machines and enforces its own state. If that
+//! happened between a power change and the delivery of the event that reports it, Nova would undo
+//! the change. Two measures prevent that:
+//!
+//! - Nova is shown the previous state until the event is delivered ([`state_shown_to_nova`]).
+//! - Every conductor notes on its own clock when it learned of an undelivered change. For a limited
+//!   time from then, it refuses Nova's requests for the opposite state.
+//!
+//! Changes that Nova expects are not guarded ([`is_expected`]). For example, a user must be able to
+//! stop a server as soon as it is deployed.
 
 use crate::env::Mono;
 use crate::node::power::{PowerCause, PowerRequest, PowerState};
@@ -16,8 +20,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// How long after the acknowledgement a contradiction still counts: Nova hands the event to another
-/// of its processes, which takes a moment to record it.
+/// How long Nova's contradicting requests are still refused after Nova has acknowledged the event.
+/// Nova hands the event to another of its processes, which takes a moment to record it.
 pub const SETTLING: Duration = Duration::from_secs(5);
 
 /// Whether Nova requested the work that made this change. Nova deploys, rescues and removes
@@ -125,9 +129,10 @@ impl RaceGuard {
         *self = Self::default();
     }
 
-    /// Returns the change within the last `window` that Nova's `request` contradicts and that Nova
-    /// has not processed. Nova may undo changes that it requested itself. `event` is the current
-    /// record, which may be newer than the tracked change.
+    /// Returns the power change that Nova's `request` would undo, if the change is younger than
+    /// `window` and Nova has not processed it yet. Changes that Nova requested itself are not
+    /// returned. `event` is the instance's current event in the replicated state, which can be
+    /// newer than the change that this guard has tracked.
     #[must_use]
     pub fn contradiction(
         &self,

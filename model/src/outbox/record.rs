@@ -1,4 +1,6 @@
-//! The replicated records of power events: the newest event of each instance, and its outcome.
+//! The replicated records of power events, which tell Nova that a machine was switched: the newest
+//! event of each instance, and its outcome. A *dead letter* is an event that could not be delivered
+//! and waits for an operator.
 //!
 //! There is one record per instance, so waiting events, dead letters and delivered events together
 //! are bounded by the number of instances. A record is deleted when its instance has left the node
@@ -16,15 +18,15 @@ use uuid::Uuid;
 /// becomes a dead letter of its instance, so memory is bounded and no event is lost silently.
 pub const WAITING_MAX: usize = 200_000;
 
-/// Limit of events in one command: at 32 bytes each, the entry stays far below the store's limit of
-/// 64 KiB.
+/// The maximum number of events that one command names. At 32 bytes each, its Raft log entry stays
+/// far below the store's limit of 64 KiB.
 pub const NAMED_MAX: usize = 1000;
 
 /// The newest power change of an instance, and the status of its delivery to Nova.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OutboxEvent {
-    /// The log serial of the change. It increases, so a late acknowledgement never ends a newer
-    /// event.
+    /// The position of the change in the Raft log (`Position::serial`). A newer event has a higher
+    /// one, so a late acknowledgement of an old event cannot be mistaken for one of the new event.
     pub seq: u64,
     /// The machine.
     pub node: NodeId,
@@ -34,10 +36,11 @@ pub struct OutboxEvent {
     pub state: PowerState,
     /// Why it changed.
     pub cause: PowerCause,
-    /// When it changed, by the owner's wall clock.
+    /// When it changed, by the wall clock of the node's conductor.
     pub at: WallMs,
-    /// The session that may have a request for this instance in flight. Another session has to
-    /// claim the event first, and wait until such a request has ended.
+    /// The conductor session that could have a request to Nova in flight for this instance. Before
+    /// another session sends the event, it has to record itself here and wait until such a request
+    /// has ended.
     pub sender: Session,
     /// The delivery status.
     pub status: EventStatus,
@@ -58,7 +61,8 @@ pub enum EventStatus {
     Delivered {
         /// When the delivery was recorded in the log.
         at: WallMs,
-        /// Whether a read-back confirmed the delivery.
+        /// Whether baton read the server's state back from Nova to confirm the delivery, and with
+        /// what result.
         how: Delivery,
     },
     /// A dead letter: Nova will never accept the event. An operator resends or drops it.

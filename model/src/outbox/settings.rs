@@ -1,4 +1,5 @@
-//! The settings and statistics of the outbox.
+//! The settings and statistics of the outbox, which holds the power events that Nova has not
+//! received yet.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,9 +7,9 @@ use std::time::Duration;
 /// The batching and retry settings of the outbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OutboxSettings {
-    /// Limit of events per request. Nova processes them one by one, about 10 ms each, so 200 take
-    /// two seconds, far below any timeout. They are 17 KiB, and Nova's default limit for a body is
-    /// 112 KiB.
+    /// The maximum number of events per request. Nova processes them one by one, about 10 ms each,
+    /// so the default of 200 takes two seconds, far below any timeout. 200 events are 17 KiB, and
+    /// Nova's default limit for a body is 112 KiB.
     pub batch_max: usize,
     /// How long an event waits for others to join its batch. Short compared with the minutes after
     /// which Nova would act on the old state.
@@ -20,12 +21,13 @@ pub struct OutboxSettings {
     pub backoff_min: Duration,
     /// The longest backoff, and so the longest delay after Nova has recovered.
     pub backoff_max: Duration,
-    /// How long a request that another conductor may have sent can still arrive: its timeout plus
-    /// the rest of its lease.
+    /// How long to wait before sending an event that another conductor could have sent. That
+    /// conductor's request can still arrive for the request timeout plus the rest of the time for
+    /// which that conductor was allowed to act.
     pub handover_wait: Duration,
     /// How long after a 200 the server's power state is read back; `None` trusts the 200.
     pub read_back: Option<Duration>,
-    /// How often an event is sent again whose read-back differs.
+    /// How often an event is sent again if the state that is read back from Nova still differs.
     pub repeats_max: u32,
 }
 
@@ -63,13 +65,14 @@ pub struct OutboxStats {
     pub failed: u64,
     /// Events that were sent again since the server's recorded state still differed.
     pub repeated: u64,
-    /// Events by their code (`200`), and events of failed requests by the failure (`HTTP 503`,
-    /// `timeout`).
+    /// Numbers of events by result: Nova's status code for the event (`200`), or the failure of its
+    /// whole request (`HTTP 503`, `timeout`).
     pub results: BTreeMap<Box<str>, u64>,
     /// Why the last request failed; kept until one succeeds.
     pub last_error: Option<Box<str>>,
     /// How long nothing is sent after that failure.
     pub pause: Duration,
-    /// Events of one request now; lower than the option after a 413.
+    /// The current maximum number of events per request. It is lower than `batch_max` after Nova
+    /// has responded with HTTP 413.
     pub batch_cap: usize,
 }

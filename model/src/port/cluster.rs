@@ -1,5 +1,8 @@
-//! The cluster port: how actors and the API change and read the replicated state. Implemented by
+//! The traits through which actors and the API change and read the replicated state. Implemented by
 //! `baton-cluster`.
+//!
+//! A *session* is a conductor's right to manage nodes, which it has to renew at the Raft leader. An
+//! *incarnation* is the number of a session.
 
 use super::BoxFuture;
 use crate::command::{Command, Reply, Session};
@@ -27,8 +30,8 @@ pub enum ProposeError {
     },
 }
 
-/// Proposes commands from any member; the leader is found and retried inside, within a bounded
-/// time.
+/// Proposes commands to the Raft log from any member. The implementation finds the leader and
+/// retries, within a bounded time.
 pub trait Proposer: Send + Sync {
     /// Proposes `command` and waits until it is applied here, so that a read that follows sees it.
     fn propose(&self, command: Command) -> BoxFuture<'_, Result<Reply, ProposeError>>;
@@ -53,8 +56,8 @@ pub trait ChangeSink: Send + Sync {
         false
     }
 
-    /// Receives a notification for a proposal of this process. Other conductors and later starts of
-    /// this one do not receive it.
+    /// Receives an Ironic notification for a proposal that this process made. Other conductors do
+    /// not receive it, and neither does this conductor when it replays the log after a restart.
     fn notify(&self, _: &Notification) {}
 }
 
@@ -83,13 +86,14 @@ pub struct MemberReport {
     pub address: Box<str>,
     /// Its role.
     pub role: MemberRole,
-    /// The last log index known to be on its disk. Only the leader knows it of others.
+    /// The last log index known to be on this member's disk. Only the leader knows it for other
+    /// members.
     pub matched: Option<LogIndex>,
     /// Milliseconds since the last message from it. The leader gets messages from all members; the
     /// others mostly from the leader.
     pub heard_ms: Option<u64>,
-    /// The feature level of its version, if a message from it was ever received. The leader has it
-    /// for all members.
+    /// The highest feature level (version of the log format) that the member supports, if a message
+    /// from it was ever received. The leader knows it for all members.
     #[serde(skip)]
     pub feature_level: Option<u32>,
 }
@@ -153,7 +157,7 @@ pub type BackupParts = Box<dyn Iterator<Item = Vec<u8>> + Send>;
 
 /// Membership operations for operators, available on any member. Implemented by `baton-cluster`.
 pub trait Members: Send + Sync {
-    /// Removes a member for good: one that is down, or with `force` any.
+    /// Removes a member permanently. Without `force`, the member must be down.
     fn remove(&self, id: ConductorId, force: bool) -> BoxFuture<'_, Result<(), ChangeError>>;
 
     /// Transfers leadership to this voter, or to the best candidate. Returns the new leader.
@@ -162,8 +166,8 @@ pub trait Members: Send + Sync {
         to: Option<ConductorId>,
     ) -> BoxFuture<'_, Result<ConductorId, ChangeError>>;
 
-    /// The replicated state at one log entry. With `stale`, as this member knows it, without asking
-    /// the others.
+    /// Returns a backup of the replicated state as of one log entry. With `stale`, it is this
+    /// member's current state, which is returned without asking the others and can be out of date.
     fn backup(&self, stale: bool) -> BoxFuture<'_, Result<BackupParts, ChangeError>>;
 }
 
@@ -190,9 +194,9 @@ pub enum RenewError {
 
 /// Renews this conductor's session, and allocates incarnations for new sessions.
 pub trait Sessions: Send + Sync {
-    /// Renews the session at the leader. `Ok` means that a leader which proved its leadership with
-    /// a majority *after* this call began has recorded the renewal. The session then lasts one
-    /// period from the start of the call.
+    /// Renews the session at the leader. `Ok` means that the leader has recorded the renewal, and
+    /// that a majority confirmed its leadership *after* this call began. The session then lasts one
+    /// session period (`session_ttl_ms`) from the start of the call.
     fn renew(&self, session: Session) -> BoxFuture<'_, Result<(), RenewError>>;
 
     /// A higher incarnation than any that this conductor ever had, durable before it is returned.

@@ -1,5 +1,5 @@
-//! The compute port: sends power events to Nova and reads the power states of servers. The notifier
-//! is its only caller.
+//! The traits for sending power events to Nova and reading the power states of its servers. They
+//! are only called by the *notifier*, the actor that delivers power events.
 
 use super::BoxFuture;
 use crate::node::power::{PowerRequest, PowerState};
@@ -99,7 +99,8 @@ pub enum ComputeError {
         /// The service's error message.
         reason: Box<str>,
     },
-    /// Nothing was sent: the right to send ended before the request could leave.
+    /// Nothing was sent, because this conductor lost the right to manage the nodes before the
+    /// request went out.
     #[error("power events were not sent: this conductor does not manage the nodes any more")]
     Withheld,
 }
@@ -140,8 +141,8 @@ pub trait Compute: Send + Sync {
 
 /// Queries of the notifier, served from memory.
 pub trait Notifier: Send + Sync {
-    /// Returns the change that Nova's `request` contradicts, if Nova has not processed its event
-    /// yet.
+    /// Returns the power change that Nova's `request` would undo, if Nova has not yet processed the
+    /// event about that change.
     fn contradiction(&self, instance: Uuid, request: PowerRequest) -> Option<Contradiction>;
 
     /// Returns the delivery statistics for operators; at most a second old.

@@ -7,8 +7,8 @@ use crate::ids::{LogIndex, WallMs};
 use crate::machine::BmcError;
 use serde::{Deserialize, Serialize};
 
-/// Bytes that one request may type, and that may wait for the BMC: the line buffer of a Linux
-/// terminal.
+/// The maximum number of keystroke bytes in one request, and in the queue for the BMC. It is the
+/// size of the line buffer of a Linux terminal.
 pub const KEYS_MAX: usize = 4096;
 
 /// A reader's position in the console output.
@@ -32,9 +32,10 @@ pub enum ConsoleRequest {
     Search(String),
     /// Send keystrokes to the machine.
     Type {
-        /// The stream that the user has seen. The keys reach no other one.
+        /// The `Cursor::stream` whose output the user has seen. The keystrokes are not sent if the
+        /// console has another stream by now, such as that of a new tenant.
         stream: u64,
-        /// May be a password.
+        /// The keystrokes, which can contain a password.
         keys: Vec<u8>,
     },
     /// Update or read the copy of the history. Sent by the conductor of the node to another
@@ -44,12 +45,12 @@ pub enum ConsoleRequest {
     Viewer,
 }
 
-/// A request to update or read the copy of a history.
+/// A request to update or read the copy of a console's past output that another conductor keeps.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CopyRequest {
     /// `tenant_since` of the node: no text passes from one tenant to another.
     pub tenant: LogIndex,
-    /// The end position of the history on the receiving side of the text.
+    /// The position up to which the conductor that receives the text already has the output.
     pub position: u64,
     /// The text to append at `position`. With `None`, the response has the text after `position`.
     pub add: Option<Excerpt>,
@@ -93,6 +94,7 @@ pub trait Terminal: Send + Sync {
     /// Waits for keystrokes, and returns at most `bytes_max`. Dropping the future loses none.
     fn typed(&self, bytes_max: usize) -> BoxFuture<'_, Vec<u8>>;
 
-    /// Whether the console may be taken away from another session. A BMC has only one.
+    /// Whether this terminal may disconnect another user of the serial console. A BMC allows only
+    /// one console session at a time.
     fn has_priority(&self) -> bool;
 }

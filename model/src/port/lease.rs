@@ -1,5 +1,6 @@
-//! The lease port: checked right before a call is sent to a machine. Implemented by the code that
-//! holds the conductor's session.
+//! Traits for the *lease*: the time for which this conductor may act on machines without renewing
+//! its session at the Raft leader. The lease is checked right before a call is sent to a machine.
+//! Implemented by the code that holds the conductor's session.
 
 use crate::ids::{Epoch, NodeId};
 use crate::machine::Call;
@@ -15,9 +16,13 @@ pub trait OwnLease: Send + Sync {
 /// Checks whether this conductor may still act on a node's machine.
 ///
 /// The check must use local state and never wait, because it runs immediately before the packet is
-/// sent. `false` is always safe. `true` for a call that needs the lease ([`Call::needs_lease`])
-/// guarantees that the conductor's session is alive, that `epoch` is the node's epoch, that this
-/// conductor holds the node's intent, and that a command is the announced one.
+/// sent. `false` is always safe. For a call that needs the lease ([`Call::needs_lease`]), `true`
+/// guarantees all of this:
+///
+/// - The conductor's session is alive.
+/// - `epoch` is the node's current epoch (its fencing number).
+/// - This conductor holds the node's lock.
+/// - If the call is a command, it is the one that was recorded in the lock beforehand.
 pub trait LeaseCheck: Send + Sync {
     /// Whether `call` may be sent to the machine of `node` under `epoch` now.
     fn may_send(&self, node: NodeId, epoch: Epoch, call: &Call) -> bool;

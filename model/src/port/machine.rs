@@ -1,7 +1,7 @@
-//! The machine port: calls to BMCs. The sync pool calls it; `baton-bmc` and the simulations
-//! implement it.
+//! The trait for calls to BMCs. The sync pool, which schedules all BMC calls, uses it; `baton-bmc`
+//! and the simulations implement it.
 //!
-//! The deploy agent has a port of its own, [`agent`](super::agent).
+//! The deploy agent has its own trait, in [`agent`](super::agent).
 
 use super::BoxFuture;
 use super::console::Terminal;
@@ -11,8 +11,9 @@ use crate::machine::{BmcError, Call, CallResponse};
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// Access to all machines. Implementations keep sessions and connections warm per target (a bounded
-/// number, for a bounded time) and never run more than one conversation with a BMC for one call.
+/// Access to all machines. Implementations keep a bounded number of BMC sessions and connections
+/// open for reuse, for a bounded time. One call never talks to a BMC over several connections or
+/// sessions at once.
 pub trait Machines: Send + Sync {
     /// Makes one call. It ends within `budget`, including all retransmissions, handshakes and
     /// re-logins; dropping the future abandons it.
@@ -27,8 +28,8 @@ pub trait Machines: Send + Sync {
     ) -> BoxFuture<'a, Result<CallResponse, BmcError>>;
 
     /// Keeps the serial console of the machine connected to a terminal until the future is dropped.
-    /// It ends if the BMC has no console, or refuses the login. Of a graphical console, it only
-    /// finds the viewer.
+    /// The future ends by itself if the BMC has no console, or refuses the login. For a graphical
+    /// console, it only looks up the URL of the BMC's viewer.
     fn console<'a>(&'a self, _: &'a ConsoleTarget, _: &'a dyn Terminal) -> BoxFuture<'a, ()> {
         Box::pin(async {})
     }

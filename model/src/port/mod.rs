@@ -1,5 +1,6 @@
-//! The traits that connect the sibling crates. Each is implemented in the crate with the
-//! technology, and they are wired together in `src/wiring.rs`.
+//! The traits that connect the other crates: the "ports" of a ports-and-adapters design. Each is
+//! implemented in the crate that has the necessary I/O, and they are wired together in
+//! `src/wiring.rs`.
 
 pub mod broker;
 pub mod cluster;

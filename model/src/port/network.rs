@@ -1,4 +1,4 @@
-//! The network port: moves a machine between networks. Implemented for OpenStack's network service
+//! The trait for moving a machine between networks. Implemented for OpenStack's network service
 //! (Neutron), which changes the switch ports.
 
 use super::BoxFuture;
@@ -9,7 +9,7 @@ use crate::machine::{ProvisionError, Tenant};
 /// A network card of a machine, or several that work as one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Card {
-    /// Its MAC address. A group may have none, and takes that of its VIF then.
+    /// Its MAC address. A group of cards may have none, and then uses the address of its VIF.
     pub address: Option<Box<str>>,
     /// The switch ports that it is connected to (`local_link_connection`).
     pub links: Vec<Json>,
@@ -24,7 +24,7 @@ pub struct Card {
 pub struct RamdiskNetwork {
     /// Name or id.
     pub network: Box<str>,
-    /// The tenant on whose behalf the network is used.
+    /// The projects whose rights apply when the network is used.
     pub tenant: Tenant,
     /// Ids of its security groups.
     pub security_groups: Vec<Box<str>>,
@@ -76,13 +76,14 @@ pub struct Connection {
     pub ramdisk: Option<RamdiskNetwork>,
     /// The virtual interfaces of its instance.
     pub vifs: Vec<Vif>,
-    /// Whether to check now that the VIFs which are only wanted later can be bound.
+    /// Whether to check now that the VIFs can be bound, even those that are not `is_wanted` yet.
     pub checks_vifs: bool,
-    /// Whether it also leaves networks that no record names (any more).
+    /// Whether the machine is also disconnected from networks that baton's records do not name, or
+    /// no longer name.
     pub leaves_all: bool,
-    /// How it boots there, if it does so from the network.
+    /// The DHCP options in the ramdisk's network, if the machine boots from the network.
     pub boot: Option<NetworkBoot>,
-    /// Whether it counts as connected only once the service says that the switch is set.
+    /// Whether to wait until the network service reports that the switch port is configured.
     pub awaits_switch: bool,
 }
 
@@ -98,8 +99,8 @@ pub trait Networks: Send + Sync {
         is_node: IsNode<'a>,
     ) -> BoxFuture<'a, Result<(), ProvisionError>>;
 
-    /// The physical networks in which a VIF can be used; none if any will do. Fails if it is not
-    /// for this tenant.
+    /// Returns the physical networks in which a VIF can be used; an empty list if any will do.
+    /// Fails if `tenant` may not use the VIF.
     fn find_vif(
         &self,
         vif: Box<str>,

@@ -1,5 +1,6 @@
-//! The node port: requests for work that the owner of a node does. Implemented by the node actors
-//! for nodes owned here, and by the router in `src` that forwards to the owner.
+//! Requests to the *owner* of a node, which is the conductor that manages it. The trait is
+//! implemented by the node actors for the nodes of this conductor, and by the router that forwards
+//! a request to the owner.
 
 use super::BoxFuture;
 use super::console::{ConsoleRequest, ConsoleResponse};
@@ -46,8 +47,8 @@ pub enum NodeRequest {
     /// A heartbeat of the deploy agent.
     Heartbeat(Heartbeat),
     /// A progress message while the machine boots or is written to, such as
-    /// `10.0.0.5 fetched the image: 40 %`. It replaces an earlier message with the same text before
-    /// the colon.
+    /// `10.0.0.5 fetched the image: 40 %`. If an earlier message starts with the same text up to
+    /// the colon, the new one replaces it.
     Seen(Box<str>),
     /// Connect a running instance to the networks of its VIFs.
     #[serde(serialize_with = "Since::<2>::variant")]
@@ -59,7 +60,8 @@ pub enum NodeRequest {
     /// reboot is queued, and waits for its turn in the rack.
     #[serde(serialize_with = "Since::<3>::variant")]
     PacedPower((PowerRequest, Option<u32>)),
-    /// Try the BMC of a node that another conductor owns. True if a user waits for the result.
+    /// Check whether the receiving conductor can reach the BMC of a node that another conductor
+    /// owns. The flag says whether a user waits for the result.
     #[serde(serialize_with = "Since::<3>::variant")]
     Probe(bool),
 }
@@ -67,7 +69,7 @@ pub enum NodeRequest {
 /// The owner's response to a request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum NodeResponse {
-    /// The intent is in the log (or nothing had to be done): 202.
+    /// The work has its lock in the Raft log and will run, or nothing had to be done: 202.
     Accepted,
     /// The work is done: 204.
     Done,

@@ -1,5 +1,5 @@
-//! The peer port: requests between conductors that are not part of Raft. `baton-cluster` transports
-//! them; `baton-actors` sends and handles them.
+//! Requests between conductors that are not part of Raft. `baton-cluster` transports them;
+//! `baton-actors` sends and handles them. The *owner* of a node is the conductor that manages it.
 
 use super::BoxFuture;
 use super::node::{NodeError, NodeRequest, NodeResponse};
@@ -18,8 +18,8 @@ pub struct Forwarded {
     pub id: RequestId,
     /// The request itself.
     pub request: NodeRequest,
-    /// The revision of the node that the sender has seen. An owner that lags behind would otherwise
-    /// decide on an older record.
+    /// The revision of the node that the sender has seen. Without it, an owner that lags behind in
+    /// the Raft log could decide on an older record.
     pub seen: Revision,
 }
 
@@ -50,7 +50,8 @@ pub trait Peers: Send + Sync {
         limit: Duration,
     ) -> BoxFuture<'_, Result<Result<NodeResponse, NodeError>, PeerCallError>>;
 
-    /// Requests the power report of the conductor `of`, with its `worst` stalest nodes.
+    /// Requests the power report of the conductor `of`. `worst` is the number of nodes to list
+    /// whose power state has gone unconfirmed the longest.
     fn power_report(
         &self,
         of: ConductorId,

@@ -1,5 +1,5 @@
-//! The power port: reports to operators on the freshness of power states and the health of BMC
-//! connections. Implemented by `baton-actors`.
+//! Reports to operators on how recently power states were confirmed (their *freshness*) and on the
+//! health of BMC connections. Implemented by `baton-actors`.
 
 use super::BoxFuture;
 use crate::freshness::FreshnessReport;
@@ -17,24 +17,26 @@ pub struct PowerReport {
     pub pool: PoolReport,
 }
 
-/// A conductor's sync pool.
+/// The statistics of a conductor's sync pool, which schedules all its calls to BMCs. A *job* is one
+/// call that was submitted to the pool.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct PoolReport {
     /// The current limit of concurrent calls to healthy BMCs.
     pub limit: u64,
-    /// Calls in flight, in the healthy lane and in the suspect lane.
+    /// The numbers of calls in flight: first those to healthy BMCs, then those to BMCs that did not
+    /// respond to their last call.
     pub in_flight: [u64; 2],
     /// Jobs waiting, by priority: users, recovery, sync.
     pub waiting: [u64; 3],
-    /// BMCs remembered.
+    /// The number of BMCs about which the pool keeps state.
     pub bmcs: u64,
     /// BMCs that did not respond to their last call.
     pub silent: u64,
     /// The number of open circuit breakers.
     pub breakers_open: u64,
-    /// Open auth breakers, all of them.
+    /// The number of BMCs that are not called at present because they refused the login.
     pub auth_broken_total: u64,
-    /// The first BMCs with an open auth breaker.
+    /// The first few of the BMCs that `auth_broken_total` counts.
     pub auth_broken: Vec<RefusedBmc>,
     /// The slowest BMCs, slowest first.
     pub slowest: Vec<SlowNode>,
@@ -47,7 +49,7 @@ pub struct RefusedBmc {
     pub node: NodeId,
     /// How long the BMC has been refusing the login.
     pub since_ms: u64,
-    /// When one attempt will be made.
+    /// The time until the login is tried again.
     pub retry_in_ms: u64,
     /// The BMC's refusal.
     pub error: Box<str>,
@@ -70,8 +72,8 @@ pub trait PowerReports: Send + Sync {
     /// Past this age a power state counts as stale.
     fn stale_after(&self) -> Duration;
 
-    /// Returns the freshness of the nodes owned here, with the `worst` stalest ones. Cheap, and
-    /// local.
+    /// Returns the freshness of the nodes that this conductor manages. `worst` is the number of
+    /// stalest nodes to list. It is cheap and asks no other conductor.
     fn here(&self, worst: usize) -> FreshnessReport;
 
     /// How many machines power sync has switched since this process started.

@@ -1,4 +1,4 @@
-//! The service port: authentication at an OpenStack service that baton uses, such as Glance.
+//! The trait for authentication at an OpenStack service that baton uses, such as Glance.
 
 use super::BoxFuture;
 use crate::secret::Secret;

@@ -1,9 +1,10 @@
 //! Supervises the tasks that a conductor cannot run without.
 //!
-//! If the sync pool or the task that watches sessions ended alone, the process would keep renewing
-//! its session, and no other conductor would take over its neglected nodes. So every vital task
-//! runs inside [`Vitals::keep`], which reports its end, and the process exits. The cluster gives
-//! its nodes to others within a second.
+//! Suppose one such task ended, for example the scheduler of BMC calls, while the process kept
+//! running. The process would keep renewing its session in the cluster, so no other conductor would
+//! take over the nodes that it neglects. Every vital task therefore runs inside [`Vitals::keep`],
+//! which reports the task's end and so makes the process exit. The cluster then gives the nodes to
+//! other conductors within a second.
 
 use crate::planted::planted;
 use std::future::Future;

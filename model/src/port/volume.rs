@@ -1,5 +1,5 @@
-//! The volume port: how a machine gets access to remote disks. Implemented for OpenStack's block
-//! storage service (Cinder).
+//! The trait that gives a machine access to remote disks. Implemented for OpenStack's block storage
+//! service (Cinder).
 
 use super::BoxFuture;
 use crate::ids::NodeId;

@@ -1,5 +1,6 @@
-//! The decisions about work that are needed outside the node core. `baton-engine` implements them.
-//! They are a port so that a change in the engine does not rebuild the crates that use them.
+//! Decisions about work on nodes, such as a deployment, that crates other than `baton-engine` need.
+//! `baton-engine` implements them. They are behind a trait so that a change in the engine does not
+//! rebuild the crates that use them.
 
 use super::node::NodeRequest;
 use crate::command::{BreakLock, NodeChange};
@@ -11,8 +12,8 @@ use crate::state::ClusterState;
 
 /// Pure functions of the records; none of them performs I/O.
 pub trait WorkRules: Sync {
-    /// Validates a request before it is sent to the owner of the node, which validates it again.
-    /// `allows_unmanaged`: inspection may use a ramdisk that baton does not serve.
+    /// Validates a request before it is sent to the node's conductor, which validates it again.
+    /// `allows_unmanaged` says whether an inspection may use a ramdisk that baton does not serve.
     ///
     /// # Errors
     /// Ironic's status and message.
@@ -36,6 +37,6 @@ pub trait WorkRules: Sync {
     /// Returns the changes that fail the work which was running when a backup was made.
     fn end_after_restore(&self, node: &NodeRecord, error: &str) -> Vec<NodeChange>;
 
-    /// Whether a step of this flow that has not begun needs the deploy agent.
+    /// Whether any remaining step of this flow needs the deploy agent.
     fn needs_agent_again(&self, node: &NodeRecord, flow: Flow) -> bool;
 }

@@ -7,7 +7,8 @@ use crate::inspection::options::InspectionOptions;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The options of the node core; see `[conductor]` in the configuration.
+/// The options of the state machine that decides what happens next with a node; see `[conductor]`
+/// in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeSettings {
     /// `sync_power_state_interval`; `None` switches power sync off.
@@ -26,7 +27,8 @@ pub struct NodeSettings {
     pub sensors_of_undeployed: bool,
     /// `power_failure_recovery_interval`; `None` switches recovery off.
     pub recovery_interval: Option<Duration>,
-    /// `[sync_pool]auth_breaker_open`: the time for which a refused login counts.
+    /// `[sync_pool]auth_breaker_open`: the time window in which refused BMC logins are counted, to
+    /// avoid a lockout.
     pub login_window: Duration,
     /// `power_state_change_timeout`
     pub change_timeout: Duration,
@@ -55,14 +57,16 @@ pub struct NodeSettings {
     /// The services and defaults that the configuration provides.
     pub provided: Provided,
     /// `fast_track`: leave the deploy agent running after cleaning and inspection, and use it again
-    /// if it has called within this time; `None` if each work boots it.
+    /// if its last heartbeat is no older than this. `None` if the agent is booted anew for each
+    /// operation.
     pub fast_track: Option<Duration>,
     /// `allow_provisioning_in_maintenance`: steps pause while the node is in maintenance, and do
     /// not fail.
     pub pauses: bool,
     /// Priorities of clean steps, by `interface.step`, that replace those of the deploy agent.
     pub clean_priorities: BTreeMap<Box<str>, u32>,
-    /// `automated_cleaning_step_source` and the runbooks; `None` if the steps of the drivers clean.
+    /// `automated_cleaning_step_source` and the runbooks; `None` if automated cleaning uses the
+    /// steps of the drivers.
     pub cleaning_runbooks: Option<CleaningRunbooks>,
 }
 
@@ -108,7 +112,8 @@ impl RandomDelay {
     /// Maps a uniformly random number to a delay.
     #[must_use]
     pub fn sample(self, random: u64) -> Duration {
-        /// Two million steps are finer than any clock here.
+        /// The resolution of the random number. About two million steps are finer than any timer
+        /// that uses the delay.
         const STEPS: u32 = 1 << 21;
         let step = u32::try_from(random % u64::from(STEPS)).unwrap_or(0);
         let left = f64::from(STEPS - step) / f64::from(STEPS);
@@ -137,8 +142,8 @@ impl Default for BootTries {
 }
 
 impl BootTries {
-    /// Returns the backoff after `tries` attempts, or `None` after the last. It starts at one
-    /// second and doubles, within its bounds.
+    /// Returns the pause after `tries` attempts, or `None` after the last attempt. The pause is 1
+    /// s, 2 s, 4 s and so on, but at least `pause` and at most six times `pause`.
     #[must_use]
     pub fn pause_after(self, tries: u32) -> Option<Duration> {
         let grown = Duration::from_secs(1 << tries.saturating_sub(1).min(16));
@@ -167,8 +172,8 @@ impl Default for Limits {
     }
 }
 
-/// The time limits of waiting states; `None` waits for ever. Holds wait for a user and have no
-/// limit.
+/// The time limits of the provision states that wait for the machine; `None` means no limit. Hold
+/// states, such as `clean hold`, wait for a user and have no limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WaitLimits {
     /// `deploy_callback_timeout`

@@ -1,77 +1,96 @@
-//! The settings of the pool, with the reasons for their defaults.
+//! The settings of the sync pool, with the reasons for their defaults. The pool schedules all calls
+//! of a conductor to BMCs.
+//!
+//! Terms:
+//! - A *job* is one call that was submitted to the pool.
+//! - The *concurrency limit* on calls in flight adapts to how well the BMCs respond.
+//! - A *suspect* BMC did not respond to its last call.
+//! - An *address block* is a subnet of BMCs, which probably share a switch.
+//! - After repeated timeouts, a BMC's *circuit breaker* opens. The BMC then gets only occasional
+//!   calls, called *probes*.
+//! - A BMC's *auth breaker* opens when it refuses the login, and stops further logins.
+//! - In a *takeover*, the conductor gets the nodes of a failed conductor and has to read them all
+//!   at once.
 
 use std::time::Duration;
 
-/// The factor for the timeout of a first contact. A Redfish BMC gets requests for its root, a
-/// session, its systems and the power state, and a slow one takes more than a second for each.
+/// The factor by which the timeout of the first call to a BMC is longer. That call makes four
+/// requests to a Redfish BMC (service root, session, systems and power state), and a slow BMC takes
+/// more than a second for each.
 pub const FIRST_CONTACT: u32 = 3;
 
 /// How the pool paces. The defaults suit a management network of a few racks up to 100,000 BMCs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolSettings {
-    /// The concurrency limit after start and after a window without any response. 128 concurrent
-    /// logins of 50 ms each reach the 5,000 machines of a takeover in two seconds. Each BMC gets
-    /// only one, so each switch port carries just a few packets.
+    /// The concurrency limit after the start, and after a period without any response. With 128
+    /// concurrent logins of 50 ms each, the 5,000 machines of a takeover are read in two seconds.
+    /// Each BMC gets only one call, so each switch port carries just a few packets.
     pub limit_initial: usize,
     /// The lowest concurrency limit. With 8 calls of 5 ms each, the pool still makes 1,600 reads a
     /// second.
     pub limit_min: usize,
-    /// The highest concurrency limit. 100,000 BMCs at 300 ms (slow Redfish) read once a minute keep
-    /// 500 calls in flight; four times that allows for a slower fleet. A call holds about 10 KiB.
+    /// The highest concurrency limit. Reading 100,000 BMCs once a minute, at 300 ms each (slow
+    /// Redfish), keeps 500 calls in flight. The default is four times that, to allow for a slower
+    /// fleet. A call takes about 10 KiB of memory.
     pub limit_max: usize,
-    /// Extra slots that only users' jobs (and the starvation guard) may take when the limit is
-    /// reached, so that a person does not wait behind slow reads.
+    /// Extra calls that may be in flight when the concurrency limit is reached, so that a person
+    /// does not wait behind slow reads. They are reserved for users' jobs and for the jobs that
+    /// `guard_every` lets through.
     pub user_reserve: usize,
-    /// Limit of concurrent calls to BMCs that did not respond last time, in addition to the main
-    /// limit. They occupy a slot for seconds and cause little load; 512 slots probe 10,000 dead
-    /// BMCs of 5 s each in 100 s.
+    /// The limit of concurrent calls to suspect BMCs, in addition to the main limit. Such a call
+    /// waits for seconds but causes little load. With 512 at a time and a timeout of 5 s, 10,000
+    /// dead BMCs are probed in 100 s.
     pub suspects_max: usize,
-    /// In flight per address block. A /24 of 254 BMCs at 5 ms each is read in 20 ms; behind one
-    /// switch more would only queue.
+    /// The limit of calls in flight per address block. At 64 calls of 5 ms each, the 254 BMCs of a
+    /// /24 are read in 20 ms. More calls would only queue up at the switch that they share.
     pub block_max: usize,
     /// Calls to suspect BMCs in flight per address block, so that a dead rack is probed gently.
     pub block_suspects_max: usize,
-    /// Jobs waiting in all. A conductor owns up to 100,000 nodes with one read outstanding each,
-    /// and a burst of 10,000 requests on top must fit.
+    /// The limit of waiting jobs in total. A conductor manages up to 100,000 nodes, each with one
+    /// read waiting, and a burst of 10,000 requests on top must fit.
     pub queue_max: usize,
     /// Jobs waiting per BMC. A node submits one job at a time, so 8 allows for a chassis with eight
     /// nodes behind one BMC.
     pub queue_per_bmc_max: usize,
-    /// BMCs remembered at once; five times the fleet that one conductor is meant for. 100 MiB at
-    /// the very worst.
+    /// The limit of BMCs about which the pool keeps state. The default is five times the 100,000
+    /// that one conductor is meant for, and takes 100 MiB at the very worst.
     pub bmcs_max: usize,
-    /// Limit of estimated datagrams or segments per second. 100,000 small packets are 100 Mbit/s, a
-    /// tenth of a gigabit uplink; the adaptive limit handles slower links. It allows 8,000 reads
-    /// with a login per second, as needed after a takeover.
+    /// The limit of packets per second, as estimated with `packets_warm` and `packets_cold`.
+    /// 100,000 small packets per second are 100 Mbit/s, a tenth of a gigabit uplink. On slower
+    /// links, the concurrency limit adapts. The default allows 8,000 reads with a login per second,
+    /// as needed after a takeover.
     pub packets_per_second: u64,
-    /// The burst size of the token bucket: one second's worth, which a takeover needs. The adaptive
-    /// limit still bounds the calls in flight.
+    /// The burst size of the token bucket that enforces `packets_per_second`. The default is one
+    /// second's worth, which a takeover needs. The concurrency limit still bounds the calls in
+    /// flight.
     pub packets_burst: u64,
     /// Packets of a call within a BMC session: request and response.
     pub packets_warm: u64,
     /// Packets of a call that has to log in first: ten for RMCP+ (capabilities, open session, RAKP
     /// 1 to 4, privilege) and two for the call itself.
     pub packets_cold: u64,
-    /// How long after a response the BMC session is reused. It expires after 60 s (IPMI 2.0
-    /// §6.12.15), and our client ends it ten seconds earlier.
+    /// How long after a response the pool expects the BMC session to be still open. An idle IPMI
+    /// session expires after 60 s (IPMI 2.0 §6.12.15), and baton's client ends it ten seconds
+    /// earlier.
     pub warm_for: Duration,
     /// Least time between the end of one power command and the next one at the same IPMI BMC
     /// (`[ipmi]min_command_interval`, Ironic's default).
     pub write_interval: Duration,
-    /// Least time between the end of a read and the next call to the same IPMI BMC. Ironic spaces
-    /// reads as well, since each is a new process and a new session; baton reuses sessions, so
-    /// reads need no pause.
+    /// The least time between the end of a read and the next call to the same IPMI BMC. Ironic
+    /// pauses between reads too, because each of its reads starts a new process and a new BMC
+    /// session. baton reuses sessions, so its reads need no pause.
     pub read_interval: Duration,
-    /// The timeout of a read at a BMC without a measured round-trip time. A user's job, mostly an
-    /// enrollment, gets [`FIRST_CONTACT`] times as much.
+    /// The timeout of a read at a BMC whose round-trip time has not been measured yet. For a user's
+    /// job, which is usually the enrollment of a node, it is multiplied by [`FIRST_CONTACT`].
     pub read_timeout_initial: Duration,
-    /// The lowest learned timeout of a read; allows for three retransmissions.
+    /// The lower bound for a read timeout that is derived from the BMC's measured round-trip time.
+    /// It allows for three retransmissions.
     pub read_timeout_min: Duration,
     /// The lowest timeout of a read that begins with an IPMI login. A login whose packet was lost
     /// starts over after two seconds, and may do so twice.
     pub login_timeout_min: Duration,
-    /// The highest learned timeout of a read, doubled if a login comes first. A slower BMC counts
-    /// as dead for power sync.
+    /// The upper bound for a read timeout that is derived from the BMC's measured round-trip time.
+    /// It is doubled if the read begins with a login. A slower BMC counts as dead for power sync.
     pub read_timeout_max: Duration,
     /// The lowest timeout of a command: some BMCs respond only after the power has changed.
     pub write_timeout_min: Duration,
@@ -87,9 +106,9 @@ pub struct PoolSettings {
     /// A job with less time than this until its deadline is rejected, because its timeout would be
     /// meaningless.
     pub left_min: Duration,
-    /// Consecutive timeouts that open the circuit breaker. With 5 % of datagrams lost, a call of
-    /// four attempts fails in 1 of 160,000 cases, so three in a row are practically never caused by
-    /// loss.
+    /// The number of consecutive timeouts that open the circuit breaker. If 5 % of attempts are
+    /// lost, a call with four attempts fails in 1 of 160,000 cases (0.05^4). So three timeouts in a
+    /// row are practically never caused by packet loss.
     pub open_after: u32,
     /// The first backoff of an open breaker; it doubles with every failed probe.
     pub probe_backoff_min: Duration,
@@ -106,9 +125,10 @@ pub struct PoolSettings {
     pub busy_pause: Duration,
     /// Longest pause that a BMC may ask for.
     pub busy_pause_max: Duration,
-    /// The starvation guard: one start in this many goes to a less urgent job, if one waits. Under
-    /// a flood of users' requests, power sync still gets an eighth, which at 2,000 starts a second
-    /// reads 100,000 nodes in 7 minutes.
+    /// Keeps less urgent jobs from starving: of this number of jobs that are started, one is a less
+    /// urgent job, if any is waiting. With the default of 8, power sync still gets an eighth of the
+    /// calls under a flood of users' requests. At 2,000 calls per second, that reads 100,000 nodes
+    /// in 7 minutes.
     pub guard_every: u64,
     /// What was learned about a BMC is dropped after this long without a job.
     pub forget_after: Duration,

@@ -1,4 +1,7 @@
-//! The nodes that wait for a start or engage the brake. Derived from the node records.
+//! Two indexes that are derived from the node records. One has the nodes that wait in their rack's
+//! queue to be powered on. The other has the nodes that the *brake* has stopped: baton does not
+//! switch them back to their expected power state, because too many machines needed that within a
+//! short time.
 
 use super::ClusterState;
 use crate::ids::NodeId;
@@ -8,7 +11,8 @@ use crate::node::record::NodeRecord;
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// A position in the start queue of a rack: rack, log serial and node.
+/// A position in the power-on queue of a rack: the rack, the Raft log position at which the node
+/// was queued, and the node.
 type QueuePosition = (Box<str>, u64, NodeId);
 
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
@@ -17,8 +21,8 @@ pub(super) struct PowerIndex {
     braked: BTreeSet<NodeId>,
 }
 
-/// Returns the node's position in its rack's queue. A node that is locked for other work keeps its
-/// serial, but does not block the queue meanwhile.
+/// Returns the node's position in its rack's queue. While a node is locked for other work, it is
+/// left out so that it does not block the queue. It gets its old position back afterwards.
 fn queue_position(node: &NodeRecord) -> Option<QueuePosition> {
     let queued = node.queued.as_ref().filter(|_| !node.is_locked())?;
     Some((queued.rack.clone()?, queued.serial, node.id))
@@ -41,7 +45,8 @@ impl PowerIndex {
 }
 
 impl ClusterState {
-    /// Whether the brake is engaged: a node that it has stopped awaits an operator's decision.
+    /// Whether the brake is engaged. It is as long as any node that the brake has stopped still
+    /// awaits an operator's decision.
     #[must_use]
     pub fn is_braked(&self) -> bool {
         !self.power.braked.is_empty()

@@ -1,8 +1,8 @@
-//! Tracks which machine is in which network: a journal of all changes, and the option to hold back
-//! one request.
+//! Tracks which machine is in which network of the simulated Neutron. Keeps a journal of all
+//! changes, and lets a test hold back one request and release it later.
 //!
-//! A held request simulates one that is delayed in the network, or whose sender was paused right
-//! before sending it. Neutron executes such a request whenever it arrives.
+//! A held request simulates a request that is delayed in the network, or whose sender was paused
+//! right before sending it. Neutron executes such a request no matter how late it arrives.
 
 use super::networks::{Networks, NeutronResponse};
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
 use tokio::time::Instant;
 
-/// Maximum number of changes in the journal; a deployment makes three.
+/// Maximum number of changes in the journal; one deployment causes three changes.
 const CHANGES_MAX: usize = 10_000;
 
 /// A request to the network service.
@@ -72,7 +72,7 @@ struct Change {
     host: String,
     networks: Vec<String>,
     sender: IpAddr,
-    /// The request had been held.
+    /// Whether the request was held back and executed only on release.
     late: bool,
 }
 
@@ -145,7 +145,8 @@ impl Bindings {
         self.hold = Some(hold);
     }
 
-    /// Returns JSON with the held request, its effect on arrival, and its effect now.
+    /// Returns JSON with the held request (`request`), the effect that it would have had on arrival
+    /// (`meant`), and the effect that it would have if released now (`effect`).
     pub(super) fn held(&self, networks: &Networks) -> Value {
         self.held.as_ref().map_or(Value::Null, |(request, meant)| {
             json!({"request": request, "meant": meant, "effect": request.effect(networks)})

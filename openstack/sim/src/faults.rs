@@ -20,7 +20,8 @@ pub struct Faults {
     pub retry_after_s: Option<u32>,
     /// Percentage of requests that are executed but get no response.
     pub lose_answers_percent: u8,
-    /// Percentage of events that get code 200 but have no effect, as if a task was running.
+    /// Percentage of power events that get code 200 but have no effect. Nova behaves like this
+    /// while a task is running on the server.
     pub drop_percent: u8,
     /// Every request that contains one of these servers fails (500).
     pub poison: BTreeSet<Uuid>,
@@ -28,7 +29,8 @@ pub struct Faults {
     pub unknown: BTreeSet<Uuid>,
     /// Servers on no host (422).
     pub hostless: BTreeSet<Uuid>,
-    /// Accepts events only for servers that were announced through the control endpoint.
+    /// If true, events are accepted only for servers that a test has registered
+    /// (`PUT /control/servers`).
     pub strict: bool,
     /// Maximum number of events in a request; more get 413. 0: no limit.
     pub events_max: usize,

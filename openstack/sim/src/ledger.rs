@@ -27,7 +27,8 @@ pub struct ReceivedEvent {
 pub struct Server {
     /// Whether it is on; unknown until the first event.
     pub on: Option<bool>,
-    /// The task that is running, during which power events are dropped.
+    /// The server's running task (Nova's `task_state`). While it is set, power events for the
+    /// server have no effect.
     pub task: Option<Box<str>>,
     /// The number of accepted events.
     pub events: u64,
@@ -43,11 +44,13 @@ pub struct Ledger {
     pub requests: u64,
     /// The number of accepted events.
     pub events: u64,
-    /// Events whose server already had that state: duplicates or unnecessary events.
+    /// The number of events that named the power state that their server already had: duplicates or
+    /// unnecessary events.
     pub repeats: u64,
-    /// Events whose server was in another in-flight request, so that their order is undefined.
+    /// The number of events whose server was also in another in-flight request. The order of such
+    /// events is undefined.
     pub overlaps: u64,
-    /// The largest batch.
+    /// The largest number of servers in one request.
     pub largest: usize,
 }
 

@@ -1,9 +1,10 @@
-//! Simulated compute, network and identity services, for tests and `baton dev`. They implement the
-//! requests that baton sends, with fault injection and a ledger of the received events.
+//! Simulated compute (Nova), network (Neutron) and identity (Keystone) services, for tests and
+//! `baton dev`. They implement the requests that baton sends, with fault injection and a ledger,
+//! which records the received power events.
 //!
-//! The compute service accepts events for any server, unless `strict` limits it to announced
-//! servers. The control endpoint under `/control` sets faults and shows the ledger. The ledger also
-//! detects a server that is in two requests at once.
+//! The compute service accepts events for any server, unless the fault `strict` limits it to
+//! servers that a test has registered. The control endpoint under `/control` sets faults and shows
+//! the ledger. The ledger also detects a server that is in two concurrent requests.
 
 mod bindings;
 mod command;

@@ -107,7 +107,8 @@ impl Networks {
         }
     }
 
-    /// A network with several segments lists them, and has no physical network of its own.
+    /// Returns the JSON of a network. A network with several segments lists them in `segments`, and
+    /// has no `provider:physical_network` of its own.
     fn show(&self, id: &Uuid, name: &str) -> Value {
         let mut network = json!({"id": id, "name": name, "project_id": "tenant"});
         let added = self

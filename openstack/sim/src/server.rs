@@ -24,10 +24,10 @@ use uuid::Uuid;
 
 /// The user that gets tokens.
 pub const USER: &str = "baton";
-/// The password of `USER`, and the secret of the application credential with that id. It protects
-/// nothing.
+/// The password of `USER`, and also the secret of the application credential whose id is `USER`. It
+/// is a test value that need not be kept secret.
 pub const PASSWORD: &str = "password";
-/// Largest body that is read, as oslo.middleware's default.
+/// Maximum size of a request body; the same as oslo.middleware's default.
 const BODY_BYTES_MAX: usize = 114_688;
 /// Maximum number of valid tokens; the oldest is dropped first.
 const TOKENS_MAX: usize = 1000;
@@ -50,7 +50,8 @@ impl State {
     /// same in every run.
     fn hit(&mut self, percent: u8) -> bool {
         self.draws += 1;
-        // 37 is coprime to 100, so a hundred calls return true `percent` times.
+        // Because 37 is coprime to 100, `draws * 37 % 100` takes each value from 0 to 99 exactly
+        // once in 100 consecutive calls. So exactly `percent` of those calls return true.
         percent > 0 && (self.draws * 37) % 100 < u64::from(percent)
     }
 
@@ -138,7 +139,7 @@ impl Simulator {
         read(&self.shared.state().ledger)
     }
 
-    /// Announces a server, or changes its record.
+    /// Registers a Nova server with its power state and running task, or changes its record.
     pub fn server(&self, id: Uuid, on: Option<bool>, task: Option<&str>) {
         let mut state = self.shared.state();
         let record = state.ledger.servers.entry(id).or_default();
@@ -244,7 +245,8 @@ async fn handle(shared: &Shared, sender: IpAddr, request: Request<Incoming>) -> 
     if let Some(path) = path.strip_prefix("/network/v2.0") {
         return match networks(shared, sender, path, request).await {
             Some(reply) => Ok(reply),
-            // The sender of a held request waits until it gives up and closes the connection.
+            // A test is holding this request back (`PUT /control/hold`). Never respond, so that the
+            // sender waits until it gives up and closes the connection.
             None => std::future::pending().await,
         };
     }
@@ -342,7 +344,8 @@ async fn identity(shared: &Shared, path: &str, request: Request<Incoming>) -> Re
 
 // --- Networks -----------------------------------------------------------------------------------
 
-/// Handles a request to the network service; returns `None` if the request is held.
+/// Handles a request to the network service. Returns `None` if a test holds the request back, to
+/// have it executed later.
 async fn networks(
     shared: &Shared,
     sender: IpAddr,

@@ -1,13 +1,15 @@
-//! The DHCP options of a port by which its machine finds iPXE, and iPXE finds baton. Neutron's
-//! dnsmasq and OVN both support these tags (Ironic `common/pxe_utils.py`,
-//! `dhcp_options_for_instance`).
+//! The DHCP options that baton sets on a Neutron port for network boot. They tell the machine's
+//! firmware where to load iPXE, and tell iPXE where to load baton's boot script. The tags `ipxe`
+//! and `!ipxe` distinguish these two DHCP clients; Neutron's dnsmasq and OVN both support the tags
+//! (Ironic `common/pxe_utils.py`, `dhcp_options_for_instance`).
 
 use crate::rest::text;
 use baton_model::port::network::{Loader, NetworkBoot};
 use serde_json::{Value, json};
 
-/// Name and IP version of each option that baton sets: the script, the loader, and for IPv4 three
-/// ways to name the TFTP server and the vendor class.
+/// Name and IP version of each DHCP option that baton sets. The boot file (67 in IPv4, 59 in IPv6)
+/// is the boot script for a client that is iPXE, and the iPXE binary for any other client. 66, 150
+/// and `server-ip-address` are three ways to name the TFTP server. 60 is the vendor class.
 const OPTIONS: [(&str, u8); 8] = [
     ("tag:ipxe,67", 4),
     ("tag:!ipxe,67", 4),
@@ -19,7 +21,7 @@ const OPTIONS: [(&str, u8); 8] = [
     ("tag:!ipxe6,59", 6),
 ];
 
-/// The vendor class without which UEFI HTTP boot ignores an offer.
+/// The vendor class (option 60) for UEFI HTTP boot. The firmware ignores a DHCP offer without it.
 const HTTP_CLIENT: &str = "HTTPClient";
 
 fn value(boot: &NetworkBoot, name: &str, version: u8) -> Option<String> {
@@ -52,7 +54,8 @@ pub(super) fn changes(port: &Value, boot: Option<&NetworkBoot>) -> Vec<Value> {
     let change = |(name, version): (&str, u8)| {
         let now = has().find(|one| one["opt_name"] == name && one["ip_version"] == version);
         let now = now.map(|one| text(&one["opt_value"]));
-        // Any other vendor class was set by the port's user.
+        // baton sets option 60 only to `HTTP_CLIENT`. Any other value comes from the port's user,
+        // so baton does not remove it.
         let now = now.filter(|now| name != "60" || *now == HTTP_CLIENT);
         let wanted = boot.and_then(|boot| value(boot, name, version));
         (now != wanted.as_deref())

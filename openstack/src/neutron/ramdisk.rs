@@ -1,5 +1,5 @@
-//! The ports that baton creates for the ramdisk of the deploy agent (Ironic `common/neutron.py`,
-//! `add_ports_to_network`).
+//! The Neutron ports that baton creates for the ramdisk of the deploy agent, one for each network
+//! card that the ramdisk uses (Ironic `common/neutron.py`, `add_ports_to_network`).
 
 use super::{NeutronClient, OWNER, binding, has_address, path_of};
 use crate::rest::text;

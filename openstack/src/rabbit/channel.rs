@@ -1,5 +1,5 @@
-//! An AMQP channel with publisher confirms. The library reports confirms and refusals to a
-//! callback; here they become results.
+//! An AMQP channel with publisher confirms. The AMQP library reports the server's confirms and
+//! refusals to a callback; this module turns them into the `Result` of the call that caused them.
 
 use amqprs::callbacks::ChannelCallback;
 use amqprs::channel::{BasicPublishArguments, Channel as Amqp, ConfirmSelectArguments};
@@ -11,13 +11,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// The reply code for a declaration that differs from what exists.
+/// The AMQP reply code for declaring an exchange or queue that already exists with other
+/// properties.
 const PRECONDITION_FAILED: u16 = 406;
 
 /// An error in publishing a batch to one server.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RabbitError {
-    // RabbitMQ closes the connection after a wrong password.
+    // A wrong password also ends up here, without a specific error: RabbitMQ just closes the
+    // connection.
     #[error(
         "could not log in ({0}): if RabbitMQ runs there, check user, password, virtual host and `ssl`"
     )]
@@ -33,7 +35,8 @@ pub(super) enum RabbitError {
 }
 
 impl From<Error> for RabbitError {
-    /// After the login, an error of the library only names which of its internal queues is closed.
+    /// Discards the library's error. After the login, such an error only says which of the
+    /// library's internal queues is closed, which is useless to an operator.
     fn from(_: Error) -> Self {
         Self::Lost
     }
@@ -80,8 +83,9 @@ impl Channel {
         }
     }
 
-    /// Handles the outcome of a declaration. An exchange or queue that exists with other properties
-    /// is used as it is, but the server closes the channel in that case, so it is reopened.
+    /// Handles the outcome of declaring an exchange or queue. If the exchange or queue already
+    /// exists with other properties, baton uses it as it is. The server closes the channel in that
+    /// case, so this function opens a new channel.
     pub(super) async fn declared(
         &mut self,
         connection: &Connection,
@@ -114,8 +118,9 @@ impl Channel {
         });
         for message in batch {
             self.published += 1;
-            // `mandatory` makes the server return a message whose queue was deleted; the next
-            // connection creates the queue again.
+            // If someone has deleted the queue, `mandatory` makes the server return the message
+            // instead of dropping it silently. The publish then fails, and the next connection
+            // declares the queue again.
             let route = BasicPublishArguments::new(exchange, &message.queue)
                 .mandatory(true)
                 .finish();

@@ -75,7 +75,8 @@ fn connection(ramdisk: Option<&str>, vif: Option<&str>, has_instance: bool) -> C
     }
 }
 
-/// Returns the owner, network and host of each port that has the machine's MAC address.
+/// Returns the `device_owner`, network and host of each Neutron port that has the machine's MAC
+/// address.
 fn of_machine(simulator: &Simulator) -> Vec<(Value, Value, Value)> {
     let ports = simulator.ports().into_iter();
     let own = ports.filter(|port| port["mac_address"] == MAC);
@@ -98,7 +99,8 @@ async fn a_machine_goes_from_network_to_network_and_leaves_nothing_behind() {
     let user = simulator.user_port(&racks);
     let node = NodeId(Uuid::from_u128(7)).to_string();
     // Ramdisk and instance use the same network, in which a MAC address must be unique. Each
-    // request is sent twice, as after a takeover.
+    // request is sent twice, as happens when another conductor takes over the node and repeats the
+    // step.
     for _ in 0..2 {
         client
             .connect(connection(Some("racks"), Some(&user), false))

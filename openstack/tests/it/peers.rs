@@ -109,8 +109,9 @@ async fn a_real_keystone_gives_tokens_by_each_method_and_its_catalog_leads_to_th
         ..NovaSection::default()
     };
     for nova in [&password, &credential] {
-        // The simulator accepts none of Keystone's tokens, so a 401, even after a second token,
-        // proves that the client reached it.
+        // The simulated Nova accepts none of the real Keystone's tokens. So the client gets a 401,
+        // retries with a fresh token, and gets a 401 again. That error proves that the client
+        // obtained tokens and found the simulator through the catalog.
         let refused = client(nova).power_update(&batch([1]), &|| true).await;
         assert!(
             matches!(&refused, Err(ComputeError::Refused { code: 401, .. })),

@@ -25,7 +25,7 @@ pub struct NodeDocument {
 pub enum Command {
     /// Lists the steps that the agent's hardware managers offer.
     GetSteps {
-        /// The flow whose steps are listed.
+        /// The kind of operation whose steps are listed, such as cleaning or deployment.
         kind: Flow,
         /// The node and its ports.
         document: NodeDocument,
@@ -33,12 +33,12 @@ pub enum Command {
     /// Starts a step. The response is `RUNNING`; the result appears later in the agent's list of
     /// commands.
     ExecuteStep {
-        /// The flow that the step belongs to.
+        /// The kind of operation that the step belongs to, such as cleaning or deployment.
         kind: Flow,
         /// The step as the agent listed it: `interface`, `step`, `args` and any other fields.
         step: Json,
-        /// `hardware_manager_version` from the list of steps. The agent refuses the step if its
-        /// hardware managers have changed since.
+        /// `hardware_manager_version` from the agent's list of steps. The agent refuses the step if
+        /// its hardware managers have changed after it returned that list.
         version: Json,
         /// The node and its ports.
         document: NodeDocument,

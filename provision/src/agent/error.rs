@@ -23,8 +23,8 @@ impl AgentError {
         matches!(self.trouble, AgentErrorKind::Busy(_))
     }
 
-    /// Whether the command may have been started. The agent's list of commands shows whether it
-    /// was.
+    /// Whether it is unknown if the agent has started the command, because the response was lost.
+    /// The agent's list of commands has the answer.
     #[must_use]
     pub const fn is_unsure(&self) -> bool {
         matches!(self.trouble, AgentErrorKind::Lost { .. })

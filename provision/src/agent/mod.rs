@@ -1,9 +1,10 @@
-//! The client of ironic-python-agent, which runs in a machine while it is deployed, cleaned,
-//! inspected or rescued.
+//! The client of ironic-python-agent, which runs in a machine while the machine is deployed,
+//! cleaned, inspected or rescued.
 //!
 //! Each call sends one command. The caller decides how often to poll and what a failure means for
-//! the machine. A command that is not idempotent is never retried once it may have arrived; the
-//! agent's list of commands shows whether it did.
+//! the machine. A command that is not idempotent is never retried if the request could have reached
+//! the agent. The caller can find out whether it did from the agent's list of commands
+//! (`GET /v1/commands`).
 
 mod command;
 mod error;
@@ -30,13 +31,13 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// Maximum size of a response, except for logs. A list of commands repeats the arguments of each
-/// step; lists of real deployments have 10 KB.
+/// Maximum size of a response, except for logs. The agent's list of commands repeats the arguments
+/// of each step, but in real deployments it is still only 10 KB.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// Maximum size of a response with logs. An archive of a ramdisk's whole journal has 0.1 to 5 MiB.
 const LOGS_BYTES_MAX: usize = 64 << 20;
-/// Timeout for the TCP connection and the TLS handshake. They normally take milliseconds; three
-/// lost packets cost 7 s.
+/// Timeout for the TCP connection and the TLS handshake. Both normally take milliseconds. The
+/// timeout allows for three lost packets in a row, which TCP resends after 1 + 2 + 4 = 7 s.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay before a retry. An agent whose API is just starting responds a second later.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -304,7 +305,8 @@ async fn read(response: HttpResponse, call: &AgentRequest<'_>) -> Result<Value, 
     let Ok(text) = std::str::from_utf8(&body) else {
         return Err(garbled("it is no text".to_owned()));
     };
-    // With virtual media, the token is in the kernel command line, which the agent may quote.
+    // Mask the agent token in the response. With virtual media, the token is in the kernel command
+    // line, and the agent's messages can quote that line.
     let token: &str = call.agent.token.expose();
     let value: Result<Value, _> = if !token.is_empty() && text.contains(token) {
         parse_bounded(text.replace(token, "***").as_bytes())

@@ -17,7 +17,8 @@ const MESSAGE_CHARS_MAX: usize = 2000;
 pub struct CommandReport {
     /// The agent's id of this run.
     pub id: Box<str>,
-    /// The name without its extension: `execute_deploy_step`.
+    /// The command name without the prefix that names the agent's extension, such as
+    /// `execute_deploy_step`.
     pub name: Box<str>,
     /// The status and result of the command.
     pub state: CommandState,
@@ -85,7 +86,7 @@ impl CommandReport {
             Some("FAILED") => {
                 let error = value.get("command_error").unwrap_or(&Value::Null);
                 CommandState::Failed(match error.as_str() {
-                    // Errors of the standard library come as plain text.
+                    // The agent reports exceptions of Python's standard library as a plain string.
                     Some(message) => CommandFailure {
                         kind: "".into(),
                         message: printable(message, MESSAGE_CHARS_MAX).into(),
@@ -115,9 +116,9 @@ impl CommandReport {
         }
     }
 
-    /// Returns the step that this command executed. The agent reports it only with the result, so
-    /// it is `None` for a running or failed command. Such a command is the newest, because the
-    /// agent runs one at a time.
+    /// Returns the step that this command executed, or `None` for a running or failed command,
+    /// because the agent reports the step only with the result. A running or failed command is the
+    /// newest in the agent's list, because the agent runs one command at a time.
     #[must_use]
     pub fn step(&self, kind: Flow) -> Option<Json> {
         let step = self.result()?.get(format!("{}_step", kind.as_str()))?;

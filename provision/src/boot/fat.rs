@@ -9,7 +9,8 @@
 )]
 
 const SECTOR: usize = 512;
-/// FAT16 begins where FAT12 ends: at 4085 clusters (page 14).
+/// Minimum number of clusters of FAT16. A file system with fewer clusters counts as FAT12 (page 14
+/// of the specification).
 const CLUSTERS_MIN: usize = 4085;
 const CLUSTERS_MAX: usize = 65_524;
 /// Entries of the root folder, which has a fixed size: one sector.

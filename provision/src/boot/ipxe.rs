@@ -1,15 +1,15 @@
-//! iPXE scripts: the first one, which DHCP names for every machine, and those that boot a specific
-//! machine.
+//! iPXE scripts: the first script, whose URL every machine gets from DHCP, and the scripts that
+//! boot a specific machine.
 //!
-//! Their URLs are relative, so all files come from the conductor that served the first script,
-//! whatever its address.
+//! The URLs in the scripts are relative. All files therefore come from the conductor that served
+//! the first script, and no script needs that conductor's address.
 
 use super::parameters::{BootMethod, Parameters};
 use baton_model::object::volume::Iscsi;
 
-/// The first script, which DHCP names for all machines. It sends the MAC address of every network
-/// card, because a node's port may not be the card that booted. iPXE leaves the addresses of absent
-/// cards empty.
+/// The first script, whose URL every machine gets from DHCP. It requests the machine's own script
+/// and sends the MAC address of every network card, because the card that booted is not always
+/// registered as a port of the node. iPXE leaves the addresses of absent cards empty.
 pub(crate) const FIRST: &str = "\
 #!ipxe
 set tries:int32 0
@@ -60,9 +60,12 @@ reboot
     ))
 }
 
-/// Escapes a kernel command line so that iPXE passes it on unchanged. iPXE looks for command
-/// separators before it expands settings, and an undefined setting expands to nothing (its
-/// `core/exec.c` and `core/settings.c`). Settings such as `${mac}` keep working.
+/// Escapes a kernel command line so that iPXE passes it on unchanged.
+///
+/// Each word that iPXE would treat as a command separator or a comment gets the prefix
+/// `${nothing}`. iPXE looks for separators before it expands settings, so it does not recognize the
+/// prefixed word. The undefined setting then expands to an empty string, which restores the word
+/// (iPXE's `core/exec.c` and `core/settings.c`). Settings such as `${mac}` keep working.
 fn escaped(line: &str) -> String {
     let words = line.split(' ').map(|word| {
         if matches!(word, ";" | "&&" | "||") || word.starts_with('#') {
@@ -85,8 +88,8 @@ fn set(name: &str, value: &str) -> String {
     }
 }
 
-/// The script that boots the first of these volumes. The system finds all of them in the firmware's
-/// table (iBFT).
+/// Returns the script that attaches all `volumes` and boots from the first. The booted operating
+/// system finds all of them in the iSCSI Boot Firmware Table (iBFT).
 pub(crate) fn volume_script(initiator: &str, volumes: &[Iscsi]) -> String {
     let mut script = format!("#!ipxe\n{}", set("initiator-iqn", initiator));
     // BIOS drive numbers of hard disks.

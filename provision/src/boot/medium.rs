@@ -1,7 +1,8 @@
-//! The boot medium: an ISO image with kernel, ramdisk and loaders for both firmware modes.
+//! The boot medium: an ISO image with kernel, ramdisk and boot loaders for both BIOS and UEFI.
 //!
-//! Kernel and ramdisk are read from the store. The rest is built in memory and is identical on
-//! every conductor, so a BMC can continue reading the medium from another conductor.
+//! Kernel and ramdisk are read from the conductor's image cache on disk. The rest is built in
+//! memory and is identical on every conductor, so a BMC can continue reading the medium from
+//! another conductor.
 
 use super::loaders::Loaders;
 use super::parameters::{BootMethod, Parameters};
@@ -17,15 +18,16 @@ const CONFIG_LABEL: &str = "config-2";
 const NETWORK_DATA: &str = "openstack/latest/network_data.json";
 const ISOLINUX: &str = "isolinux/isolinux.bin";
 const ESP: &str = "boot/grub/efiboot.img";
-/// The configuration paths of the GRUBs of distributions, of system partitions made for Ironic, and
-/// of baton's own system partition.
+/// The paths at which GRUB looks for its configuration. In this order, they are for the GRUB builds
+/// of Linux distributions, for EFI system partitions made for Ironic, and for the EFI system
+/// partition that baton builds.
 const GRUB_CONFIGS: [&str; 3] = [
     "boot/grub/grub.cfg",
     "EFI/BOOT/grub.cfg",
     "boot/grub/baton.cfg",
 ];
-/// Empty sectors at the end, as mkisofs writes them: drives read ahead, and some fail at the last
-/// sector.
+/// Number of empty sectors at the end of the image, the same as mkisofs writes. CD drives read
+/// ahead, and some fail when they reach the last sector.
 const PADDING: u32 = 150;
 
 /// Lays out a medium. The error is a message for the user.

@@ -1,7 +1,8 @@
-//! Boot files for the ramdisk with the agent, served as a virtual CD or over iPXE.
+//! Boot files for the ramdisk with the agent, served as a virtual CD (a "medium") or over iPXE.
 //!
-//! Each version of a kernel or ramdisk is downloaded once per conductor, however many machines boot
-//! it. Media refer to the stored files and do not copy them.
+//! Each version of a kernel or ramdisk is downloaded once per conductor into the store, the
+//! conductor's file cache on disk, regardless of how many machines boot it. A medium refers to the
+//! stored files and does not copy them.
 
 mod fat;
 mod ipxe;
@@ -75,7 +76,8 @@ pub enum BootError {
 }
 
 impl BootFile {
-    /// Parses the location of a file. The error is worded to follow the name of the option or key.
+    /// Parses the location of a file. The caller is expected to prefix the error message with the
+    /// name of the configuration option or `driver_info` key.
     ///
     /// # Errors
     /// `text` is neither an `http`, `https` or `file` URL nor the ID of an image.
@@ -209,8 +211,8 @@ impl BootPreparer {
         }
         let download = web.get(address, false).await?;
         let key = known.unwrap_or_else(|| key(address, &download));
-        // Without a version from the server, the whole file is downloaded each time, as Ironic
-        // does.
+        // If the server does not identify the version of the file, the stored copy could be
+        // outdated. The whole file is then downloaded each time, as in Ironic.
         if download.version.is_some()
             && let Some(stored) = store.get(&key)
         {

@@ -1,5 +1,8 @@
 //! Connects a machine to its networks and volumes, but only while the requesting work holds the
 //! node's lock.
+//!
+//! "Work" is an operation that needs exclusive use of a node, such as a deployment. Its lock is the
+//! `intent` in the node record.
 
 use super::{Inner, volumes};
 use crate::switch::Machine;
@@ -13,8 +16,9 @@ use baton_model::object::Kind;
 use baton_model::state::ClusterState;
 use std::time::Duration;
 
-/// Interval for checking that the work still holds its lock. It is shorter than the time that the
-/// next work needs to take the lock and send a request.
+/// Interval for checking that the work still holds its lock. The interval is shorter than the time
+/// that the next work needs to take the lock and send its first request, so the old work stops
+/// sending before the new one starts.
 const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Refuses to put a switch port into a network while another node uses it.
@@ -40,8 +44,8 @@ fn check_cables(
 }
 
 impl Inner {
-    /// Connects the machine. Stops sending requests once the work has lost its lock, because they
-    /// could undo changes of the next work.
+    /// Connects the machine to the `wanted` network. Stops sending requests as soon as the work has
+    /// lost its lock, because further requests could undo changes that the next work makes.
     pub(super) async fn connect(
         &self,
         node: &NodeRecord,

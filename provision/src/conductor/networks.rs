@@ -73,8 +73,9 @@ fn card(state: &ClusterState, node: &NodeRecord, attachment: &Object) -> Card {
     card
 }
 
-/// Returns the ramdisk's network for the node's provision state, the tenant who configured it, and
-/// its security groups. The node's `driver_info` takes precedence over the configuration.
+/// Returns the ramdisk's network for the node's provision state, the tenant who chose that network,
+/// and the security groups for it. A network in the node's `driver_info` takes precedence over the
+/// configuration.
 fn network_of(
     options: &NeutronSection,
     node: &NodeRecord,
@@ -164,8 +165,8 @@ impl Neutron {
         let is_flat = node.interfaces.network == NetworkInterface::Flat;
         let (has_instance, boots) = match wanted {
             Network::Instance => (true, boots_from_volume(node)),
-            // With `flat`, the ramdisk of an instance uses the ports of the instance (Ironic
-            // `network/flat.py`).
+            // With the `flat` network interface, the ramdisk uses the instance's Neutron ports
+            // during deployment, servicing and rescue (Ironic `network/flat.py`).
             Network::Ramdisk => (
                 is_flat
                     && (matches!(flow, Some(Flow::Deploy | Flow::Service))
@@ -194,8 +195,9 @@ impl Neutron {
         });
         let vifs: Vec<_> = vifs.collect();
         let is_deployment = flow == Some(Flow::Deploy) && rewiring.is_none();
-        // Checked only now, because a VIF may be attached while the ramdisk runs (Ironic
-        // `configure_tenant_networks`).
+        // A missing VIF is an error only at this late point, when the machine moves to the
+        // instance's networks, because the user can still attach a VIF while the ramdisk runs
+        // (Ironic `configure_tenant_networks`).
         if is_deployment && wanted == Network::Instance && !is_flat && vifs.is_empty() {
             return Err(
                 "the node has no VIF, so its instance would be in no network; attach one with `baremetal node vif attach`",
@@ -229,11 +231,11 @@ impl Neutron {
             ramdisk,
             vifs,
             checks_vifs: is_deployment && wanted == Network::Ramdisk,
-            // A delayed request of a previous conductor may have bound a port that is no longer a
-            // VIF.
+            // Also unbind Neutron ports that are no longer VIFs of the node. A delayed request from
+            // the node's previous conductor could have bound such a port.
             leaves_all: wanted == Network::Nothing || rewiring == Some(&Rewiring::CleanUp),
             boot: boots.then(|| self.boot(node)),
-            // Wait for the switch only if the machine is about to start.
+            // Wait until the network switch is configured only if the machine is about to start.
             awaits_switch: awaits_switch && (rewiring.is_none() || node.unfinished.power.is_some()),
         })
     }

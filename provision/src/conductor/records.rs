@@ -1,5 +1,8 @@
 //! [`Records`]: derives from the node records which files a machine may fetch, and the node
 //! document for its agent.
+//!
+//! An `Attempt` describes the files for one boot of the agent's ramdisk. The URLs of these files
+//! contain a key, a token that grants access to them.
 
 use super::{document, volumes};
 use crate::agent::NodeDocument;
@@ -27,15 +30,16 @@ use serde_json::Value;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Replaces the key of an attempt in the URLs for discovery, which all machines without a node
-/// share. These files contain no secrets.
+/// The URL key of the boot files for discovery, in place of the key of a node's `Attempt`. All
+/// machines without a node share this key, which is safe because these files contain no secrets.
 const DISCOVERY: &str = "discovery";
 
 /// The configuration options for deployments.
 pub(super) struct Options {
     pub(super) files_url: Box<str>,
     pub(super) append: Box<str>,
-    /// The default kernel. It and `ramdisk` apply to nodes that do not name their own.
+    /// The default kernel. `kernel` and `ramdisk` apply to nodes that do not name their own in
+    /// `driver_info`.
     pub(super) kernel: Option<BootFile>,
     pub(super) ramdisk: Option<BootFile>,
     /// Further kernel parameters for inspection and discovery.
@@ -177,16 +181,17 @@ impl Records {
     }
 }
 
-/// Returns the URL keys for the image and the config drive. The agent's key is derived from its
-/// token, so every conductor can compute it.
+/// Returns the URL keys that grant access to the image and the config drive. The agent's own key is
+/// derived from the agent token, so every conductor can compute it. `level` is the cluster's
+/// feature level, which rises only after all conductors have been upgraded.
 fn agent_keys(node: &NodeRecord, level: u32) -> Vec<Secret<Box<str>>> {
     let is_deployment = Flow::of(node.provision_state) == Some(Flow::Deploy);
     let Some(ramdisk) = Ramdisk::of(node).filter(|_| is_deployment) else {
         return Vec::new();
     };
     let own = HEXLOWER.encode(&sign(ramdisk.token().as_bytes(), "files"));
-    // Older versions accept only the key of the boot files, and a virtual IP address may lead to
-    // any conductor.
+    // Below feature level 3, the key of the boot files is valid too. Older conductors accept only
+    // that key, and behind a virtual IP address the agent's request can reach any conductor.
     let legacy = (level < 3).then(|| ramdisk.files_token());
     let keys = legacy.into_iter().chain([own.as_str()]);
     keys.map(|key| Secret::new(key.into())).collect()
@@ -267,8 +272,8 @@ mod tests {
         let public = Secret::new("public".into());
         assert!(*own != public && !agent_keys(&deploying("b"), 3).contains(own));
         assert_eq!(agent_keys(&node, 2), [public, own.clone()]);
-        // The record keeps the config drive for the lifetime of the instance, but the key must end
-        // with the deployment.
+        // The record keeps the config drive for the lifetime of the instance, but the URL key for
+        // the drive must become invalid when the deployment ends.
         node.provision_state = ProvisionState::RescueWait;
         assert_eq!(agent_keys(&node, 3), []);
     }

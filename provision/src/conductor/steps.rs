@@ -13,16 +13,18 @@ use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
 use serde_json::Value;
 
-/// Maximum number of starts of a step that failed to download its image or found changed hardware
-/// managers. While the agent can reach the conductor, it also tries each download ten times itself.
+/// Maximum number of times that a step is started, if it keeps failing to download its image or
+/// keeps finding changed hardware managers. Within each run, the agent itself also tries a download
+/// ten times, provided that it can reach the conductor.
 const TRIES_MAX: usize = 3;
 
 /// The step that writes an image.
 const WRITE_IMAGE: &str = "deploy.write_image";
 
-/// The error classes of an incomplete image download. The class depends on what the agent then
-/// finds at the conductor's address: nothing (`CommandExecutionError`), or another conductor that
-/// does not have the file (`ImageDownloadFatalError`, since 11.6). See
+/// The agent's error classes for an incomplete image download. The class depends on what the agent
+/// finds at the conductor's address after the download broke off: no server
+/// (`CommandExecutionError`), or another conductor that does not have the file
+/// (`ImageDownloadFatalError`, since agent version 11.6). See
 /// `ironic_python_agent/extensions/standby.py`.
 const DOWNLOAD_ERRORS: [&str; 3] = [
     "ImageDownloadError",
@@ -30,9 +32,10 @@ const DOWNLOAD_ERRORS: [&str; 3] = [
     "CommandExecutionError",
 ];
 
-/// The start of the details of the agent's `DeploymentError` for a failed download of the config
-/// drive (`partition_utils.py`, `get_configdrive`). The conductor may have died, or the key may
-/// have changed with the feature level.
+/// The text with which the details of the agent's `DeploymentError` begin if the download of the
+/// config drive failed (`partition_utils.py`, `get_configdrive`). This happens if the serving
+/// conductor has died, or if the access key in the URL has changed because the cluster enabled
+/// newer features after an upgrade.
 const NO_CONFIG_DRIVE: &str = "Can't download the configdrive";
 
 /// The next action for a step.
@@ -46,14 +49,14 @@ enum StepDecision<'a> {
     Report(&'a CommandReport),
     /// The agent's list lacks earlier steps, so the agent was restarted.
     AgentRestarted,
-    /// The agent ran a different step at this position, because of a delayed request of a previous
-    /// conductor.
+    /// The agent ran a different step at this position in the sequence of steps, because it
+    /// received a delayed request from the node's previous conductor.
     Displaced,
 }
 
 impl<'a> StepDecision<'a> {
-    /// Decides from the agent's `commands` what to do about the step `name`, which follows `number`
-    /// other steps.
+    /// Decides from the agent's `commands` what to do about the step `name`. `number` is the count
+    /// of steps that come before this one.
     fn of(commands: &'a [CommandReport], number: u32, name: &str) -> Self {
         let number = usize::try_from(number).unwrap_or(usize::MAX);
         let Some(tries) = tries(commands.iter().filter(|one| is_step(one)), number) else {
@@ -78,8 +81,9 @@ impl<'a> StepDecision<'a> {
     }
 }
 
-/// Returns the runs that follow the first `number` successful steps, or `None` if fewer have
-/// succeeded.
+/// Returns the runs of the step at position `number`: the commands after the first `number`
+/// successful ones, up to and including the next success. Returns `None` if fewer than `number`
+/// commands have succeeded.
 fn tries<'a>(
     steps: impl Iterator<Item = &'a CommandReport>,
     number: usize,
@@ -291,8 +295,8 @@ impl Inner {
         agent: &Agent,
     ) -> Result<Option<Command>, ProvisionError> {
         let mode = boot_mode(node);
-        // Query the agent for what it wrote, because the name or tag may refer to another image by
-        // now.
+        // Ask the agent which partitions it wrote instead of looking up the image again, because
+        // the image's name or tag could refer to another image by now.
         if node.instance_info.to_map().contains_key("root_gb") {
             let uuids = self.client.run(agent, &Command::GetPartitionUuids).await?;
             let uuids = uuids.partition_uuids().unwrap_or_default();
@@ -346,8 +350,9 @@ impl Inner {
         Ok(root.unwrap_or_default().into())
     }
 
-    /// Saves the logs of a successful flow, if configured. This happens only once, because the
-    /// agent repeats the logs in every later list of commands.
+    /// Saves the agent's logs after a successful operation, if configured. The logs are collected
+    /// only once, when the agent is no longer needed, because the agent would repeat them in every
+    /// later list of commands.
     async fn save_logs_at_the_end(&self, node: &NodeRecord, flow: Flow, agent: &Agent) {
         if self.records.options.collect == CollectLogs::Always
             && !self.work_rules.needs_agent_again(node, flow)

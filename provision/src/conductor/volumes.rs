@@ -24,7 +24,8 @@ pub(super) async fn connect(
             .iter()
             .map(|target| (target.volume.clone(), target.tenant.clone()))
             .collect(),
-        // After a failed rebuild, the previous system may still write to the volumes.
+        // Keep the volumes attached after a failed rebuild, because the previous operating system
+        // could still be writing to them.
         Network::Nothing if node.provision_state != ProvisionState::DeployFailed => Vec::new(),
         // A node that runs its agent in a stable state (fast track) has no instance.
         Network::Ramdisk if node.provision_state.is_stable() => Vec::new(),
@@ -70,8 +71,8 @@ pub(super) async fn script(
         Some(cinder) => cinder.exports(node.id).await,
         None => Ok(Exports::new()),
     };
-    // Nova stores all connection data in the volume targets, so its servers can boot while Cinder
-    // is down.
+    // If Cinder does not respond, use the properties of the volume target. Nova stores all
+    // connection data there, so Nova's instances can boot while Cinder is down.
     let volumes = targets.iter().map(|target| match &exports {
         Ok(exports) => Iscsi::read(
             exports

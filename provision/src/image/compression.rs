@@ -7,8 +7,8 @@ use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 use std::io::{self, BufRead, Read};
 
-/// Maximum memory that decompression may require: `xz -9` needs 65 MiB, `zstd --long` and
-/// `zstd -22` need 128.
+/// Maximum memory that decompression is allowed to use. Files made with `xz -9` need 65 MiB, and
+/// files made with `zstd --long` or `zstd -22` need 128 MiB.
 const WINDOW_BYTES_MAX: u32 = 128 << 20;
 
 /// A compression format.

@@ -1,6 +1,7 @@
 //! Detects the format of an image from its content, never from its name or the user's declaration.
 //!
-//! Otherwise, a login page that a server returns for every request would be written to a disk.
+//! Without this check, a server that answers every request with a login page would get that page
+//! written to a disk as if it were the image.
 
 /// Number of leading bytes needed to detect every format. The signature of Btrfs ends at 65,608.
 pub(super) const HEAD_BYTES: usize = 68 << 10;
@@ -95,8 +96,8 @@ fn has(head: &[u8], at: usize, mark: &[u8]) -> bool {
     head.get(at..).is_some_and(|rest| rest.starts_with(mark))
 }
 
-/// Refuses a disk image where a partition image is expected, and vice versa. The error completes
-/// "it is ".
+/// Refuses a disk image where a partition image is expected, and vice versa. The error text
+/// describes the file and is worded to complete the sentence "The image is ...".
 pub(super) fn check_type(head: &[u8], wanted: ImageType) -> Result<(), &'static str> {
     let is_file_system = FILE_SYSTEMS.iter().any(|(at, mark)| has(head, *at, mark));
     match (wanted, is_file_system, has(head, 510, b"\x55\xaa")) {
@@ -113,7 +114,8 @@ pub(super) fn check_type(head: &[u8], wanted: ImageType) -> Result<(), &'static 
     }
 }
 
-/// Detects the format of a file. The error describes an unsupported file and completes "it is ".
+/// Detects the format of a file from its first bytes, `head`. The error text describes an
+/// unsupported file and is worded to complete the sentence "The image is ...".
 pub(super) fn detect(head: &[u8], wanted: ImageType) -> Result<Format, &'static str> {
     let has = |at: usize, mark: &[u8]| has(head, at, mark);
     if has(0, b"QFI\xfb") {

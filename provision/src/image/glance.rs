@@ -20,8 +20,8 @@ use uuid::Uuid;
 /// Largest description of an image; usual ones have 2 KB, and a property has up to 64 KB.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
-/// Maximum number of images with the same name in one listing. Each may need a request for its
-/// members.
+/// Maximum number of images with the same name in one listing. For each of them, baton possibly
+/// needs another request to list the projects that the image is shared with (its members).
 const SAME_NAME_MAX: usize = 100;
 /// Number of IDs that the error for an ambiguous name lists.
 const SHOWN_MAX: usize = 3;
@@ -69,7 +69,8 @@ struct Member {
 
 /// An image that may be fetched.
 pub(crate) struct LocatedImage {
-    /// The equivalent of describing the image in `instance_info`.
+    /// The image's URL, checksum and format, in the same form as for an image that the user
+    /// describes in `instance_info`.
     pub(super) spec: ImageSpec,
     /// A client that is authenticated at Glance.
     pub(super) web: Web,
@@ -123,7 +124,8 @@ impl Glance {
         if *record.status != *"active" {
             return Err(refuse(format!("its status is {}", record.status)));
         }
-        // Operators and Nova may use every image.
+        // The tenant is empty if an operator or Nova has named the image, and both are allowed to
+        // use every image.
         let is_free = tenant.0.is_empty() || *record.visibility == *"community";
         if !is_free && !self.is_for(access, &record, tenant).await? {
             return Err(refuse(
@@ -147,8 +149,9 @@ impl Glance {
         })
     }
 
-    /// Finds the single usable image with this name. Images of unrelated projects never count, for
-    /// any node, because any project can publish a community image under any name.
+    /// Finds the single usable image with this name. Images of projects unrelated to `tenant` are
+    /// always ignored, even if they are community images, because any project can publish a
+    /// community image under any name.
     async fn named(
         &self,
         access: &Access,
@@ -204,8 +207,10 @@ impl Glance {
     }
 
     /// Lists only the public images with this name, and those of `tenant` and of baton's own
-    /// project. An administrator's listing includes all projects, so any project could flood it.
-    /// Shared images are left out, because Glance cannot list them for another project.
+    /// project. This is the fallback if the unfiltered listing is too long: with an administrator's
+    /// login, that listing includes all projects, so any project could fill it with images of the
+    /// same name. Shared images are left out, because Glance cannot list the images that are shared
+    /// with another project.
     async fn list_public_and_owned(
         &self,
         access: &Access,
@@ -245,7 +250,8 @@ impl Glance {
         })
     }
 
-    /// Whether an image is available to `tenant`. baton's login may see those of all projects.
+    /// Whether an image is available to `tenant`. baton has to check this itself, because its own
+    /// login can possibly see the images of all projects.
     async fn is_for(
         &self,
         access: &Access,
@@ -280,7 +286,8 @@ impl Glance {
 }
 
 impl Record {
-    /// As Ironic decides it (`images.is_whole_disk_image`).
+    /// Returns whether the image is a whole disk or a partition, by the same rule as Ironic
+    /// (`images.is_whole_disk_image`).
     fn image_type(&self) -> ImageType {
         let mut boot_files = self.kernel_id.iter().chain(&self.ramdisk_id);
         match self.img_type.as_deref() {

@@ -14,8 +14,9 @@ use std::thread;
 
 /// Uncompressed size of a piece.
 const PIECE_BYTES: usize = 1 << 20;
-/// Number of pieces that are compressed in parallel, one thread each. More would help only if the
-/// source is faster than four cores, which is true only for local files.
+/// Number of pieces that are compressed in parallel, one thread each. More threads would help only
+/// if the source delivered data faster than four cores can compress it, and only local files do
+/// that.
 const PIECES: usize = 4;
 /// Fixed head: deflate, no name, no time, fastest compression, any system (RFC 1952 §2.3).
 const HEAD: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 4, 255];

@@ -81,8 +81,8 @@ impl ImageImport {
         let draft = self.store.draft().map_err(|error| self.stopped(&error))?;
         let packing = GzipWriter::new(draft);
         let mut packing = packing.map_err(|error| self.stopped(&error))?;
-        // `GzipWriter` computes a SHA-256 anyway, and a second one would take as long as the
-        // compression.
+        // If the expected checksum is a SHA-256, reuse the one that `GzipWriter` computes anyway.
+        // Computing it a second time would take as long as the compression.
         let expected = self.expected.as_ref();
         if expected.is_none_or(|expected| expected.algorithm == Algorithm::Sha256) {
             self.copy(source, &mut packing, |_| ())?;
@@ -216,7 +216,8 @@ impl ImageImport {
     }
 }
 
-/// Checks that the format matches the declared one and is permitted. The error completes "it is ".
+/// Checks that the format matches the declared one and is permitted. The error text is worded to
+/// complete the sentence "The image is ...".
 pub(super) fn check_format(
     format: Format,
     declared: Option<&str>,
@@ -237,7 +238,7 @@ pub(super) fn check_format(
     Ok(())
 }
 
-/// Writes to a draft and updates a checksum.
+/// Writes to a `Draft`, an unfinished file in the image store, and updates a checksum.
 struct Tee<'a>(&'a mut Draft, &'a mut Sha256);
 
 impl Write for Tee<'_> {

@@ -1,9 +1,13 @@
 //! Disk images: located, verified, converted and compressed once for all machines that need them.
 //!
-//! `ImageSpec` is the user's description and never changes. [`Image`] is the result on this
-//! conductor: a compressed file with its own checksum, which the agent writes to a disk byte for
-//! byte. The store key of an image consists of its checksum and its `Scope`, so all mirrors, signed
-//! URLs and machines of one project share one download.
+//! `ImageSpec` is the user's description of an image and never changes. [`Image`] is the result on
+//! this conductor: a compressed file with its own checksum, which the agent writes to a disk byte
+//! for byte.
+//!
+//! The file is kept in the store, the conductor's cache on disk. Its key there consists of the
+//! image's checksum and its `Scope`, which says who may use the cached copy. The URL is not part of
+//! the key, so the machines of one project share one download even if they name different mirrors
+//! or signed URLs.
 
 mod checksum;
 mod compression;
@@ -70,8 +74,8 @@ pub struct ImageRules {
 }
 
 impl Default for ImageRules {
-    /// Returns Ironic's defaults. The largest disk is 1 TiB, which takes half an hour because zeros
-    /// are read at 0.5 GB/s.
+    /// Returns Ironic's defaults. The maximum disk size is 1 TiB. Even an empty disk of that size
+    /// takes half an hour to import, because zeros are read at 0.5 GB/s.
     fn default() -> Self {
         Self {
             allowed_paths: vec!["/var/lib/ironic".into()],
@@ -150,8 +154,9 @@ impl Image {
     }
 }
 
-/// The store key of an image and its declared format. The format is part of the key because a wrong
-/// one fails the download.
+/// Identifies a download that concurrent callers share: the store key of the image and the format
+/// that the user declared. The format is included because a wrongly declared format fails the
+/// download, and that must not affect callers who declared the right one.
 type FlightKey = (Box<str>, Option<Box<str>>);
 
 /// Prepares images.
@@ -198,8 +203,8 @@ impl Images {
         let request = ImageRequest::read(node.id, &node.instance_info, &self.rules)?;
         let attempt = || Box::pin(self.prepare_request(&request, node));
         match attempt().await {
-            // A token may expire while the download is queued, or before an interrupted transfer
-            // resumes.
+            // Try once more with a new login. The token for Glance or a registry can expire while
+            // the download is queued, or before an interrupted transfer resumes.
             Err(error)
                 if error.is_unauthorized() && !matches!(request, ImageRequest::Described(_)) =>
             {
@@ -269,8 +274,9 @@ impl Images {
 
     /// Returns an authenticated client and the URL for a kernel or ramdisk in Glance.
     pub(crate) async fn find_boot_file(&self, id: Uuid) -> Result<(Web, WebAddress), ImageError> {
-        // A boot file must be available to all projects, because anybody who may change a node
-        // could name any image.
+        // Look up the image with the rights of no project, so that only an image available to all
+        // projects is found. Otherwise anybody who is allowed to change a node could use another
+        // project's private image as a boot file.
         let found = self
             .find_in_glance(&GlanceImage::Id(id), &Tenant::nobody())
             .await?;
@@ -322,13 +328,14 @@ impl Images {
                 return Err(ImageError::invalid("image_checksum", "it is missing"));
             }
         };
-        // An image that was validated as one type must not be found as the other.
+        // Use different store keys for the two image types, so that an image that was validated as
+        // a whole disk is not reused as a partition image, or vice versa.
         let key = match spec.image_type {
             ImageType::WholeDisk => key,
             ImageType::Partition => format!("part-{key}"),
         };
-        // After a change of `force_raw`, the store may hold both the converted and the original
-        // image.
+        // Use different store keys depending on `force_raw`, because after a change of that option
+        // the store can hold both the converted and the original image.
         let name: Box<str> = if self.rules.force_raw {
             key
         } else {
@@ -405,7 +412,8 @@ impl Images {
             .acquire()
             .await
             .expect("it is never closed");
-        // Ends the thread when this future is dropped.
+        // When this future is dropped, the guard cancels the token, which stops the thread that
+        // imports the image.
         let cancelled = CancellationToken::new();
         let _guard = cancelled.clone().drop_guard();
         let intake = Arc::new(ImageImport {

@@ -68,8 +68,8 @@ struct Header {
 }
 
 impl<R: Read + Seek> Qcow2<R> {
-    /// Reads the header and the first-level table. The error describes the image and completes "it
-    /// is ".
+    /// Reads the header and the first-level table. The error text describes the image and is worded
+    /// to complete the sentence "The image is ...".
     pub(super) fn open(mut file: R, size_max: u64) -> Result<Self, String> {
         let damaged = |what: &str| format!("a damaged qcow2 image ({what})");
         let file_bytes = file
@@ -89,8 +89,10 @@ impl<R: Read + Seek> Qcow2<R> {
             ));
         }
         let l1_bytes = 8 * u64::from(header.l1_entries);
-        // Each first-level entry points to a table of one cluster, and each entry of that table to
-        // one data cluster.
+        // Compute how many first-level entries the disk needs. Each points to a second-level table
+        // that fills one cluster, and each entry of that table points to one data cluster. A
+        // second-level entry has 2^3 bytes, or 2^4 with subclusters, so one first-level entry
+        // covers 2^(2 * `cluster_bits` - `entry_bits`) bytes of the disk.
         let entry_bits = 3 + u32::from(header.is_extended);
         let spans = header
             .size
@@ -130,7 +132,8 @@ impl<R: Read + Seek> Qcow2<R> {
         self.is_extended
     }
 
-    /// Whether only the deploy agent can unpack it, with `qemu-img`.
+    /// Whether the image's clusters are compressed with zstd. Only the deploy agent can unpack such
+    /// an image, with `qemu-img`.
     pub(super) const fn is_zstd(&self) -> bool {
         self.is_zstd
     }
@@ -188,7 +191,8 @@ impl<R: Read + Seek> Qcow2<R> {
 
     /// Decompresses the cluster that `entry` points to.
     fn unpack(&mut self, entry: u64) -> io::Result<()> {
-        // The low bits are the offset, the rest counts the further sectors that the data touches.
+        // The low `offset_bits` bits of `entry` are the file offset of the compressed data. The
+        // bits above them count the 512-byte sectors that the data occupies after its first sector.
         if self.is_zstd {
             return Err(damaged("a compressed cluster is packed with zstd"));
         }
@@ -259,7 +263,7 @@ impl<R: Read + Seek> Read for Qcow2<R> {
                 return Err(damaged("a cluster lies beyond the end of the file"));
             }
             self.file.seek(SeekFrom::Start(offset))?;
-            // The last cluster of a file may be cut; the rest of it is zeros.
+            // The file can end in the middle of its last cluster. The missing part reads as zeros.
             let there = usize::try_from(self.file_bytes - offset).unwrap_or(usize::MAX);
             let (there, beyond) = out.split_at_mut(there.min(count));
             self.file.read_exact(there)?;
@@ -300,7 +304,9 @@ impl Header {
         let (mut is_extended, mut is_zstd) = (false, false);
         if version == 3 {
             let features = u64_at(72).ok_or_else(short)?;
-            // Without the feature, or without the byte that belongs to it, it is zlib.
+            // The compression type is in byte 104 of the header. If the feature bit
+            // `COMPRESSION_TYPE` is not set, or the header is too short to have that byte, the
+            // compression is zlib.
             let has_type = u32_at(100).is_some_and(|bytes| bytes > 104);
             let packing = head.get(104).copied().filter(|_| has_type);
             let packing = packing.filter(|_| features & COMPRESSION_TYPE != 0);

@@ -1,8 +1,9 @@
 //! [`Scope`]: the set of users that share a download.
 //!
-//! A checksum is not secret, so knowing it gives no right to an image. Each scope must download an
-//! image from its own source once, and never waits for the download of another scope or gets its
-//! error. The store still keeps equal content only once.
+//! A checksum is not secret, so knowing the checksum must not give access to a cached image. Each
+//! scope must therefore download an image from its own source once. A scope never waits for the
+//! download of another scope, and never gets the error of such a download. The image cache still
+//! keeps equal content only once.
 
 use crate::web::WebAddress;
 use baton_model::authority::authors;
@@ -18,8 +19,9 @@ impl Scope {
     /// For a local file without a checksum, which is opened at each deployment.
     pub(super) const OPERATOR: Self = Self(None);
 
-    /// Returns the scope for a source that a user described: the project that named it, and all
-    /// projects that could have written its checksum.
+    /// Returns the scope for an image that a user described by URL and checksum. It consists of the
+    /// project that set the URL, and of the node's owner and lessee, because either of these
+    /// projects could have set the checksum.
     pub(super) fn of_projects(node: &NodeRecord) -> Self {
         let tenant = authors::of_image(node).0;
         let is_operator = tenant.is_empty() && node.owner.is_none() && node.lessee.is_none();

@@ -8,9 +8,9 @@ const UEFI: u8 = 0xef;
 
 /// Files of the CD that firmware starts.
 pub(crate) struct BootFiles<'a> {
-    /// ISOLINUX, in memory.
+    /// The path of ISOLINUX. The file's content must be in memory, because it is patched.
     pub(crate) bios: Option<&'a str>,
-    /// An image of an EFI system partition.
+    /// The path of an image of an EFI system partition.
     pub(crate) uefi: Option<&'a str>,
 }
 
@@ -56,9 +56,11 @@ impl BootFiles<'_> {
 /// An entry that boots without emulating a floppy.
 fn entry(platform: u8, place: SectorSpan) -> [u8; 32] {
     let sectors = match platform {
-        // ISOLINUX loads the rest of itself.
+        // The firmware loads only the first four 512-byte sectors of ISOLINUX, which then loads the
+        // rest of itself.
         BIOS => 4,
-        // Firmware interprets 0 as everything up to the end of the CD.
+        // If the sector count does not fit into 16 bits, write 0. Firmware interprets 0 as
+        // everything up to the end of the CD.
         _ => u16::try_from(place.bytes.div_ceil(512)).unwrap_or(0),
     };
     let mut entry = [0; 32];

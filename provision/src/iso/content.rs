@@ -11,7 +11,7 @@ use std::sync::Arc;
 pub(crate) enum Content {
     /// In memory.
     Bytes(Bytes),
-    /// A file of the store, which never changes.
+    /// A file in the conductor's cache on disk. Such a file never changes.
     Stored(Arc<Stored>),
 }
 

@@ -20,8 +20,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use swift::Swift;
 
-/// Timeout for all requests of one upload. An API client waits meanwhile, and proxies time out
-/// after a minute. The largest config drive needs 3 MB/s.
+/// Timeout for all requests of one upload. An API client waits during the upload, and HTTP proxies
+/// time out after a minute. To finish within this timeout, the largest config drive needs a speed
+/// of 3 MB/s.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The login at an OpenStack service, and the TLS configuration for it.

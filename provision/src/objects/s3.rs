@@ -16,7 +16,8 @@ use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 use std::time::Duration;
 
-/// Validity of the signed URL for an upload: the clock skew that S3 tolerates.
+/// Validity of the signed URL for an upload. It equals the clock skew that S3 tolerates, 15
+/// minutes.
 const UPLOAD_LIFETIME: Duration = Duration::from_secs(900);
 /// Maximum size of an error body that is read; typical ones have up to 3 KB.
 const REFUSAL_BYTES_MAX: usize = 16 << 10;

@@ -55,7 +55,8 @@ impl Swift {
         )?;
         let object = below(account.expose(), &[&self.container, name])?;
         let path = object.path();
-        // Swift does not see a proxy's path prefix before the version, so it is not signed.
+        // Sign only the path from `/v1/` on. A prefix before that belongs to a proxy, so Swift does
+        // not see it when it verifies the signature.
         let path = percent_decode_str(&path[path.find("/v1/").unwrap_or(0)..]).decode_utf8_lossy();
         let signature = HEXLOWER.encode(&sign(key.as_bytes(), &format!("GET\n{until}\n{path}")));
         Ok(WebAddress::parse(&format!(

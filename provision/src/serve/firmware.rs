@@ -1,5 +1,6 @@
-//! Serves firmware to BMCs. It is fetched like a kernel, so the same rules restrict its sources. A
-//! BMC gets exactly the bytes that were verified, or an error.
+//! Serves firmware files to BMCs. A firmware file is downloaded by the same code as a kernel, so
+//! the same rules restrict where it can come from. A BMC gets exactly the bytes that were verified,
+//! or an error.
 
 use super::{Files, Refusal, Served, StoredReader};
 use crate::background;

@@ -1,5 +1,5 @@
-//! [`HttpLoader`]: serves the iPXE binary for UEFI HTTP boot. It is the same for all machines and
-//! needs no key.
+//! [`HttpLoader`]: serves the iPXE binary for UEFI HTTP boot. The binary is the same for all
+//! machines, so its URL contains no access key.
 
 use super::Served;
 use baton_config::sections::PxeSection;

@@ -1,9 +1,11 @@
 //! Serves files to machines and their BMCs: boot media, scripts, kernels, images and config drives.
 //!
 //! Responses do not depend on state of this host. [`Attempts`] derives them from the node's record,
-//! so any conductor can respond, also after a takeover. The URLs of boot files contain the
-//! attempt's key. Anybody who knows a MAC address can get that key from the iPXE script, so the
-//! image and the config drive have a separate key, which only the agent gets.
+//! so any conductor can respond, also after it has taken over the node from another conductor.
+//!
+//! An attempt is one try to boot and deploy a machine. The URLs of its boot files contain a random
+//! access key. Anybody who knows a MAC address can get that key from the iPXE script, so the image
+//! and the config drive have a separate key, which only the agent gets.
 //!
 //! The progress of each download is reported, because it is the first sign that a machine boots at
 //! all.
@@ -163,8 +165,8 @@ pub struct Files {
     attempts: Arc<dyn Attempts>,
     watch: FetchObserver,
     media: Mutex<Media>,
-    /// Running image preparations, by the key of the attempt. A preparation may outlast its
-    /// deployment, and the next deployment must not join it.
+    /// Running image preparations, indexed by the key of the attempt and not by node. A preparation
+    /// can outlast its deployment, and the node's next deployment must not reuse it.
     preparations: Flights<Box<str>, Result<Image, ImageError>>,
     checksums: firmware::Checksums,
 }
@@ -310,8 +312,9 @@ impl Files {
             ["images", name] if is_agent => {
                 let record = self.attempts.record(node).ok_or_else(gone)?;
                 let image = self.image(&attempt, record).await?;
-                // The name or tag now refers to another image. The 404 makes the conductor start
-                // the step again.
+                // The image's name or tag now refers to another image than the one in the requested
+                // URL. The 404 fails the agent's step that writes the image, and the conductor then
+                // starts that step again.
                 if image.key() != *name {
                     return Err(gone());
                 }
@@ -384,9 +387,9 @@ impl Files {
         response
     }
 
-    /// Returns the image of a node. Behind a virtual IP address, this conductor may not be the
-    /// node's owner and may have to download the image first. The download continues if the agent
-    /// disconnects, because the agent will retry.
+    /// Returns the image of a node. Behind a virtual IP address, the request can reach a conductor
+    /// that does not manage the node and has to download the image first. The download continues if
+    /// the agent disconnects, because the agent will retry.
     async fn image(&self, attempt: &Attempt, node: Arc<NodeRecord>) -> Result<Image, Refusal> {
         let mut is_new = false;
         let preparation = self.preparations.join(attempt.key.clone(), || {
@@ -414,7 +417,8 @@ impl Files {
             return match self.attempts.volume_script(&macs).await {
                 None => Ok(text(NOTHING_TO_BOOT)),
                 Some(Ok(script)) => Ok(text(script)),
-                // The first script retries the request.
+                // After this error, the iPXE script `FIRST_SCRIPT` on the machine retries the
+                // request.
                 Some(Err(why)) => Err(Refusal(StatusCode::SERVICE_UNAVAILABLE, why)),
             };
         };

@@ -1,4 +1,5 @@
-//! [`Draft`]: a file of the store while it is written.
+//! [`Draft`]: a file of the store (the conductor's cache of images) while the file is being
+//! written.
 
 use super::label::Label;
 use super::{DRAFT, Store, Stored};
@@ -9,8 +10,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Bytes that are written between two checks of the free space. The file is also synced at that
-/// interval, because a sync of a Raft log on the same disk waits for all dirty data. A slow disk
-/// needs 0.1 s for 8 MiB.
+/// interval, to limit the amount of dirty data: a sync of the Raft log on the same disk has to wait
+/// for all dirty data. A slow disk needs 0.1 s for these 8 MiB.
 const GRANT_BYTES: u64 = 8 << 20;
 
 /// Numbers the drafts of this process.

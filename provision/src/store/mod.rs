@@ -44,8 +44,9 @@ pub struct StoreOptions {
 }
 
 impl StoreOptions {
-    /// Returns Ironic's limits and a reserve of 2 GiB. The reserve is for a starting cluster
-    /// member, which copies its Raft storage of up to 1 GiB while its log keeps growing.
+    /// Returns Ironic's limits and a reserve of 2 GiB of free disk space. A conductor needs the
+    /// reserve when it starts: it then copies its Raft storage of up to 1 GiB, while its Raft log
+    /// keeps growing.
     #[must_use]
     pub fn new(path: PathBuf) -> Self {
         Self {
@@ -218,9 +219,9 @@ impl Store {
         files.used = files.used.saturating_sub(bytes);
     }
 
-    /// Publishes a draft by renaming it, or by linking to a file with the same content. The lock is
-    /// held throughout, because an older file may have the same name, and its eviction must not
-    /// remove the new one.
+    /// Publishes a draft by renaming it, or by linking to a file with the same content. The `files`
+    /// mutex is held throughout, because an older file can have the same name, and a concurrent
+    /// eviction of the older file would remove the new one.
     fn insert(&self, draft: &Path, mut stored: Stored) -> io::Result<Arc<Stored>> {
         let mut files = self.lock();
         let known = files.by_key.get(&stored.label.key);
@@ -292,8 +293,9 @@ impl Files {
     }
 }
 
-/// Whether a store has made this file. Its directory may be below one of `file_url_allowed_paths`,
-/// as in Ironic's defaults, and may also contain images of the operator.
+/// Whether `path` is a file that a store has created. The store's directory can be below one of
+/// `file_url_allowed_paths`, as in Ironic's defaults, and can also contain the operator's own
+/// images, so the directory alone does not tell.
 pub(crate) fn is_store_file(path: &Path) -> bool {
     let name = path.file_name().and_then(|name| name.to_str());
     let is_draft = path.extension().is_some_and(|ending| ending == DRAFT);

@@ -37,11 +37,13 @@ impl Switches {
     /// Configures all switch ports of a machine.
     ///
     /// # Errors
-    /// The failure of one port. It is final only if no port has a failure that a retry might fix.
+    /// The failure of one port. If any port has a failure that a retry might fix, such a failure is
+    /// returned in preference to a permanent one.
     pub async fn connect(&self, machine: &Machine, wanted: Network) -> Result<(), ProvisionError> {
         let (plugs, mistake) = self.0.plan(machine, wanted);
         let mistake = mistake.map(ProvisionError::permanent);
-        // When disconnecting, a misconfigured port must not leave the other ports in a tenant's
+        // A configuration error normally stops the call before any port is changed. When
+        // disconnecting, continue with the valid ports, so that they do not stay in a tenant's
         // network.
         if let Some(mistake) = mistake.as_ref().filter(|_| wanted != Network::Nothing) {
             return Err(mistake.clone());

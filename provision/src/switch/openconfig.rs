@@ -26,7 +26,8 @@ enum Trunk {
 }
 
 impl Trunk {
-    /// The leaf of the untagged VLAN, and the one that has to be unset.
+    /// Returns the name of the YANG leaf that holds the untagged VLAN, followed by the name of the
+    /// leaf that has to be unset.
     const fn leaves(self) -> [&'static str; 2] {
         match self {
             Self::NativeVlan => ["native-vlan", "access-vlan"],
@@ -62,7 +63,8 @@ pub(super) async fn set(
         Some(name) if is_in_group => {
             format!("{}/openconfig-if-aggregate:aggregation", interface(name))
         }
-        // It may be an uplink that somebody has named by mistake.
+        // Refuse to change a link aggregation that baton does not know as a port group. It could be
+        // an uplink of the switch that somebody has named by mistake.
         Some(name) => {
             let name = printable(name, QUOTE_MAX);
             return Err(ProvisionError::permanent(format!(

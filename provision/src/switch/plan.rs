@@ -30,7 +30,9 @@ pub struct Machine {
 impl Machine {
     pub(crate) fn of(state: &ClusterState, node: &NodeRecord) -> Self {
         let ports = state.objects().of_node(node.id, Kind::Port, None);
-        // The clean-up after a refused deployment must not take the other machine out of its VLAN.
+        // Leave out switch ports that another node is using. A deployment is refused for such a
+        // port, and the clean-up after the refusal must not take the other node's machine out of
+        // its VLAN.
         let ports = ports.filter(|port| {
             let Some(other) = other_user(state, node, port) else {
                 return true;
@@ -209,7 +211,9 @@ impl Site {
             .network("idle_network")
             .and_then(|own| switch.allow(own))
         {
-            // The machine must leave its network regardless. Its next work reports the error.
+            // Ignore an invalid `idle_network` when disconnecting, because the machine must leave
+            // its network regardless. The next operation that connects the machine reports the
+            // error.
             Err(_) if wanted == Network::Nothing => None,
             own => own?,
         };

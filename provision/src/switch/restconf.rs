@@ -1,7 +1,7 @@
 //! A RESTCONF (RFC 8040) client for one switch: JSON over HTTPS, one connection at a time.
 //!
-//! Nothing is retried here. Each failure states whether it is final, and the node's work retries
-//! the others.
+//! Nothing is retried here. Each failure states whether it is permanent (`is_final`), and the
+//! operation that runs on the node retries after the other failures.
 
 use crate::net::{self, BodyError, printable};
 use base64::Engine as _;
@@ -23,11 +23,13 @@ use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 
-/// A port with its counters and all 4094 VLANs, indented, has about 200 KiB.
+/// Maximum size of a response. The indented JSON of a port with its counters and all 4094 VLANs has
+/// about 200 KiB.
 const BYTES_MAX: usize = 1 << 20;
 /// Maximum length of a switch's error text in a message: two or three sentences.
 const MESSAGE_CHARS_MAX: usize = 300;
-/// Backoff after a refused login. Without it, the nodes of one rack would get the account locked.
+/// Backoff after a refused login. Without it, the failed logins for all nodes of a rack would make
+/// the switch lock the account.
 const LOGIN_PAUSE: Duration = Duration::from_secs(60);
 /// Backoff after a request without a response. It lets all queued callers fail at once instead of
 /// each waiting for a timeout.

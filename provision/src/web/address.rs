@@ -23,7 +23,8 @@ impl WebAddress {
     /// Parses and validates a URL.
     ///
     /// # Errors
-    /// The reason why it is invalid, worded to follow the name of the option that holds it.
+    /// The reason why the URL is invalid. The caller is expected to prefix it with the name of the
+    /// option that holds the URL.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         if text.len() > CHARS_MAX {
             return Err("the address has more than 8192 characters");
@@ -42,8 +43,9 @@ impl WebAddress {
             return Err("the address names no host");
         }
         let address = Self(text.into());
-        // Without this check, an unescaped password would be parsed as an invalid port: the default
-        // port would be used, and messages would show the start of the password.
+        // If a password contains an unescaped `/`, `?` or `#`, then `user:start-of-password` is
+        // parsed as a host with an invalid port. Without this check, the default port would be
+        // used, and messages would show the start of the password.
         let host = address.host();
         let has_port = Some(host.strip_suffix(':').unwrap_or(&host)) != uri.host();
         if has_port && uri.port_u16().is_none() {

@@ -45,8 +45,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How long a request to an object store is retried. This allows four attempts, and is short
 /// because an API client waits meanwhile.
 const STORE_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of downloads from the start, if the server cannot resume a transfer or the file
-/// changes meanwhile.
+/// Maximum number of times that a download is started from the first byte. Starting over is needed
+/// if the server cannot resume a transfer, or if the file changes during the transfer.
 pub(crate) const FETCHES_MAX: u32 = 3;
 
 /// The limits and settings of the client.
@@ -57,12 +57,13 @@ pub struct WebOptions {
     pub silence_max: Duration,
     /// Timeout for one whole file; at 10 MB/s this allows 36 GB.
     pub duration_max: Duration,
-    /// Minimum average speed in bytes per second. Without it, a very slow transfer would occupy a
-    /// download slot for an hour.
+    /// Minimum average speed in bytes per second. Without this limit, a very slow transfer would
+    /// count against the limit of concurrent downloads until `duration_max`, by default an hour.
     pub speed_min: u32,
     /// How long requests to an unreachable or busy server are retried, at the start and after each
-    /// interruption. The deploy agent retries for 90 s (`image_download_connection_retries`), but a
-    /// mistyped name should be reported sooner.
+    /// interruption. For comparison, the deploy agent retries for 90 s
+    /// (`image_download_connection_retries`). baton's default is shorter, so that a mistyped host
+    /// name is reported sooner.
     pub retry_timeout: Duration,
     /// Maximum number of redirects. Mirrors need one or two; browsers follow 20.
     pub redirects_max: u32,
@@ -113,8 +114,8 @@ impl Web {
         }
     }
 
-    /// Creates a client for an object store. The operator configures its URL, so it may be on
-    /// loopback.
+    /// Creates a client for an object store. The store's URL comes from the operator and is
+    /// trusted, so a loopback address is allowed.
     pub(crate) fn of_operator(tls: ClientConfig) -> Self {
         Self::new(WebOptions {
             reach: HostPolicy {
@@ -309,8 +310,9 @@ impl Web {
             let location = location.filter(|_| status.is_redirection());
             let Some(location) = location else {
                 if endpoint(&at.uri()) != endpoint(&address.uri()) {
-                    // Drop the challenge of another server, which could divert the credentials for
-                    // the original one.
+                    // The response comes from another server, after a redirect. Drop its
+                    // authentication challenge, which could make the caller send the credentials
+                    // for the original server to a host that the other server chooses.
                     http.response.headers_mut().remove(header::WWW_AUTHENTICATE);
                 }
                 return Ok((http, paths));
@@ -367,7 +369,8 @@ impl Web {
                         let reason = format!("{} is not asked: {reason}", endpoint.host);
                         AttemptError::Final(WebError::new(named, &reason))
                     }
-                    // After a redirect, the next attempt may lead to another mirror.
+                    // A TLS failure is permanent only at the server that the URL names. After a
+                    // redirect it is retried, because the next attempt can lead to another mirror.
                     ConnectFailure::Tls(reason) if endpoint == origin => {
                         AttemptError::Final(WebError {
                             is_tls: true,
@@ -398,8 +401,9 @@ impl Web {
             })
     }
 
-    /// Resolves the host, checks its addresses and connects to a checked one. Resolving the name
-    /// again could give a different address.
+    /// Resolves the host, checks its IP addresses against the `HostPolicy`, and connects to an
+    /// address that passed. It connects by address and not by name, because resolving the name
+    /// again could give a different, unchecked address.
     async fn connect(
         &self,
         endpoint: &Endpoint,

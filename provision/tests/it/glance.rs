@@ -19,7 +19,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 const IMAGE: Uuid = Uuid::from_u128(0x2d0a_b8d9);
-/// The project of baton's login. The next two are other projects.
+/// `OURS` is the project of baton's login. `THEIRS` and `FRIENDS` are other projects.
 const OURS: &str = "1111";
 const THEIRS: &str = "2222";
 const FRIENDS: &str = "3333";

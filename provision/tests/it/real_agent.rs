@@ -151,8 +151,8 @@ async fn handle_api_request(
     Ok(response)
 }
 
-/// Returns the steps of this flow from the table of the simulated agent: interface, name, priority,
-/// and whether they are abortable.
+/// Returns the steps for `flow` (cleaning, deployment or servicing) from the simulated agent's
+/// table of steps. Each has its interface, name, priority, and whether it is abortable.
 fn expected(flow: Flow) -> BTreeSet<(String, String, u64, Option<bool>)> {
     let table = include_str!("../../../bmc/sim/src/guest/agent/steps.txt");
     let rows = table.lines().filter(|row| !row.starts_with('#'));

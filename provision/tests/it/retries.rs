@@ -15,7 +15,8 @@ use tokio::net::TcpListener;
 
 #[tokio::test]
 async fn retry_after_cannot_shorten_the_pause_and_a_permanent_refusal_is_not_retried() {
-    // With backoffs of 1 s and 2 s, only one retry fits into the timeout.
+    // The backoffs are 1 s and then 2 s, so only the first retry fits into the `retry_timeout` of 2
+    // s.
     for (status, requests_max) in [(503, 2), (501, 1)] {
         let server = FileServer::start([("/disk", Page::Busy(status, 0))]).await;
         let rig = Fixture::new(WebOptions {

@@ -1,5 +1,6 @@
-//! The test fixture: the deployment side of a conductor without a cluster, with a store in a
-//! temporary folder and attempts that the tests define.
+//! The test fixture: the deployment code of a conductor, without a cluster. The image cache is in a
+//! temporary folder, and each test defines the `Attempt`, which describes the files that a machine
+//! may fetch.
 
 use baton_config::sections::OciSection;
 use baton_model::env::{Clock, Mono};

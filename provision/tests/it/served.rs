@@ -119,8 +119,8 @@ async fn a_boot_medium_is_read_in_parts_and_boots_both_kinds_of_firmware() {
     xorriso(&["-osirrox", "on", "-extract", "/", out.to_str().unwrap()]);
     assert!(std::fs::read(out.join("vmlinuz")).unwrap() == vec![1; 3_000_001]);
     assert!(std::fs::read(out.join("initrd")).unwrap() == vec![2; 9_000_001]);
-    // Without DHCP, the ramdisk reads its address from a file on the medium, which it finds by its
-    // label.
+    // Without DHCP, the ramdisk reads its IP address from a file on the medium. The ramdisk finds
+    // the medium by its volume label.
     let found = std::fs::read_to_string(out.join("openstack/latest/network_data.json"));
     assert_eq!(found.unwrap(), network);
     assert!(xorriso(&["-pvd_info"]).contains("config-2"));
@@ -264,7 +264,7 @@ async fn a_key_opens_only_the_files_that_it_was_given_for() {
     let attempt = attempt(&server);
     let kernel = Files::path(&attempt, Item::Kernel, None);
     let drive = Files::path(&attempt, Item::ConfigDrive, None);
-    // The node names the last one.
+    // The node's record names the image that was prepared last, so only that image is its own.
     let [foreign, own] = [0, 1].map(|at| Files::path(&attempt, Item::Image, Some(&images[at])));
     let serving = rig.serve("127.0.0.1:0", attempt).await;
     for (path, expected) in [

@@ -1,4 +1,5 @@
-//! Runs `switch.py`. The tests of the program use it too.
+//! Runs `switch.py`, a simulated network switch with a RESTCONF API. The tests of the `baton`
+//! binary use this module too.
 
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Lines, Write as _};

@@ -1,5 +1,6 @@
-//! The contract for programs that read the log: the names in `event`, which do not change with the
-//! message text, and the targets that Ironic also has.
+//! Tests that the log stays stable for programs that read it. Two things must not change: the
+//! values of the field `event`, which stay the same when a message is reworded, and the log targets
+//! that Ironic also has.
 
 #[path = "../../../tests/contract/kept.rs"]
 mod kept;

@@ -117,8 +117,8 @@ impl Work {
 fn deployments_and_firmware_updates_survive_a_rollback_and_an_upgrade() {
     let (old, new) = (released(LAST_RELEASE), Path::new(BATON));
     // In the second restart the old version takes over work that the new one began. In the last
-    // restart the new version takes over from the old one, and the feature level rises while the
-    // work continues.
+    // restart the new version takes over from the old one. All conductors then run the new version,
+    // so the cluster enables the new features (raises its feature level) while the work continues.
     let steps = [(1, new), (1, &*old), (1, new), (2, new), (3, new)];
     let machines = 2 * u32::try_from(steps.len()).expect("few");
     let data = tempfile::tempdir().expect("a directory");

@@ -1,5 +1,5 @@
-//! Tests that the failure of a vital actor is reported, and that a conductor keeps its session
-//! during a slow start.
+//! Tests that the failure of a vital actor (one that must run as long as the process) is reported,
+//! and that a conductor keeps renewing its session during a slow start.
 
 use super::*;
 use crate::notifier::{NotifierActor, NotifierView};
@@ -135,8 +135,8 @@ impl Sessions for RenewalRecorder {
     }
 }
 
-/// An environment in which each random number takes two milliseconds. This slows down the start of
-/// each node actor, which needs one to schedule its first read.
+/// An environment in which generating a random number takes two milliseconds. This slows down the
+/// start of each node actor, which needs a random number to schedule its first power read.
 struct Slow {
     env: Env,
     started: AtomicUsize,

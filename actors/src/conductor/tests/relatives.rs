@@ -21,8 +21,8 @@ fn child(world: &World, n: u8, parent: NodeId, power: PowerState, own_supply: bo
     id
 }
 
-/// Starts a single conductor whose gateway is its own registry, so that requests to relatives stay
-/// local.
+/// Starts a single conductor that delivers node requests directly to its own actors, so that
+/// requests to parent and child nodes stay local.
 async fn alone(world: &World, nodes: usize) -> Conductor {
     let only = world.conductor(1);
     only.shared.set_gateway(only.registry.clone());

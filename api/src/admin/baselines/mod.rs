@@ -1,5 +1,6 @@
-//! `GET /admin/v1/baselines`: reports where machines differ from the runbooks that have
-//! `extra.baseline`. It compares stored records and calls no BMC; `read` refreshes the records.
+//! `GET /admin/v1/baselines`: reports where machines differ from their baselines. A baseline is a
+//! runbook with `extra.baseline`, and specifies BIOS settings and firmware versions. The report
+//! compares stored records and calls no BMC; the module `read` refreshes the records.
 
 pub(super) mod read;
 mod wanted;
@@ -25,7 +26,8 @@ const BASELINES_MAX: usize = 200;
 const DIFFERENCES_MAX: usize = 200;
 /// Maximum number of distinct values listed per setting. An asset tag differs on every machine.
 const VALUES_MAX: usize = 10;
-/// Names of nodes, and characters of a value, that fit into a row.
+/// Maximum number of node names in a row of the report. `CHARS_MAX` limits the characters of a
+/// value.
 const NAMES_MAX: usize = 8;
 const CHARS_MAX: usize = 100;
 

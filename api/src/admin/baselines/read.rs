@@ -13,7 +13,8 @@ use baton_model::object::Kind;
 use baton_model::port::node::{NodeRequest, NodeResponse};
 use std::time::Duration;
 
-/// 10 s in total: a write takes milliseconds, but may wait for a power state read or an election.
+/// With `POLL_INTERVAL`, the handler waits up to 10 s for the values to be recorded. Recording
+/// takes milliseconds, but may have to wait for a power state read or a Raft election.
 const POLLS_MAX: u32 = 200;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -54,7 +55,8 @@ pub(in crate::admin) async fn now(
     Path(ident): Path<String>,
 ) -> AdminResult {
     let node = admin.node(&ident)?;
-    // The values would be recorded after the work, which may have changed them.
+    // The values would be recorded only after the operation that holds the lock, and that operation
+    // may change them on the machine.
     if node.is_locked() {
         let text = format!("Node {ident} is locked; try again when its operation has finished.");
         return Err(AdminError::conflict(text));

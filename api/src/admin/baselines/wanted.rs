@@ -19,7 +19,8 @@ pub(super) struct BaselineValue {
     pub(super) is_firmware: bool,
     pub(super) name: String,
     pub(super) value: String,
-    /// The JSON text that starts this value's row in a node's table.
+    /// The JSON text `"<name>":{`, which starts this value's row in a node's table (the JSON object
+    /// with its recorded BIOS settings or firmware versions).
     key: String,
     /// Offset of the row in the previously searched table.
     offset: usize,

@@ -20,10 +20,12 @@ use tokio::time::{sleep, timeout};
 /// The reason given in `last_error` of an interrupted operation.
 const REASON: &str = "emergency power-off";
 
-/// With [`RETRY_AFTER`], enough for an election and a takeover.
+/// Maximum number of power requests. With [`RETRY_AFTER`] between them, the attempts outlast a Raft
+/// election and the takeover of the node by another conductor.
 const ATTEMPTS_MAX: u32 = 10;
 
-/// Also how long the request waits for a clean-up that has taken the lock.
+/// The pause between attempts. Also how long a power request waits for a clean-up that has taken
+/// the node's lock, before that lock is broken too.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 pub(super) async fn switch_off(admin: &Admin, api: &Forwarder, node: NodeId) -> Result<(), String> {
@@ -42,8 +44,9 @@ pub(super) async fn switch_off(admin: &Admin, api: &Forwarder, node: NodeId) -> 
     power::outcome(admin, api, node, PowerRequest::Off).await
 }
 
-/// Sends the request, and ends whatever holds the lock until it is accepted. The outer error is
-/// the reason why the machine must not be switched.
+/// Sends the power-off request, and keeps ending any work that holds the node's lock until the API
+/// responds. The outer error is the reason why the machine must not be switched. The inner error is
+/// a refusal by the API.
 async fn request(
     admin: &Admin,
     api: &Forwarder,
@@ -78,7 +81,8 @@ fn is_in_the_way(node: &NodeRecord) -> bool {
 
 /// Ends the work on the node. If that fails, the power request is later refused with the reason.
 async fn end_work(admin: &Admin, api: &Forwarder, id: NodeId) -> Result<(), String> {
-    // Evaluated on the exact revision whose lock is broken: a firmware job may begin at any moment.
+    // `break_current` evaluates this condition on the exact revision of the node record whose lock
+    // it breaks, because a firmware job may begin at any moment.
     let may_break = |node: &NodeRecord| {
         is_in_the_way(node) && obstacle(node).is_none() && api.may_switch(&admin.ports.policy, node)
     };
@@ -89,7 +93,9 @@ async fn end_work(admin: &Admin, api: &Forwarder, id: NodeId) -> Result<(), Stri
     if let Some(obstacle) = obstacle(&node) {
         return Err(obstacle.to_owned());
     }
-    // Below feature level 3, a broken lock leaves this state, which refuses power requests.
+    // Below feature level 3 (while some conductors run an older version), a node stays in
+    // `clean wait` after its lock is broken. Power requests are refused in that state, so the
+    // cleaning is aborted.
     if node.provision_state == ProvisionState::CleanWait && !node.is_locked() {
         let abort = json!({"target": "abort"});
         drop(api.send(Method::PUT, id, "states/provision", abort).await);

@@ -42,7 +42,8 @@ use tokio::time::timeout;
 /// `baton power` for each machine of a rack. An emergency power-off is never refused.
 pub(super) const RUNNING_MAX: usize = 1024;
 
-/// Nodes that one action works on at once: half of the calls that the sync pool can have open.
+/// Maximum number of nodes that one action works on at once: half of the concurrent BMC calls that
+/// a conductor's scheduler (the sync pool) allows.
 const AT_ONCE_MAX: usize = 1024;
 
 /// A response without progress gets an empty line this often, well within the timeout of clients.
@@ -146,7 +147,8 @@ pub(super) async fn preview(
 #[serde(deny_unknown_fields)]
 struct BulkRequest {
     select: String,
-    /// From the preview that a person has confirmed.
+    /// The hash of the set of nodes, from the preview that a person has confirmed. The action is
+    /// refused if the selector now matches other nodes.
     digest: Option<String>,
     /// For `set-maintenance`.
     reason: Option<String>,
@@ -195,8 +197,8 @@ impl Run {
         }
     }
 
-    /// Runs the action on all nodes. `lines` gets one line per node and a summary, so the plan
-    /// bounds its size.
+    /// Runs the action on all nodes. The channel `lines` is unbounded, but gets only one line per
+    /// node and a summary.
     async fn all(self, nodes: Vec<Arc<NodeRecord>>, lines: mpsc::UnboundedSender<Value>) {
         let is_emergency = self.action == Action::EmergencyOff;
         let (at_once, failures_max) = if is_emergency {

@@ -55,8 +55,9 @@ pub(super) async fn send(
     sent.map(drop)
 }
 
-/// Waits until an accepted request has ended. The result comes from the Bare Metal API, because it
-/// reads behind a barrier and shows `last_error` only to authorized callers.
+/// Waits until an accepted power request has ended. The result is read from the Bare Metal API,
+/// because that API waits for a Raft read barrier, so its data is current, and shows `last_error`
+/// only to authorized callers.
 pub(super) async fn outcome(
     admin: &Admin,
     api: &Forwarder,
@@ -74,7 +75,7 @@ pub(super) async fn outcome(
             match api.send(Method::GET, node, "states", Value::Null).await {
                 Ok(states) if states["target_power_state"].is_null() => return Ok(states),
                 Err(refusal) if refusal.status.is_client_error() => return Err(refusal.text),
-                // The work goes on during an election.
+                // Server errors are retried: the power action continues during a Raft election.
                 Ok(_) | Err(_) => sleep(POLL_EVERY).await,
             }
             while is_switching() {
@@ -86,7 +87,8 @@ pub(super) async fn outcome(
     let states = timeout(LIMIT, ended).await.map_err(late)??;
     let has_state = states["power_state"] == request.target().as_str();
     match states["last_error"].as_str() {
-        // The record keeps its state when the BMC does not respond.
+        // When the BMC does not respond, the node record keeps its old power state. So a matching
+        // state alone does not prove success.
         Some(error) if !has_state || error.starts_with(FAILED) => Err(error.to_owned()),
         _ if has_state => Ok(()),
         _ => Err(format!("the machine is in state {}", states["power_state"])),

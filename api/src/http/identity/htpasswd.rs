@@ -28,12 +28,13 @@ const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// them all.
 const CHECKS_AT_ONCE: usize = 1;
 
-/// Uncached pairs from one address that may wait for a check. A password guesser delays others by
-/// this many checks, 0.2 s. One host runs few services, each with one pair.
+/// Maximum number of uncached pairs from one IP address that wait for a check. So a password
+/// guesser delays other callers by at most four checks of 50 ms, or 0.2 s. Four is enough for a
+/// host, which runs few services, each with one pair.
 const WAITING_EACH: usize = 4;
 
-/// How long a check may wait in the queue: enough for a few hundred other checks, which is more
-/// than the hosts of one site after a restart.
+/// How long a check is allowed to wait in the queue. This is enough for a few hundred other checks,
+/// more than the hosts of one site need when they all log in after a restart.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Longest password that bcrypt uses (its key is 72 bytes with the final zero).

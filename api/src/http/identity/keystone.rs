@@ -182,7 +182,8 @@ impl Keystone {
                 return Err(ApiError::unavailable(text, 1));
             }
         };
-        // If our clock is ahead of Keystone's, the token is checked each time.
+        // A token is cached at most until it expires. If our clock is ahead of Keystone's, a valid
+        // token can look expired; it is then validated again at each request.
         let end = token.expires_at.as_ref().and_then(|end| end.parse().ok());
         let left = end.map_or(self.cache_time, |end: jiff::Timestamp| {
             let left = end.duration_since(jiff::Timestamp::now());

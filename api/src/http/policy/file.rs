@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Checks in one rule, with those of the rules that it refers to. Ironic's own have up to 30; this
-/// many take 0.1 ms.
+/// Maximum number of checks in one rule, including the checks of the rules that it refers to.
+/// Ironic's own rules have up to 30. Evaluating 5000 checks takes 0.1 ms.
 const PARTS_MAX: usize = 5000;
 
 /// The access rules, by action name.
@@ -137,7 +137,7 @@ impl Policy {
     }
 }
 
-/// Whether it is the rule for one step, as in `baremetal:step:execute:deploy.erase_devices`.
+/// Whether `name` names the rule for one step, as in `baremetal:step:execute:deploy.erase_devices`.
 fn is_of_step(name: &str) -> bool {
     let step = name.strip_prefix(STEP_RULE_PREFIX);
     let parts = step.and_then(|step| step.split_once('.'));

@@ -209,7 +209,8 @@ impl Check {
         resource: &Resource,
         depth: usize,
     ) -> Option<bool> {
-        // One part may decide whatever the others are: `false` in `and`, `true` in `or`.
+        // A single part can decide the result, regardless of the other parts: a `false` part of an
+        // `and`, or a `true` part of an `or`. `decisive` is that value.
         let joined = |checks: &[Self], decisive: bool| {
             let mut verdict = Some(!decisive);
             for check in checks {

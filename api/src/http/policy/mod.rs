@@ -328,8 +328,8 @@ impl Access {
         of.see.is_none_or(|see| self.check_also(see, || of).is_ok())
     }
 
-    /// Returns the project that owns the resources that a limited caller creates; `None` for other
-    /// callers.
+    /// Returns the project that will own the resources that the caller creates, if the caller is
+    /// limited (allowed the action only on some resources). Returns `None` for other callers.
     ///
     /// # Errors
     /// 403 for a limited caller without a project, which has a domain-scoped token.

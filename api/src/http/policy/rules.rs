@@ -45,7 +45,8 @@ pub(super) const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ),
 ];
 
-/// Rules that others refer to. The first have Ironic's names, since policy files use them.
+/// Rules that other rules refer to. Those at the start of the list have Ironic's names, because
+/// policy files use these names.
 pub(super) const SHARED: &[(&str, &str)] = &[
     ("admin_api", "role:admin or role:administrator"),
     (

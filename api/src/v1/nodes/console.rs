@@ -59,7 +59,8 @@ async fn console_request(
     let response = cluster
         .request(call, node, NodeRequest::Console(request))
         .await?;
-    // The node may have got another tenant while the request waited.
+    // Looks up the node and checks the caller's access again, because the node may have passed to
+    // another tenant while the request waited.
     match (response, cluster.node(call).await?.id == node.id) {
         (NodeResponse::Console(response), true) => Ok(response),
         (_, false) => Err(Refused::no_such_node(call.segment(0)).into()),

@@ -129,7 +129,7 @@ pub(crate) static NODES: Resource<Node> = Resource {
             .stored(Form::Flag, |d, v| d.edit(NodeEdit::Protected(is_true(&v)))).patch(),
         Row::kept("protected_reason", 48, Form::Text(4096)).patch(),
         Row::own("provision_state", 1, |o, n, render| match n.provision_state {
-            // `available` is the null of clients from before 1.2.
+            // Before API version 1.2, the state `available` is shown as null.
             ProvisionState::Available if !render.version.has(2) => o.raw("null"),
             ProvisionState::InspectWait if !render.version.has(39) => o.str(ProvisionState::Inspecting.as_str()),
             state => o.str(state.as_str()),
@@ -237,7 +237,7 @@ fn network_data(call: &Call, name: &str, value: &Value) -> Result<Value, String>
 
 // --- Rules ---------------------------------------------------------------------------------------
 
-/// Names that are paths of the collection.
+/// Names that a node cannot have, because they are path segments below `/v1/nodes`.
 const RESERVED_NAMES: [&str; 6] = [
     "maintenance",
     "management",
@@ -336,8 +336,9 @@ fn name_parent(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Requires the password when a stored `redfish_ssh_command` may become active. Versions without
-/// SSH consoles let callers store a command without knowing the password that it would run with.
+/// Requires a patch to set `redfish_password` if it could activate a stored `redfish_ssh_command`
+/// by changing the console interface. The command runs with that password, and baton versions
+/// without SSH consoles allow callers who do not know the password to store a command.
 fn check_stored_command(edit: &ItemEdit<'_>) -> Result<(), ApiError> {
     let [before, after] = [&edit.before, &edit.after]
         .map(|node| node.get("console_interface").and_then(Value::as_str));

@@ -57,8 +57,9 @@ fn write_event<'a>(out: &'a mut Out, row: &ObjectItem, render: &RenderContext<'_
     let Ok(mut event) = serde_json::from_str::<String>(text) else {
         return out.raw(text);
     };
-    // The history outlasts owners and lessees, and the secrecy of an image's URL may be its only
-    // protection.
+    // Hides URLs from callers with access to only some nodes. The history can contain the image
+    // URLs of previous owners and lessees, and an image's only protection may be that its URL is
+    // secret.
     if render.access.is_some_and(Access::is_limited) {
         event = replace_urls(&event, |_| format!("//{MASK}"));
     }

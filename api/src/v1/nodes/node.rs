@@ -295,7 +295,8 @@ impl Editable for Node {
             let driver = draft.driver.as_ref().unwrap_or(&self.driver);
             check_driver(cluster, driver, &draft.record.conductor_group)?;
         }
-        // Clients from 1.39 on know `inspect wait`, so for them `inspecting` is busy.
+        // From API version 1.39, a waiting inspection is shown as `inspect wait`. So for these
+        // clients `inspecting` means that the node is busy and cannot be changed.
         if call.version.has(39)
             && self.provision_state == ProvisionState::Inspecting
             && !self.maintenance

@@ -82,14 +82,14 @@ pub(crate) async fn inject_nmi(cluster: Handle, call: Call) -> Result<Reply, Api
     Ok(Reply::done(None))
 }
 
-/// Whether the caller looks like Nova. A hold must withstand Nova even if `[notifier] compute_user`
-/// is not set.
+/// Whether the caller looks like Nova. Nova must not switch a held node (one whose power state
+/// waits for an operator's decision), even if `[notifier] compute_user` is not set.
 fn may_be_compute(call: &Call) -> bool {
     call.access.is_service() || call.user.as_deref() == Some("nova")
 }
 
-/// Refuses a request of Nova that would undo a power change that Nova has not processed yet: it
-/// would force its stale view on the machine.
+/// Refuses a power request from Nova that would undo a power change that Nova has not processed
+/// yet. Nova would otherwise force its outdated power state on the machine.
 fn check_race(cluster: &Cluster, node: &NodeRecord, request: PowerRequest) -> Result<(), ApiError> {
     let found = node
         .instance_uuid

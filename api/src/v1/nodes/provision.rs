@@ -121,7 +121,7 @@ fn hash(password: &str, entropy: &dyn Entropy) -> Result<String, ApiError> {
     if password.len() > BYTES_MAX {
         return Err(refuse());
     }
-    // crypt(3) reads 16 characters, which hold 12 bytes.
+    // crypt(3) uses 16 characters of salt, which encode 12 bytes.
     let random = random_uuid(entropy);
     let salt = &random.as_bytes()[..12];
     let hash = ShaCrypt::SHA512.hash_password_with_salt(password.as_bytes(), salt);

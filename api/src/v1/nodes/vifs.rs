@@ -165,8 +165,9 @@ async fn rewire(
     rewiring: Rewiring,
 ) -> Result<(), ApiError> {
     let state = node.provision_state;
-    // Running work binds the VIFs in the record, but would not unbind a VIF that was removed from
-    // it.
+    // A running operation, such as a deployment, binds the VIFs that are in the port records, so an
+    // attach needs no extra request. The operation would not unbind a VIF that was removed from the
+    // records, so a detach does need one.
     let is_in_work = state.is_working() || state.is_waiting();
     let may_be_bound = state.is_deployed() || is_in_work && rewiring != Rewiring::Attach;
     if !(may_be_bound && cluster.options().provided.has_networks(node)) {
@@ -222,8 +223,8 @@ pub(crate) async fn attach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
                 })
                 .await?;
             if let Err(error) = rewire(&cluster, &call, &node, Rewiring::Attach).await {
-                // `remove` unbinds first, so the VIF stays in the record as long as it may be
-                // bound.
+                // Rolls back the attach. `remove` unbinds the VIF before it changes the port
+                // record, so the VIF stays recorded as long as it might be bound.
                 drop(remove(&cluster, &call, &node, vif).await);
                 return Err(error);
             }
@@ -265,8 +266,8 @@ async fn remove(
         })?;
         Ok(Some(bound(port, None)))
     };
-    // Nova detaches VIFs that the undeploy has removed already, and expects 400 without a wait for
-    // the lock.
+    // Checks first that the VIF is attached. Nova detaches VIFs that the undeployment has already
+    // removed, and expects 400 without a wait for the node's lock.
     detach()?;
     rewire(cluster, call, node, Rewiring::Detach(vif.into())).await?;
     cluster

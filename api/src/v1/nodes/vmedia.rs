@@ -24,8 +24,9 @@ fn check(device: &str) -> Result<(), ApiError> {
     }
 }
 
-/// Only an undeployment ejects all media, so a lessee's medium in a machine without an instance
-/// would stay for the next project.
+/// Refuses a lessee's request to insert a medium unless the node is deployed. Only an undeployment
+/// ejects all media, so a medium inserted at another time would stay in the machine for the next
+/// project.
 fn check_insert(call: &Call, node: &NodeRecord) -> Result<(), ApiError> {
     let project = call.access.project()?;
     if project.is_none() || project == node.owner.as_deref() || node.provision_state.is_deployed() {

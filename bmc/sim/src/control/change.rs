@@ -1,4 +1,5 @@
-//! Routes that change machines: power, sessions, credentials, and the switch in front of them all.
+//! Routes of the BMC simulator's control endpoint that change something: a machine's power, a BMC's
+//! sessions and credentials, and the simulated network switch in front of all BMCs.
 
 use super::{Farm, Machine, Outcome, Problem, each, ok, parse, view, with};
 use crate::account::Account;

@@ -1,6 +1,6 @@
-//! The control endpoint of a farm: HTTP and JSON, on loopback. It shows machines, changes their
-//! power without a BMC command, sets and clears faults for single machines or ranges, and reports
-//! each BMC's counters.
+//! The control endpoint of a farm (a set of simulated BMCs): HTTP and JSON, on loopback. The
+//! endpoint shows machines, changes their power without a BMC command, sets and clears faults for
+//! single machines or ranges, and reports each BMC's counters.
 //!
 //! Every route, with examples, is in `docs/develop/bmc-sim.md`. Errors are
 //! `{"error": {"code", "message"}}` and state what was wrong and what is allowed.

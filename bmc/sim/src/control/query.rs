@@ -4,11 +4,12 @@ use super::Problem;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Default and largest page of lists. 1000 machines are about 600 KiB of JSON.
+/// Default number of machines on one page of a list. `PAGE_MAX` is the largest number allowed; a
+/// page of 1000 machines is about 600 KiB of JSON.
 const PAGE: u64 = 100;
 const PAGE_MAX: u64 = 1000;
 
-/// A query string of known keys.
+/// A parsed query string that contains only known parameter names.
 pub(super) struct Query(BTreeMap<String, String>);
 
 impl Query {

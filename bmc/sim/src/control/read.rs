@@ -1,4 +1,5 @@
-//! Read-only routes: machines, journals, power edges, counters and the CA certificate.
+//! Read-only routes of the BMC simulator's control endpoint: machines, their power journals, power
+//! edges (actual changes of a machine's power), counters and the CA certificate.
 
 use super::{Farm, Machine, Outcome, Problem, Query, ok, view, with};
 use crate::core::Contacts;
@@ -80,7 +81,8 @@ pub(super) async fn reset_counters(State(farm): Farm) -> Outcome {
     ok(&json!({"reset": farm.total(), "now_ms": now.0}))
 }
 
-/// Returns one short row for each machine, because a benchmark requests all machines at once.
+/// Returns for each machine the times of the first and the last power read or power command. The
+/// rows are short arrays, because a benchmark requests them for all machines.
 pub(super) async fn contacts(State(farm): Farm, RawQuery(query): RawQuery) -> Outcome {
     let (offset, page) = Query::page(query.as_deref(), farm.total())?;
     let mut rows = Vec::new();

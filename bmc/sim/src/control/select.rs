@@ -1,5 +1,6 @@
-//! Selects the machines of a request: `all`, `ipmi`, `redfish`, or numbers and ranges such as
-//! `0-99,200`. Optionally only a fraction of them is selected, determined by the farm's seed.
+//! Selects the machines that a request to the control endpoint applies to: `all`, `ipmi`,
+//! `redfish`, or numbers and ranges such as `0-99,200`. Optionally only a random fraction of those
+//! machines is selected. The simulator's seed determines which ones, so the choice is repeatable.
 
 use crate::farm::Shared;
 use crate::random::SplitMix;

@@ -6,7 +6,8 @@ use crate::journal::{Entry, JournalEvent};
 use baton_model::machine::PowerReading;
 use serde_json::{Value, json};
 
-/// Recent edges shown with one machine; the journal route shows all that are kept.
+/// Number of recent edges (actual changes of the power) in the details of one machine. The journal
+/// route shows all edges that are still stored.
 const RECENT: usize = 16;
 
 const fn power(reading: PowerReading) -> &'static str {

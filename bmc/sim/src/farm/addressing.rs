@@ -1,4 +1,5 @@
-//! Converts between machine numbers, addresses, ports and paths.
+//! Converts between machine numbers, addresses, ports and paths in a farm (a set of simulated BMCs
+//! in one process).
 
 use super::FarmError;
 use super::config::{FarmConfig, Layout};
@@ -17,8 +18,9 @@ pub(super) enum BoundEndpoints {
     Paths { at: SocketAddr },
 }
 
-/// The number of machines of each kind. Maps machine numbers to ordinals, which are indexes among
-/// the machines of one protocol.
+/// The numbers of machines with IPMI only, with Redfish only, and with both; machines are numbered
+/// in that order. Converts between machine numbers and ordinals. An ordinal is a machine's index
+/// among the machines that speak one protocol.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MachineCounts {
     ipmi: u32,

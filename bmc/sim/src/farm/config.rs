@@ -1,5 +1,5 @@
-//! The configuration of a farm: the number of BMCs of each kind, their addresses and their
-//! behaviour.
+//! The configuration of a farm (a set of simulated BMCs in one process): the number of BMCs of each
+//! kind, their addresses and their behaviour.
 
 use crate::account::Account;
 use crate::core::Limits;
@@ -17,17 +17,17 @@ use std::time::Duration;
 /// How BMCs are distinguished on the network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// One address each, counting up from `first`, all on one port. Cheapest: a few wildcard
-    /// sockets serve them all. Only addresses of 127.0.0.0/8 are allowed; port 0 lets the system
-    /// choose one.
+    /// Each BMC has its own address, counting up from `first`, and all use the same port. This
+    /// layout is the cheapest, because a few sockets bound to 0.0.0.0 serve all BMCs. Only
+    /// addresses of 127.0.0.0/8 are allowed. With port 0, the operating system chooses the port.
     Addresses {
         /// The first BMC's address.
         first: Ipv4Addr,
         /// The port of all BMCs.
         port: u16,
     },
-    /// One port each, counting up from `first`, all on one address. One file descriptor each. Port
-    /// 0 lets the system choose a port for each.
+    /// Each BMC has its own port, counting up from `first`, and all use the same address. Each BMC
+    /// needs a file descriptor. If `first` is 0, the operating system chooses a port for each BMC.
     Ports {
         /// The address of all BMCs.
         address: IpAddr,
@@ -52,7 +52,8 @@ pub enum Initial {
     Off,
     /// Even numbers on, odd ones off.
     Alternate,
-    /// Machines that replay a recording have the recorded state; the others are off.
+    /// Machines that replay recorded Redfish responses start in the recorded power state; the
+    /// others are off.
     Recorded,
 }
 
@@ -79,8 +80,8 @@ pub enum Guests {
     Program(PathBuf),
 }
 
-/// A farm. Machines are numbered from 0: first those that speak IPMI only, then Redfish only, then
-/// both.
+/// The configuration of a farm. Machines are numbered from 0: first those that speak IPMI only,
+/// then Redfish only, then both.
 #[derive(Clone, Debug)]
 pub struct FarmConfig {
     /// Machines that speak IPMI only.
@@ -105,8 +106,8 @@ pub struct FarmConfig {
     pub kg: Option<Secret<Vec<u8>>>,
     /// The vendor firmware to imitate; several are assigned round-robin.
     pub personalities: Vec<&'static Personality>,
-    /// Recordings of real BMCs, assigned round-robin to the Redfish machines. If empty, the
-    /// personality determines the responses.
+    /// Recorded Redfish responses of real BMCs, assigned round-robin to the Redfish machines. If
+    /// empty, each BMC generates its responses according to its entry of `personalities`.
     pub trees: Vec<Arc<Tree>>,
     /// Session limits of every BMC.
     pub limits: Limits,
@@ -114,7 +115,8 @@ pub struct FarmConfig {
     pub timing: Timing,
     /// The initial power state.
     pub initial: Initial,
-    /// Entries kept in the journal and in the activity of each machine; one takes about 100 bytes.
+    /// Number of entries that each machine keeps in its power journal, and in its activity log. One
+    /// entry takes about 100 bytes.
     pub journal_capacity: u16,
     /// A simulated network switch that limits the traffic of all BMCs.
     pub switch: Option<SwitchLimits>,

@@ -1,6 +1,6 @@
-//! The farm: simulated BMCs with sockets. It owns the listeners, the clock and the tasks, and has
-//! no IPMI, Redfish or power logic. The state of each BMC is behind one lock, which is held briefly
-//! and never across an await.
+//! The farm: a set of simulated BMCs that listen on real sockets. The farm owns the listeners, the
+//! clock and the tasks, and has no IPMI, Redfish or power logic. The state of each BMC is behind
+//! one mutex, which is held briefly and never across an await.
 
 mod addressing;
 pub mod config;
@@ -51,7 +51,7 @@ pub enum FarmError {
         #[source]
         source: io::Error,
     },
-    /// The limit of open files is too low for one socket each.
+    /// The limit of open files is too low to give each BMC its own socket.
     #[error(
         "cannot open socket number {opened} of {wanted} for {what}: the limit of open files is reached; raise it \
          (`ulimit -n {}`) or give each BMC an address instead of a port, which needs few sockets",
@@ -74,7 +74,7 @@ pub enum FarmError {
         #[source]
         source: io::Error,
     },
-    /// A recording cannot be served.
+    /// A directory of recorded Redfish responses cannot be loaded.
     #[error(transparent)]
     Tree(#[from] TreeError),
     /// A certificate could not be made.
@@ -192,7 +192,8 @@ impl Farm {
         self.shared.info(number)
     }
 
-    /// Whether the machines boot guests, instead of having only a power state.
+    /// Whether the machines boot software (a simulated deploy agent or an external program),
+    /// instead of having only a power state.
     #[must_use]
     pub const fn boots(&self) -> bool {
         self.boots
@@ -210,7 +211,8 @@ impl Farm {
         self.shared.ca_pem()
     }
 
-    /// Returns the time on the farm's clock, which journals use.
+    /// Returns the time on the farm's clock. The machines' power journals use this clock for their
+    /// timestamps.
     #[must_use]
     pub fn now(&self) -> Mono {
         self.shared.now()
@@ -256,7 +258,8 @@ impl Farm {
         self.shared.totals().0
     }
 
-    /// Returns the number of power edges of all machines, whatever their cause.
+    /// Returns the total number of edges (actual changes of a machine's power) of all machines,
+    /// regardless of their cause.
     #[must_use]
     pub fn edges(&self) -> u64 {
         self.shared.totals().1

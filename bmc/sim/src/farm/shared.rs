@@ -1,5 +1,5 @@
-//! The state that the sockets, the control endpoint and the `Farm` handle share: the BMCs, their
-//! addresses, the clock and the switch.
+//! The state that the sockets, the control endpoint and the `Farm` handle of the BMC simulator
+//! share: the BMCs, their addresses, the clock and the simulated network switch.
 
 use super::addressing::{BoundEndpoints, MachineCounts};
 use crate::bmc::Bmc;
@@ -39,7 +39,8 @@ pub(crate) struct Shared {
     pub(super) ca_pem: Option<String>,
     pub(super) started: Instant,
     pub(crate) seed: u64,
-    /// Whether `switch` is set; avoids taking that lock on the fast path.
+    /// Whether `switch` is `Some`. Without a switch, this flag saves each packet from locking the
+    /// `switch` mutex.
     pub(super) switched: AtomicBool,
     pub(super) switch: Mutex<Option<Switch>>,
 }
@@ -109,8 +110,8 @@ impl Shared {
         })
     }
 
-    /// Returns the summed counters of all BMCs, and the total numbers of edges and commands in
-    /// their journals.
+    /// Returns the summed counters of all BMCs, the total number of edges (actual changes of a
+    /// machine's power), and the total number of power commands.
     pub(crate) fn totals(&self) -> (Counters, u64, u64) {
         let now = self.now();
         let mut sum = Counters::default();

@@ -1,5 +1,5 @@
-//! The SSH server of a simulated Redfish BMC. It shares the port of Redfish, so that a farm needs
-//! no more sockets.
+//! The SSH server of a simulated Redfish BMC. SSH uses the same TCP port as Redfish, so that the
+//! simulator needs no additional sockets.
 
 use super::addressing::BoundEndpoints;
 use super::shared::Shared;

@@ -1,10 +1,11 @@
 //! Certificates of the simulated Redfish services. One CA is created at the start, and its
-//! certificate is written to a file for `redfish_verify_ca`. It signs server certificates for
+//! certificate is written to a file for `redfish_verify_ca`. The CA signs server certificates for
 //! `localhost` and the addresses served.
 //!
-//! A certificate cannot list thousands of addresses, so with one address per BMC, each block of
-//! [`BLOCK`] addresses gets a certificate when first used. All certificates share one key and one
-//! ticket key, so TLS sessions resume even across blocks.
+//! One certificate cannot list thousands of addresses. So if each BMC has its own address, each
+//! block of [`BLOCK`] addresses gets its own certificate, created at the first connection to the
+//! block. All blocks share one private key and one key for TLS session tickets, so TLS sessions
+//! resume even across blocks.
 
 use super::FarmError;
 use super::config::{FarmConfig, Layout};
@@ -20,7 +21,8 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Addresses named by one certificate: 64 make it about 0.8 KiB, and 50,000 BMCs need 782 of them.
+/// Number of IP addresses that one certificate lists. With 64 addresses a certificate is about 0.8
+/// KiB, and 50,000 BMCs need 782 certificates.
 const BLOCK: u32 = 64;
 
 /// A certificate authority, and the key of the server certificates that it signs.
@@ -30,11 +32,12 @@ struct Authority {
     server_key: KeyPair,
 }
 
-/// The farm's TLS.
+/// The certificates and TLS server configurations of all simulated BMCs.
 pub(super) struct Tls {
     authority: Authority,
     tickets: Arc<dyn ProducesTickets>,
-    /// With one address per BMC: the first address, and a configuration per block.
+    /// The address of the first BMC, if each BMC has its own address. `blocks` then holds a TLS
+    /// configuration for each block of addresses.
     first: Option<Ipv4Addr>,
     blocks: Mutex<BTreeMap<u32, Arc<ServerConfig>>>,
     common: Arc<ServerConfig>,

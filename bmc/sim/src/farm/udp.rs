@@ -20,9 +20,10 @@ use tokio::net::UdpSocket;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Number of wildcard sockets ("lanes") on one port. The kernel distributes senders over them. Each
-/// has its own receive buffer, and a default buffer (208 KiB) holds only about 250 small datagrams,
-/// so 16 absorb a burst of 4,000.
+/// Number of lanes. A lane is one of the wildcard sockets that share the IPMI port through
+/// `SO_REUSEPORT`; the kernel distributes the senders over the lanes. Each lane has its own receive
+/// buffer. A buffer of the default size (208 KiB) holds only about 250 small datagrams, so 16 lanes
+/// absorb a burst of 4,000 datagrams.
 const LANES: u32 = 16;
 /// Receive buffer size requested for each lane; the kernel grants `net.core.rmem_max` at most.
 const RECEIVE_BUFFER: usize = 4 << 20;
@@ -33,7 +34,7 @@ const SLOT: usize = DATAGRAM_MAX + 1;
 /// as in a real network's queues.
 const DELAYED_MAX: usize = 100_000;
 
-/// Bound sockets that do not serve yet.
+/// Sockets that are bound but not read yet.
 pub(super) enum Udp {
     Nothing,
     Lanes {
@@ -101,9 +102,9 @@ fn wildcard(port: u16, shared: bool) -> io::Result<std::net::UdpSocket> {
     Ok(socket.into())
 }
 
-/// Binds a wildcard socket to the loopback device, if the system allows it. Datagrams to addresses
-/// other than the BMCs' are ignored anyway, so a failure only makes the port look open on other
-/// interfaces.
+/// Binds a wildcard socket to the loopback device, if the operating system allows that. A failure
+/// is harmless: traffic to addresses other than those of the BMCs is ignored anyway, so the port
+/// would merely look open on other interfaces.
 pub(super) fn only_loopback(socket: &Socket) {
     if let Err(error) = socket.bind_device(Some(b"lo")) {
         tracing::debug!(%error, "could not bind a socket to the loopback device");
@@ -277,7 +278,8 @@ impl Lane {
             let (Some(machine), Some(bytes)) = (machine, slot.get(..meta.len)) else {
                 continue;
             };
-            // A sender with segmentation offload may have several datagrams arrive as one.
+            // If the sender uses UDP segmentation offload, several datagrams can arrive in one
+            // buffer, each `stride` bytes long.
             for datagram in bytes.chunks(meta.stride.max(1)) {
                 let delay = deliver(&self.shared, machine, meta.addr, datagram, clear, out);
                 match delay {
@@ -317,7 +319,8 @@ struct Port {
 }
 
 thread_local! {
-    /// Buffers for the sockets of all ports that this thread serves: idle sockets own none.
+    /// Buffers shared by all `Port` sockets that this thread serves, so that an idle socket needs
+    /// no buffers of its own.
     static ROOM: RefCell<DatagramBuffers> = RefCell::new(DatagramBuffers {
         slots: vec![0; SLOT],
         clear: Vec::with_capacity(256),

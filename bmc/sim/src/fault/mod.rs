@@ -1,9 +1,10 @@
-//! The misbehaviours that can be injected into a simulated BMC, as data: set and cleared one by one
-//! or for ranges.
+//! The faults that can be injected into a simulated BMC. Faults are plain data, and are set and
+//! cleared for single machines or for ranges of machines.
 //!
-//! The JSON shape is the one of the control endpoint:
-//! `{"kind": "slow", "min_ms": 50, "max_ms": 400}`. A BMC holds at most one fault of each kind;
-//! setting a kind again replaces it. A healthy BMC carries no allocation for this.
+//! The simulator's HTTP control endpoint accepts them as JSON:
+//! `{"kind": "slow", "min_ms": 50, "max_ms": 400}`. A BMC has at most one fault of each kind; a new
+//! fault replaces the old fault of the same kind. A BMC without faults allocates no memory for
+//! them.
 
 mod set;
 #[cfg(test)]
@@ -48,8 +49,8 @@ pub enum Spread {
     /// All delays between the minimum and the maximum are equally likely.
     #[default]
     Uniform,
-    /// Exponential: mostly near the minimum, capped at the maximum. The mean is at a fifth of the
-    /// range.
+    /// Exponential: most delays are near the minimum, and all are capped at the maximum. The mean
+    /// is about a fifth of the way from the minimum to the maximum.
     LongTail,
 }
 
@@ -109,7 +110,7 @@ pub enum Fault {
         /// Duration of one on phase plus one off phase.
         period_ms: u64,
     },
-    /// Has no free session.
+    /// Refuses new sessions, as if its session limit were reached.
     SessionFull,
     /// Is busy: HTTP 503, IPMI completion code `C0h`.
     Busy {
@@ -122,12 +123,13 @@ pub enum Fault {
         /// How long power-on is refused.
         for_ms: u64,
     },
-    /// Needs this long to check a password over IPMI (RAKP 1), and does nothing else meanwhile.
+    /// Takes `for_ms` to check a password over IPMI (RAKP message 1), and does nothing else
+    /// meanwhile.
     SlowLogin {
         /// Duration of the password check.
         for_ms: u64,
     },
-    /// Needs this long for each IPMI command in a session.
+    /// Takes `for_ms` for each IPMI command in a session.
     SlowCommands {
         /// Duration of each command.
         for_ms: u64,
@@ -178,8 +180,8 @@ pub enum Fault {
         #[serde(default = "always")]
         fraction: f64,
     },
-    /// Inserts and ejects images with a delay after acknowledging the request. During an ejection
-    /// it accepts no other image.
+    /// Acknowledges a request to insert or eject a virtual media image, but executes the request
+    /// only after a delay. During an ejection the BMC accepts no other image.
     SlowMedia {
         /// The delay.
         for_ms: u64,
@@ -188,8 +190,8 @@ pub enum Fault {
     OneRequest,
     /// The serial number was never written and consists of non-text bytes.
     NoSerial,
-    /// The disks of the RAID controller have a foreign configuration, shown and cleared as on a
-    /// Dell.
+    /// The disks of the RAID controller have a foreign configuration (RAID metadata from another
+    /// controller). The BMC shows and clears that configuration as a Dell BMC does.
     ForeignDisks,
     /// A part of the machine has failed, and the sensors report it.
     Broken {
@@ -264,7 +266,8 @@ pub enum FaultError {
     },
 }
 
-/// Maximum duration in a fault: a day. For longer, use `silent`.
+/// Maximum duration in a fault: a day. To simulate a longer outage or delay, use the fault
+/// `silent`.
 const FAULT_MS_MAX: u64 = 86_400_000;
 
 impl Fault {

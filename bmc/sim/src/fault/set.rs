@@ -116,7 +116,8 @@ impl Faults {
         .unwrap_or(0.0)
     }
 
-    /// Whether the BMC is busy, and the seconds of its `Retry-After`.
+    /// Returns `Some` if the BMC has the `Busy` fault. The inner value is the number of seconds for
+    /// the `Retry-After` header, if that header is to be sent.
     #[must_use]
     pub fn busy(&self) -> Option<Option<u32>> {
         self.find(|fault| match fault {

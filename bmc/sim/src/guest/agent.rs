@@ -75,7 +75,7 @@ fn inventory(guest: &Guest) -> Value {
 }
 
 /// Posts the inventory to the inspection callback, and returns the node's UUID from the response.
-/// After a failure the agent still looks up its node.
+/// Returns `None` on failure; the caller then looks up the node by its MAC addresses alone.
 async fn inspect(
     guest: &Guest,
     kernel: &Kernel,
@@ -137,7 +137,8 @@ async fn send_heartbeats(agent: &Agent, url: &str, heartbeat: &Value) {
         ) {
             sleep(RETRY_AFTER).await;
         }
-        // The real agent sends a heartbeat after a random 90 to 180 s.
+        // The real agent waits a random 90 to 180 s between heartbeats; the simulation uses the
+        // minimum.
         drop(timeout(Duration::from_secs(90), agent.ended.notified()).await);
     }
 }

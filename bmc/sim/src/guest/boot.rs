@@ -8,12 +8,14 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Largest file that a simulated machine loads. Tests and `baton dev` have small ones.
+/// Largest file that a simulated machine loads. The boot files of the tests and of `baton dev` are
+/// small.
 const FILE_BYTES_MAX: usize = 256 << 20;
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// Timeout for the initial script in the first round, after which the next server is tried. A
-/// paused server accepts connections and never responds.
+/// Timeout for fetching the initial iPXE script in the first of two rounds over the servers. It is
+/// short so that the next server is tried soon: a server whose process is paused accepts
+/// connections and never responds. The second round uses `REQUEST_TIMEOUT`.
 const FIRST_TRY: Duration = Duration::from_secs(2);
 
 /// The parameters of a kernel that was started.
@@ -77,7 +79,8 @@ pub(super) async fn from_medium(image: &str) -> Result<Kernel, String> {
     let at = at.ok_or_else(|| format!("{image}: no boot medium of a deploy agent"))?;
     let rest = medium.get(at..).unwrap_or_default();
     let line = rest.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    // GRUB's shell needs some characters escaped.
+    // The line is from a GRUB configuration, in which some characters are escaped. Remove the
+    // backslashes.
     Ok(Kernel::read(
         &String::from_utf8_lossy(line).replace('\\', ""),
     ))

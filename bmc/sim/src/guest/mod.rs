@@ -1,6 +1,6 @@
-//! The software on the simulated machines. A machine boots from the device that is set in its BMC.
-//! If that is a ramdisk with the deploy agent, a simulated agent looks up its node, sends
-//! heartbeats and runs steps.
+//! The software that runs on a simulated machine, called its guest. A machine boots from the device
+//! that is set in its BMC. If that device provides a ramdisk with the deploy agent, a simulated
+//! agent looks up its node, sends heartbeats and runs steps.
 //!
 //! A simulated machine fetches the same files as a real one, so the file server sees the same
 //! requests.
@@ -25,7 +25,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Interval at which the machines' power states are polled. Each poll locks every BMC once.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Machines that load their files at the same time; each holds a boot medium in memory.
+/// Maximum number of machines that download their boot files at the same time. The limit bounds
+/// memory use, because each of these machines holds a boot image in memory.
 const LOADING_MAX: usize = 16;
 
 /// Starts a guest whenever a machine is switched on or reset, and stops the guest when the machine
@@ -33,7 +34,8 @@ const LOADING_MAX: usize = 16;
 pub(crate) async fn run(shared: Arc<Shared>, config: Guests, stop: CancellationToken) {
     let config = Arc::new(config);
     let loading = Arc::new(Semaphore::new(LOADING_MAX));
-    // For each machine: the boot count of its current boot, and the guard that stops its guest.
+    // For each machine: its boot count at the last poll (`None` if it was off), and the guard that
+    // stops its guest when dropped. A change of the count reveals a new boot.
     let mut running: Vec<(Option<u32>, Option<DropGuard>)> = Vec::new();
     running.resize_with(
         usize::try_from(shared.total()).unwrap_or(0),
@@ -95,14 +97,14 @@ struct Guest {
 }
 
 impl Guest {
-    /// The addresses of its network cards.
+    /// The MAC addresses of the machine's network cards.
     fn macs(&self) -> Vec<String> {
         [1, 2]
             .map(|card| mac(self.number, card).to_lowercase())
             .into()
     }
 
-    /// Adds an event to the activity of the machine.
+    /// Adds an event to the machine's activity log.
     fn record(&self, event: Event) {
         let now = self.shared.now();
         if let Some(mut bmc) = self.shared.bmc(self.number) {
@@ -110,7 +112,7 @@ impl Guest {
         }
     }
 
-    /// The agent switches its machine off.
+    /// Switches the machine off from the inside, without a BMC command.
     fn power_off(&self) {
         let now = self.shared.now();
         if let Some(mut bmc) = self.shared.bmc(self.number) {
@@ -135,7 +137,8 @@ impl Guest {
             Guests::Program(program) => return self.execute(program, source).await,
         };
         let Some(source) = source else {
-            // A boot from disk starts nothing that accepts connections.
+            // The machine boots from its disk. The operating system there is not simulated, so
+            // there is nothing to run.
             return Ok(());
         };
         let permit = loading.acquire().await;

@@ -1,5 +1,5 @@
-//! A simulated BMC's handlers for IPMI commands: the few that work outside of a session, and those
-//! inside a session.
+//! A simulated BMC's handlers for IPMI commands: the few that work outside of an IPMI session, and
+//! those inside a session. Section and table numbers refer to the IPMI 2.0 specification.
 
 use super::session::Active;
 use super::{SUITES, event_log, sensors};
@@ -96,8 +96,10 @@ pub(super) fn outside(core: &Core, request: &Request<'_>) -> CommandResponse {
     }
 }
 
-/// Get Channel Cipher Suites, list by cipher suite (§22.15.1): records of start C0h, id, and the
-/// tagged algorithms (table 22-18), 16 bytes a page.
+/// Returns one 16-byte page of the response to Get Channel Cipher Suites, in the mode "list by
+/// cipher suite" (§22.15.1). Each suite is a record of five bytes (table 22-18): the start byte
+/// C0h, the suite's id, and its three algorithms. The top two bits of each algorithm byte tell its
+/// type.
 fn cipher_suites(page: u8) -> CommandResponse {
     const PAGE: usize = 16;
     let mut records = Vec::with_capacity(SUITES.len() * 5);

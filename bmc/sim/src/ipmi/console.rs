@@ -1,4 +1,5 @@
-//! The serial console of a simulated machine (§15, §24). One session has it at a time.
+//! The serial console of a simulated machine (Serial over LAN; IPMI 2.0 §15, §24). Only one IPMI
+//! session can use the console at a time.
 
 use super::session::{Phase, Sessions};
 use crate::core::Core;
@@ -17,12 +18,12 @@ const ALREADY: CompletionCode = CompletionCode(0x80);
 /// The response to Activate Payload: packets of 255 bytes both ways, port 623, no VLAN.
 const ACTIVATED: [u8; 12] = [0, 0, 0, 0, 0xFF, 0, 0xFF, 0, 0x6F, 0x02, 0xFF, 0xFF];
 
-/// Which session has the console.
+/// The id of the IPMI session that is using the console, if any.
 #[derive(Default)]
 pub(super) struct Serial(Option<u32>);
 
 impl Serial {
-    /// The console is free once its session has ended.
+    /// Frees the console if the session that activated it has ended.
     pub(super) fn expire(&mut self, sessions: &mut Sessions) {
         self.0.take_if(|id| sessions.find_mut(*id).is_none());
     }
@@ -46,8 +47,8 @@ impl Serial {
         })
     }
 
-    /// Echoes typed characters. The echo has the number of the incoming packet, so a retransmitted
-    /// packet gets the same echo again.
+    /// Echoes typed characters. The echo packet reuses the sequence number of the incoming packet,
+    /// so a retransmitted packet gets the same echo again.
     pub(super) fn echo(
         &self,
         core: &mut Core,

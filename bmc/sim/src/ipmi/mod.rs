@@ -1,11 +1,12 @@
-//! The IPMI front end of a simulated BMC, without sockets: it handles a datagram, updates the
-//! `Core`, and produces at most one datagram.
+//! The IPMI front end of a simulated BMC, without sockets: it handles a datagram, updates the BMC's
+//! state (`Core`), and produces at most one datagram.
 //!
-//! It implements RMCP+ with cipher suites 3 and 17 through the production codecs: discovery outside
-//! of a session, the RMCP+ open and RAKP exchange with their error responses, and commands inside a
-//! session with checks of integrity, confidentiality, sequence window and privilege. A datagram
-//! that fails a check gets no response, as §13.28 requires, and is counted as a stray. Section
-//! numbers refer to the IPMI 2.0 specification, revision 1.1.
+//! It implements RMCP+ with cipher suites 3 and 17, using the same codecs as baton's IPMI client.
+//! It supports discovery outside of a session, the Open Session and RAKP exchange with their error
+//! responses, and commands inside a session. Inside a session it checks integrity, confidentiality,
+//! sequence window and privilege. A datagram that fails a check gets no response, as §13.28
+//! requires, and increments the counter `strays`. Section numbers refer to the IPMI 2.0
+//! specification, revision 1.1.
 
 mod commands;
 mod console;
@@ -75,7 +76,8 @@ impl IpmiService {
                     self.outside_v20(core, &packet, exchange);
                 }
                 PayloadType::Ipmi => work = self.inside(core, &packet, exchange),
-                // A console acknowledgement gets no response, but must not count as a stray.
+                // Return early to skip the `strays` counter below: a serial console packet that
+                // only acknowledges data gets no response, although it is valid.
                 PayloadType::Console => return self.inside(core, &packet, exchange),
                 PayloadType::OpenResponse
                 | PayloadType::Rakp2
@@ -116,7 +118,8 @@ impl IpmiService {
         self.sessions.len()
     }
 
-    /// The open sessions: the BMC's id and the user, once it is known.
+    /// Returns, for each open session, the session id that the BMC assigned, and the user name if
+    /// RAKP 1 has already supplied it.
     pub fn each_session(&self) -> impl Iterator<Item = (u32, Option<&str>)> {
         self.sessions.iter().map(|session| {
             let user = match &session.phase {

@@ -1,10 +1,12 @@
-//! The BMC's side of opening a session: Open Session and RAKP 1 to 4 (§13.17 to §13.24), with every
-//! error response that clients must be able to parse. "Console" is the specification's term for the
-//! client.
+//! The BMC's side of opening an IPMI session: Open Session and RAKP 1 to 4 (IPMI 2.0 §13.17 to
+//! §13.24), with every error response that clients must be able to parse. "Console" is the
+//! specification's term for the client.
 //!
-//! A retransmitted Open Session Request or RAKP 3 gets the same response again. Each RAKP 1
-//! generates a new random number, and a RAKP 3 that matches an earlier number ends the session as a
-//! failed login, as in OpenBMC (phosphor-net-ipmid, `command/rakp12.cpp` and `command/rakp34.cpp`).
+//! A retransmitted Open Session Request or RAKP 3 gets the same response again. A retransmitted
+//! RAKP 1 does not: the BMC generates a new random number for each RAKP 2. If the client then
+//! computes its RAKP 3 from an earlier random number, the BMC ends the session and counts a failed
+//! login. OpenBMC does the same (phosphor-net-ipmid, `command/rakp12.cpp` and
+//! `command/rakp34.cpp`).
 
 use super::session::{Active, Phase, Proof, Session};
 use super::{Exchange, IpmiService};

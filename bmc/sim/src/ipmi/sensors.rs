@@ -57,7 +57,8 @@ fn reading(core: &mut Core, now: Mono, number: usize) -> Option<Vec<u8>> {
         return Some(vec![0, SCANNED, present | failed, 0x80]);
     };
     let (value, health) = gauge.read(core, now);
-    // Below the lower critical limit, or above the upper one.
+    // The threshold status bits for a failed part. A reading of 0 (a stopped fan) is below the
+    // lower critical limit (0x03); any other reading is above the upper critical limit (0x18).
     let beyond = if value == 0 { 0x03 } else { 0x18 };
     Some(vec![
         value,

@@ -1,5 +1,6 @@
-//! The session table of a simulated BMC: bounded, with idle expiry, and the state of each phase of
-//! a session.
+//! The table of a simulated BMC's IPMI sessions, and the state of each phase of a session. The
+//! table is bounded, and idle sessions expire. "Console" is the IPMI specification's term for the
+//! client.
 
 use baton_bmc::ipmi::wire::crypto::{Code, SessionKeys, TrafficKeys};
 use baton_bmc::ipmi::wire::window::SequenceWindow;
@@ -8,9 +9,9 @@ use baton_model::env::Mono;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Timeout of a session whose handshake is not complete. It is longer than any client's
-/// retransmissions (ipmitool gives up after about 4 s), and short enough that abandoned handshakes
-/// do not fill the table.
+/// Timeout of a session whose handshake is not complete. The timeout is longer than the time for
+/// which any client retransmits (ipmitool gives up after about 4 s), and short enough that
+/// abandoned handshakes do not fill the table.
 const HALF_OPEN: Duration = Duration::from_secs(8);
 
 /// The handshake state between RAKP 1 and the first packet of the session.
@@ -35,8 +36,8 @@ pub(super) struct Active {
     pub(super) window: SequenceWindow,
     /// The sequence number of the last packet sent to the console.
     pub(super) sequence: u32,
-    /// Kept to resend RAKP 4, until the first request in the session shows that the console has
-    /// received it.
+    /// The handshake state, kept so that the BMC can resend RAKP 4. Cleared at the first request in
+    /// the session, which proves that the console has received RAKP 4.
     pub(super) opening: Option<Box<Proof>>,
     /// The requests being processed: sequence number, command and completion time.
     pub(super) in_progress: Vec<(u8, u8, Mono)>,
@@ -60,7 +61,7 @@ pub(super) enum Phase {
 pub(super) struct Session {
     /// The BMC's session id, which the console puts into its packets.
     pub(super) id: u32,
-    /// The console's id.
+    /// The session id that the console chose, which the BMC puts into its packets.
     pub(super) console_id: u32,
     pub(super) last_seen: Mono,
     pub(super) phase: Phase,
@@ -100,8 +101,8 @@ impl Sessions {
         self.0 = Vec::new();
     }
 
-    /// Removes expired sessions, including half-open ones. Returns how many of them were fully
-    /// open.
+    /// Removes expired sessions, including those whose handshake is not complete. Returns the
+    /// number of removed sessions that had completed their handshake.
     pub(super) fn expire(&mut self, now: Mono, idle: Duration) -> u64 {
         let mut expired = 0;
         self.0.retain(|session| {

@@ -342,8 +342,8 @@ fn wrong_credentials_are_refused_as_clients_expect() {
     ));
     assert_eq!(bmc.core.counters.logins_refused, 2);
     assert_eq!(bmc.ipmi().sessions(), 0, "nothing stays behind");
-    // A client that does not verify RAKP 2 gets the error in RAKP 4; a repeated RAKP 3 finds no
-    // session.
+    // Act as a client that does not verify RAKP 2 and sends a wrong code in RAKP 3. The BMC reports
+    // the error in RAKP 4.
     let mut raw = bmc;
     let bmc_id = open(&mut raw, AT, suite, 77).unwrap();
     let mut datagram = Vec::new();
@@ -365,8 +365,8 @@ fn wrong_credentials_are_refused_as_clients_expect() {
     assert_eq!(rakp4.result, Err(RmcpStatus::INVALID_CHECK_VALUE));
 }
 
-/// As in OpenBMC: a client that resends RAKP 1 because the response is slow must use the second
-/// response.
+/// Each RAKP 2 has a new random number, as in OpenBMC. So a client that resends RAKP 1 because the
+/// BMC is slow must use the second RAKP 2; a login with the first one fails.
 #[test]
 fn each_rakp_1_draws_a_new_random_number() {
     let suite = CipherSuite::Three;
@@ -639,7 +639,7 @@ fn discovery_needs_no_session() {
 }
 
 proptest! {
-    /// Whatever arrives, the BMC neither panics nor changes the machine.
+    /// Random or corrupted datagrams neither make the BMC panic nor change the machine's power.
     #[test]
     fn noise_does_nothing(noise in prop::collection::vec(any::<u8>(), 0..200), cut in 0_usize..100, flip in 0_usize..100) {
         let mut bmc = bmc();

@@ -1,4 +1,5 @@
-//! Tests of the simulated machine: delays, edges, journal.
+//! Tests of the simulated machine: its delays, its edges (actual changes of the power), and its
+//! journal of commands and edges.
 
 use super::super::journal::Via;
 use super::*;

@@ -1,5 +1,5 @@
-//! The boot device attributes of Dell's manager. Source: the attribute registry of iDRAC 9, group
-//! `ServerBoot`.
+//! The attributes of a Dell iDRAC's Redfish `Manager` resource that select the boot device. Source:
+//! the attribute registry of iDRAC 9, group `ServerBoot`.
 
 use super::ROOT;
 use super::message::{RedfishResponse, Request};

@@ -19,7 +19,7 @@ enum Pending {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Bios {
     changed: Option<Box<Map<String, Value>>>,
-    /// The pending change, and the machine's boot count when it was requested.
+    /// The pending change, and the machine's boot count at the time when the change was requested.
     pending: Option<Box<(Pending, u32)>>,
     version: u32,
 }

@@ -1,5 +1,5 @@
-//! The log service of a simulated BMC, at the path that its vendor uses. It ignores `$top` and
-//! `$skip`.
+//! The Redfish log service of a simulated BMC, at the path that the imitated vendor uses. The
+//! service ignores the query parameters `$top` and `$skip`.
 
 use super::ROOT;
 use super::message::{RedfishResponse, Request};
@@ -11,7 +11,8 @@ use hyper::Method;
 use serde_json::{Value, json};
 
 impl Personality {
-    /// Dell has the log under the manager, with the newest entry first.
+    /// Whether the log service is below the manager instead of the system, as on a Dell. Such a log
+    /// also lists the newest entry first.
     pub(super) fn logs_at_manager(&self) -> bool {
         self.vendor.starts_with("Dell")
     }

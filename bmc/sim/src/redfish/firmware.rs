@@ -6,7 +6,8 @@ use crate::core::Core;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Parses the milliseconds after a key such as `takes_ms=` in a file.
+/// Returns the number of milliseconds that is written after `key` (such as `takes_ms=`) in a
+/// simulated firmware file. Tests use such keys to control how long an update takes.
 pub(crate) fn duration(file: &[u8], key: &str) -> Option<Duration> {
     let text = String::from_utf8_lossy(file);
     let digits = text
@@ -41,7 +42,8 @@ pub(super) fn uploaded(form: &str) -> Option<&str> {
 }
 
 /// Returns the network card or its collection, if the path `rest` names one of them. The card has
-/// no serial number, so its name is `nic:1` on all machines.
+/// no serial number, so baton names its firmware component by the card's id: `nic:1` on all
+/// machines.
 pub(super) fn adapter(
     core: &Core,
     rest: &str,

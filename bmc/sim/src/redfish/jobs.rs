@@ -1,9 +1,10 @@
 //! The Redfish tasks of a simulated BMC: firmware updates and changes of RAID volumes.
 //!
-//! The file name selects the component: `bios-2.0.bin`, `bmc-2.0.bin` or `nic-2.0.bin`. A task
-//! fails with any other name, or if the machine loses power while it runs. Dell's tasks for BIOS,
-//! cards and volumes begin at the next boot. New BIOS and card firmware is reported only after a
-//! boot. After a BMC update, the task no longer exists.
+//! The name of the firmware file selects the component and the version: `bios-2.0.bin`,
+//! `bmc-2.0.bin` or `nic-2.0.bin`. A task fails if the name has any other form, or if the machine
+//! loses power while the task runs. On a Dell, tasks for the BIOS, network cards and volumes begin
+//! at the next boot. The BMC reports a new BIOS or card version only after a boot. After an update
+//! of the BMC's own firmware, the task no longer exists.
 
 use super::ROOT;
 use super::firmware;
@@ -18,8 +19,8 @@ use hyper::Method;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Duration of a task unless its file contains `takes_ms=`: long enough to kill a conductor
-/// meanwhile.
+/// Duration of a task unless its firmware file contains `takes_ms=`. The duration is long enough
+/// for a test to kill a conductor while the task runs.
 const DEFAULT_DURATION: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug)]
@@ -33,7 +34,8 @@ enum JobKind {
 
 impl JobKind {
     fn of_file(address: &str) -> Self {
-        // The version is inserted into JSON without escaping.
+        // Accept only harmless characters, because the version from the file name is later inserted
+        // into JSON without escaping.
         let is_plain = |c: char| c.is_ascii_alphanumeric() || ".-".contains(c);
         let name = address
             .rsplit('/')
@@ -105,7 +107,8 @@ impl Task {
         core.activity.write(now, Event::JobRunning { job, for_ms });
     }
 
-    /// Runs the task, or schedules it for the next boot, once its file is available.
+    /// Runs the task, or schedules it for the next boot. Called as soon as the task's file is
+    /// available.
     fn begin(&mut self, core: &mut Core, now: Mono, file: &[u8]) {
         self.takes = firmware::duration(file, "takes_ms=").unwrap_or(DEFAULT_DURATION);
         core.machine.settle(now);

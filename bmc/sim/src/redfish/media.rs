@@ -10,7 +10,8 @@ use baton_model::env::Mono;
 use hyper::Method;
 use serde_json::{Value, json};
 
-/// The content of the virtual drives. Needs only one pointer until a drive is used.
+/// The content of the virtual drives. Boxed, so that a BMC whose drives were never used stores only
+/// one pointer.
 #[derive(Clone, Debug, Default)]
 pub struct Media {
     last: Option<Box<Change>>,
@@ -135,7 +136,8 @@ impl Media {
         }
         let last = self.last.as_ref();
         if last.is_some_and(|change| change.image.is_none() && change.done > now) {
-            // Dell's BMC returns this error while it ejects (Ironic, story 2008504).
+            // Dell's BMC returns this error for an insertion while an ejection is still in progress
+            // (Ironic, story 2008504).
             return RedfishResponse::internal_error();
         }
         let is_late = core.faults.media_delay().is_some();

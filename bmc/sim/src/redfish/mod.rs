@@ -1,5 +1,5 @@
 //! The Redfish front end of a simulated BMC, without sockets: it handles a request, updates the
-//! `Core`, and returns a response.
+//! BMC's state (`Core`), and returns a response.
 //!
 //! It serves the service root, session service and sessions, the systems collection with its one
 //! member (power state, reset, boot override, ETags), and a minimal manager and chassis. Everything
@@ -223,8 +223,9 @@ impl RedfishService {
             {
                 let response = self.first_device.handle(core, request);
                 if self.first_device.is_virtual {
-                    // The attribute and the override set the same first boot device in the
-                    // firmware.
+                    // Dell's `FirstBootDevice` attribute and the standard boot override control the
+                    // same firmware setting. So selecting the virtual drive through the attribute
+                    // clears the override.
                     (self.boot.target, self.boot.enabled) = ("None", "Disabled");
                 }
                 response

@@ -43,7 +43,8 @@ pub(super) fn handle(
         1
     };
     let body = match (place, below) {
-        // The members of `Processors` are of the type `Processor`.
+        // The member type is the collection's name without the plural "s": `Processors` contains
+        // resources of type `Processor`.
         (_, (None, None, None)) => Some(collection(
             &base,
             place.strip_suffix('s').unwrap_or(place),

@@ -1,6 +1,7 @@
-//! The vendor firmware that a simulated BMC imitates, as data: names, allowed values, limits,
-//! quirks and error messages. A new vendor needs a new `Personality` constant. Each names its
-//! vendor file in `bmc/vendors`, from which the session limits are taken.
+//! Personalities: each describes, as data, the vendor firmware that a simulated BMC imitates:
+//! names, allowed values, limits, quirks and error messages. A new vendor needs a new `Personality`
+//! constant. Each personality names a vendor file (baton's data about that vendor, in
+//! `bmc/vendors`), from which the simulator takes the limits of BMC sessions.
 
 mod models;
 
@@ -35,7 +36,8 @@ pub struct Personality {
     pub resets: &'static [&'static str],
     /// Whether ETags are weak (`W/"..."`).
     pub etag_weak: bool,
-    /// The error for a reset to the current power state; `None` if such a reset succeeds.
+    /// The error for a `ComputerSystem.Reset` that requests the power state that the machine
+    /// already has; `None` if such a request succeeds.
     pub already: Option<VendorErrorResponse>,
     /// The error for a reset that requires the machine to be on.
     pub needs_power: VendorErrorResponse,
@@ -95,8 +97,9 @@ pub const GENERIC: Personality = Personality {
     quirks: STANDARD,
 };
 
-/// Dell iDRAC. `PSU501` with 409: dell/dellemc-openmanage-ansible-modules#132; `RAC0218` with 503:
-/// stmcginnis/gofish#75; `SYS518` means busy (sushy `connector.py` retries it).
+/// Dell iDRAC. Sources of the errors: dell/dellemc-openmanage-ansible-modules#132 for `PSU501` with
+/// status 409, and stmcginnis/gofish#75 for `RAC0218` with status 503. `SYS518` means that the BMC
+/// is busy (sushy's `connector.py` retries such a request).
 pub const IDRAC: Personality = Personality {
     name: "idrac",
     file: "idrac",
@@ -139,14 +142,16 @@ pub const IDRAC: Personality = Personality {
         id: "IDRAC.2.8.SYS518",
         text: "iDRAC is not ready to take the request.",
     },
-    // Sushy release note fix-extended-info-error-handling.
+    // The iDRAC sends `@Message.ExtendedInfo` as one object instead of a list. Source: sushy's
+    // release note fix-extended-info-error-handling.
     quirks: RedfishQuirks {
         one_message: true,
         ..STANDARD
     },
 };
 
-/// HPE iLO. `InvalidOperationForSystemState` with 400: goldyfruit/ansible-ilo#1.
+/// HPE iLO. The source for the error `InvalidOperationForSystemState` with status 400 is
+/// goldyfruit/ansible-ilo#1.
 pub const ILO: Personality = Personality {
     name: "ilo",
     file: "ilo",
@@ -191,9 +196,10 @@ pub const ILO: Personality = Personality {
     quirks: STANDARD,
 };
 
-/// Supermicro X11 and later: accepts a reset to the current power state. Virtual media is a USB
-/// drive (sushy `resources/system/system.py`), and a boot device without a mode resets the mode
-/// (DMTF/Redfishtool pull request 106).
+/// Supermicro X11 and later. The BMC accepts a request for the power state that the machine already
+/// has. The boot target for virtual media is `UsbCd` (sushy `resources/system/system.py`). Setting
+/// a boot device without a boot mode resets the boot mode to `Legacy` (DMTF/Redfishtool pull
+/// request 106).
 pub const SUPERMICRO: Personality = Personality {
     name: "supermicro",
     file: "supermicro",
@@ -232,8 +238,8 @@ pub const XCC: Personality = Personality {
     ..GENERIC
 };
 
-/// OpenBMC's bmcweb: its resource ids are names instead of numbers, and it accepts a reset to the
-/// current power state.
+/// OpenBMC's bmcweb: its resource ids are names instead of numbers, and it accepts a request for
+/// the power state that the machine already has.
 pub const OPENBMC: Personality = Personality {
     name: "openbmc",
     file: "openbmc",

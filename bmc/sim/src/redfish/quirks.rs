@@ -10,7 +10,8 @@ pub struct RedfishQuirks {
     pub boot_targets: &'static [&'static str],
     /// The setting that makes the machine boot from its virtual drive.
     pub media_boot: MediaBoot,
-    /// Setting a boot device without a mode resets the mode to this value.
+    /// If a client sets a boot device without a boot mode (UEFI or legacy), the BMC resets the boot
+    /// mode to this value.
     pub mode_default: Option<&'static str>,
     /// The error that the BIOS and secure boot resources return, if the BMC lacks the licence for
     /// them.
@@ -21,9 +22,9 @@ pub struct RedfishQuirks {
     pub image_needs: &'static [&'static str],
     /// The name of the link from a system to its managers.
     pub managers: &'static str,
-    /// Every path ends with a slash; others are redirected.
+    /// Whether every path ends with a slash. Requests without the slash are then redirected.
     pub slashes: bool,
-    /// An error has a single message instead of a list.
+    /// Whether `@Message.ExtendedInfo` of an error is a single object instead of a list.
     pub one_message: bool,
 }
 
@@ -32,7 +33,7 @@ pub struct RedfishQuirks {
 pub struct BootSettings {
     /// Its path segment below the system.
     pub id: &'static str,
-    /// Whether the system shows the override too.
+    /// Whether the system resource also shows the boot override.
     pub in_system: bool,
     /// The error for an attempt to change the override in the system resource.
     pub refusal: VendorErrorResponse,
@@ -43,8 +44,8 @@ pub struct BootSettings {
 pub enum MediaBoot {
     /// This `BootSourceOverrideTarget`. With other targets, the machine boots from its disk.
     Target(&'static str),
-    /// The manager's attribute `ServerBoot.1.FirstBootDevice`. The boot override refers to a
-    /// physical drive.
+    /// The Dell manager attribute `ServerBoot.1.FirstBootDevice`. On such a BMC, the boot override
+    /// `Cd` selects the physical drive instead of the virtual one.
     Attribute,
 }
 

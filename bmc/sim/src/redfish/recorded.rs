@@ -1,6 +1,7 @@
 //! A BMC that replays the recorded resources of a real BMC, and changes them as the Redfish
 //! standard specifies: power, boot override, settings for the next boot, BIOS and virtual drives.
-//! Details that the standard leaves open, such as error messages, come from the personality.
+//! Details that the standard leaves open, such as error messages, come from the BMC's `Personality`
+//! (the description of the imitated vendor firmware).
 
 use super::message::{RedfishResponse, Request};
 use super::resource::power_state;
@@ -262,7 +263,8 @@ impl Recorded {
         RedfishResponse::empty(204)
     }
 
-    /// Returns the path of the resource whose settings object for the next boot is at `path`.
+    /// If `path` is a settings object (a resource that holds changes for the next boot), returns
+    /// the path of the resource that those changes apply to.
     fn owner_of(&self, path: &str) -> Option<&str> {
         let has =
             |resource: &Value| link(resource, "/@Redfish.Settings/SettingsObject") == Some(path);

@@ -8,7 +8,8 @@ use hyper::Method;
 use serde_json::Value;
 
 impl RedfishService {
-    /// Executes the action whose type is in the request body's field `parameter`.
+    /// Executes `Manager.Reset` or `SecureBoot.ResetKeys`. `parameter` is the field of the request
+    /// body that holds the type of reset: `ResetType` or `ResetKeysType`, respectively.
     pub(super) fn reset_part(
         &mut self,
         core: &mut Core,

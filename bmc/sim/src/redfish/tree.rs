@@ -7,14 +7,16 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Maximum total size of all resources. The largest of some fifty recorded machines has 6 MB.
+/// Maximum total size of all resources of one recording. The largest of about fifty recordings of
+/// real machines has 6 MB.
 const BYTES_MAX: u64 = 256 << 20;
 
 /// Maximum nesting of folders. Recorded machines have up to 15 levels.
 const DEPTH_MAX: u8 = 32;
 
-/// A byte that is not valid UTF-8 is stored as the character `RAW + byte`, in Unicode's last
-/// private use area.
+/// Real BMCs can send bytes that are not valid UTF-8, which a `String` cannot hold. Each such byte
+/// is stored as the character `RAW + byte`, in Unicode's last private use area, and `body` converts
+/// it back.
 const RAW: u32 = 0x0010_ff00;
 
 /// An error in reading a recording.

@@ -1,5 +1,6 @@
-//! Tests of the simulator with third-party clients: ipmitool, freeipmi and an HTTP client. A
-//! missing tool fails the test, with the name of its Debian package, instead of skipping it.
+//! Tests of the simulator with third-party clients: ipmitool, freeipmi and an HTTP client. If a
+//! tool is not installed, its tests are not skipped: they fail with a message that names the tool's
+//! Debian package.
 
 #![expect(
     clippy::unwrap_used,

@@ -1,5 +1,5 @@
-//! Tests of the simulator's Redfish on real sockets: TLS with its own CA, session resumption,
-//! layouts, and broken connections.
+//! Tests of the simulator's Redfish on real sockets: TLS with the simulator's own CA, TLS session
+//! resumption, the layouts (BMCs distinguished by address, port or path), and broken connections.
 
 use baton_bmc_sim::{Farm, FarmConfig, Fault, Layout};
 use baton_model::machine::PowerReading;

@@ -1,4 +1,5 @@
-//! Generated handshakes of both sides (RFC 6143 §7.1), sent over loopback and cut at any byte.
+//! Property tests with generated VNC handshakes of servers and of clients (RFC 6143 §7.1). The
+//! handshakes are sent over loopback, and some are truncated at a random byte.
 
 use super::*;
 use crate::console::logins::Logins;
@@ -24,7 +25,8 @@ async fn play(mut peer: TcpStream, script: &[u8]) -> Vec<u8> {
     peer.write_all(script).await.unwrap();
     peer.shutdown().await.unwrap();
     let mut received = Vec::new();
-    // A connection that is closed with unread bytes is reset.
+    // The read can fail: if baton closes the connection with unread bytes, the kernel sends a TCP
+    // reset.
     drop(peer.read_to_end(&mut received).await);
     received
 }
@@ -95,7 +97,8 @@ proptest! {
         let (head, response) = sent.split_at(13);
         prop_assert_eq!(head, [&VERSION[..], &[if needs_password { PASSWORD } else { NONE }]].concat());
         prop_assert_eq!(response.len(), if needs_password { 16 } else { 0 });
-        // The response depends on the first eight characters, and on no others.
+        // The response to the challenge depends on the first eight characters of the password, and
+        // on no others.
         let sent_with = |password: &str| block_on(log_in_at(&script, password)).1;
         prop_assert_eq!(&sent_with(&password[..8]), &sent);
         prop_assert_eq!(sent_with(&password[..7]) != sent, needs_password);

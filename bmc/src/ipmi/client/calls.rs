@@ -1,4 +1,4 @@
-//! Translates each `Call` of the `Machines` port into one or a few IPMI commands.
+//! Translates each `Call` of the `Machines` trait into one or a few IPMI commands.
 
 use super::IpmiClient;
 use super::sensors::SensorCall;
@@ -75,13 +75,15 @@ impl IpmiClient {
                 let sent = self.send(target, command, *id, budget).await;
                 sent.map(|()| CallResponse::Done)
             }
-            // The node's BMC protocol was changed in the meantime, so the session does not belong
-            // to this BMC.
+            // The command is bound to a session that is not an IPMI session. So the node was
+            // switched to IPMI after that session was opened, and the session does not belong to
+            // this BMC.
             Call::Send { .. } => Err(errors.session_over()),
             Call::EndSession(BmcSession::Ipmi(id)) => {
                 if self.session_ids(target).is_some_and(|own| own.bmc == *id) {
-                    // A previous actor in this process left the session, and this client still uses
-                    // it. Close it normally, because closing by id is only for other sessions.
+                    // The session to end is the one that this client still uses: an earlier actor
+                    // of the node opened it in this same process. Close it as our own session,
+                    // because `close_session_by_id` is only for the sessions of other clients.
                     self.forget(target).await;
                 } else {
                     self.close_session_by_id(target, *id, budget).await?;
@@ -95,8 +97,8 @@ impl IpmiClient {
         }
     }
 
-    /// Sends one command, only in the session with this BMC-side id. Commands that are unsafe to
-    /// repeat are sent once.
+    /// Sends one command, but only in the IPMI session whose BMC-side id is `session`. Commands
+    /// that are unsafe to repeat are sent only once.
     async fn send(
         &self,
         target: &Arc<IpmiTarget>,

@@ -1,6 +1,7 @@
-//! The serial console of a machine, over its BMC (serial over LAN, §15).
+//! The serial console of a machine, over its BMC (serial over LAN, IPMI 2.0 §15).
 //!
-//! It has a socket and a session of its own, so that no power command waits for it.
+//! Each console has a UDP socket and an IPMI session of its own, so that no power command waits for
+//! the console.
 
 use super::IpmiClient;
 use crate::ipmi::session::{
@@ -27,18 +28,20 @@ const BUDGET: Duration = Duration::from_secs(10);
 /// Idle time after which the session is checked. A BMC ends an idle session after a minute
 /// (§6.12.15), and does not notify clients when it restarts.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
-/// Maximum keys in one packet. This fits the smallest BMC buffers, and gives 3 KB/s at a round trip
-/// of 10 ms.
+/// Maximum keystrokes in one packet. Such a packet fits the smallest BMC buffers. With one packet
+/// per round trip of 10 ms, the throughput is 3 KB/s.
 const KEYS_MAX: usize = 32;
-/// Time before unacknowledged keys are sent again. A BMC may delay its acknowledgement by some 100
-/// ms, to send it with the echo.
+/// Time before unacknowledged keystrokes are sent again. A BMC can delay its acknowledgement by
+/// some 100 ms, to send it together with the echo of the keystrokes.
 const REPEAT_AFTER: Duration = Duration::from_millis(500);
-/// The session counts as lost after this many unacknowledged sends: four seconds.
+/// The session counts as lost after this many unacknowledged sends, which take four seconds (8 ×
+/// `REPEAT_AFTER`).
 const SENDS_MAX: u32 = 8;
 
 impl IpmiClient {
-    /// Keeps the console connected to `terminal` until the future is dropped. Returns if the BMC
-    /// has no serial console or refuses the login, because more attempts could lock the user out.
+    /// Keeps the console connected to `terminal` until the future is dropped. Returns early if the
+    /// BMC has no serial console. Also returns if the BMC refuses the login, because more attempts
+    /// could lock the BMC account.
     pub async fn console(&self, target: &Arc<IpmiTarget>, terminal: &dyn Terminal) {
         keep_connected(terminal, || async {
             let address = self
@@ -106,7 +109,9 @@ impl Console {
     async fn activate(&mut self, terminal: &dyn Terminal) -> Result<(), BmcError> {
         let activate = Job::Raw(RawCommand::ACTIVATE_CONSOLE, None);
         match self.run(activate).await {
-            // The session of a conductor that has died would keep the console for a minute.
+            // Another IPMI session has the console, so take the console away from it. If that
+            // session belongs to a conductor that has died, it would otherwise keep the console for
+            // a minute, until the BMC expires it.
             Err(BmcError::Busy { .. }) if terminal.has_priority() => {
                 self.run(Job::Raw(RawCommand::DEACTIVATE_CONSOLE, None))
                     .await?;
@@ -116,8 +121,8 @@ impl Console {
         }
     }
 
-    /// Relays output and keys until the session is lost. Only one packet of keys is in flight at a
-    /// time (§15.9).
+    /// Relays output and keystrokes until the session is lost. Only one packet of keystrokes is in
+    /// flight at a time (§15.9).
     async fn relay(&mut self, terminal: &dyn Terminal) -> Result<Infallible, BmcError> {
         let session = self.conversation.session_ids();
         let (mut keys, mut number, mut sends) = (Vec::new(), 1, 0);
@@ -179,7 +184,8 @@ impl Console {
         Mono(u64::try_from(self.epoch.elapsed().as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Runs a closure on the conversation, and sends the datagram that it produces, if any.
+    /// Runs `step` on the protocol state machine (`Conversation`), and sends the datagram that
+    /// `step` produces, if any.
     fn drive<T>(
         &mut self,
         step: impl FnOnce(&mut Conversation, Mono, &[u8], &mut Io<'_>) -> T,

@@ -1,5 +1,6 @@
-//! Reads and clears the System Event Log. Each record links only to the next one, so the id of the
-//! first of the newest records has to be estimated.
+//! Reads and clears the System Event Log. baton wants only the newest records, but each record
+//! links only to the next newer one. So the id of the record at which to start reading has to be
+//! estimated.
 
 use super::sensors::{SensorCall, job, or_empty};
 use crate::ipmi::session::{Job, errors::ErrorBuilder};
@@ -43,8 +44,9 @@ impl SensorCall<'_> {
         Ok(part)
     }
 
-    /// Estimates the id of the first of the newest `LOG_ENTRIES_MAX` records. Ids usually rise in
-    /// equal increments. If the estimated record does not exist, returns `FIRST`.
+    /// Estimates the id at which the newest `LOG_ENTRIES_MAX` records start, in a log of `total`
+    /// records. Ids usually rise in equal increments, so the increment is calculated from the ids
+    /// of the first and the last record. If no record has the estimated id, returns `FIRST`.
     async fn start_of_newest(&self, total: u16) -> Result<u16, BmcError> {
         if total <= LOG_ENTRIES_MAX {
             return Ok(FIRST);
@@ -62,7 +64,8 @@ impl SensorCall<'_> {
         }
     }
 
-    /// Reads a whole record, which needs no reservation. Also returns the id of the next record.
+    /// Reads a whole record. Unlike a partial read, this needs no Reserve SEL command. Also returns
+    /// the id of the next record.
     async fn event(&self, id: u16) -> Result<(Record, u16), BmcError> {
         let [low, high] = id.to_le_bytes();
         let reply = self
@@ -81,7 +84,8 @@ impl SensorCall<'_> {
         .garbled("the answer is cut short")
     }
 
-    /// Has the BMC erase the log, in this session.
+    /// Tells the BMC to erase the log. The commands are sent only in the IPMI session whose
+    /// BMC-side id is `session`.
     pub(super) async fn clear_log(&self, session: u32) -> Result<(), BmcError> {
         let send = |raw| self.request(Job::Raw(raw, Some(session)));
         let reserved = or_empty(send(RawCommand::new(NetFn::STORAGE, RESERVE_LOG, [])).await)?;

@@ -1,5 +1,5 @@
-//! Table slots in order of their last use, as a doubly linked list over indices. `touch`, `remove`
-//! and `oldest` take constant time.
+//! A least-recently-used list of slots, which are indices into the table of BMCs (`table.rs`). It
+//! is a doubly linked list over those indices. `touch`, `remove` and `oldest` take constant time.
 
 /// No slot.
 const NIL: u32 = u32::MAX;

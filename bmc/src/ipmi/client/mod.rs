@@ -1,8 +1,9 @@
-//! `IpmiClient`: thousands of BMCs over a few shared UDP sockets.
+//! `IpmiClient`: calls thousands of BMCs over a few shared UDP sockets.
 //!
 //! A call starts on its caller's thread and is finished by the task of its socket; no task, socket
-//! or timer is created per call. Calls to one BMC run one after another. The sync pool decides what
-//! an error means for the node, and whether to retry after the budget has run out.
+//! or timer is created per call. Calls to one BMC run one after another. Each call has a `budget`,
+//! which is its time limit. The sync pool (the conductor's scheduler for all BMC calls) decides
+//! what an error means for the node, and whether to retry after the budget has run out.
 
 mod calls;
 mod console;
@@ -40,7 +41,8 @@ use tokio_util::task::AbortOnDropHandle;
 /// Timeout for closing one session. If the BMC does not respond, it expires the session itself
 /// within 63 s (§6.12.15).
 const CLOSE_BUDGET: Duration = Duration::from_secs(1);
-/// Sessions closed concurrently at shutdown. This many responses fit in a default receive buffer.
+/// Maximum sessions that are closed concurrently at shutdown. The responses to 128 requests fit in
+/// a socket receive buffer of the default size.
 const CLOSE_AT_ONCE: usize = 128;
 
 /// Settings of the IPMI client.
@@ -49,11 +51,11 @@ pub struct IpmiSettings {
     /// UDP sockets per address family. Two per core avoid lock contention; each has its own receive
     /// buffer.
     pub sockets: usize,
-    /// Maximum total number of idle sessions kept open. Each uses about 1.5 KiB here and one of the
-    /// few session slots of its BMC.
+    /// Maximum total number of idle sessions kept open. Each uses about 1.5 KiB of memory in this
+    /// process, and one of the few session slots of its BMC.
     pub warm_sessions_max: usize,
-    /// Whether to disable the one-minute timeout of the boot device at BMCs, for nodes that do not
-    /// set this themselves.
+    /// Whether to disable the timeout with which a BMC forgets a requested boot device after one
+    /// minute. This is the default for nodes that have no setting of their own.
     pub keep_boot: bool,
 }
 
@@ -69,10 +71,11 @@ impl Default for IpmiSettings {
 
 impl From<&IpmiSection> for IpmiSettings {
     fn from(section: &IpmiSection) -> Self {
-        // Every option is named, so that a new one without effect does not compile.
+        // The pattern lists every field, so that adding an option without handling it here is a
+        // compile error.
         let IpmiSection {
             disable_boot_timeout,
-            // Used by the sync pool: see `Config::pool_settings`.
+            // Used by the scheduler of BMC calls (the sync pool): see `Config::pool_settings`.
             min_command_interval: _,
         } = section;
         Self {
@@ -94,9 +97,9 @@ pub struct IpmiStats {
     /// Datagrams dropped because they came from an unknown address, came late, or matched no
     /// pending request.
     pub unexpected: u64,
-    /// Dropped: a sequence number that was used before.
+    /// Datagrams dropped because their sequence number was used before.
     pub replayed: u64,
-    /// Dropped: a wrong integrity code.
+    /// Datagrams dropped because their integrity code was wrong.
     pub forged: u64,
     /// Idle sessions that are open now.
     pub warm_sessions: u64,
@@ -111,7 +114,7 @@ pub struct IpmiClient {
     hasher: RandomState,
     closing: AtomicBool,
     keep_boot: bool,
-    /// Seeds the generators of serial consoles.
+    /// Seeds the random number generator of each serial console.
     rng: Mutex<StdRng>,
     _tasks: Vec<AbortOnDropHandle<()>>,
 }
@@ -125,10 +128,10 @@ impl std::fmt::Debug for IpmiClient {
 }
 
 impl IpmiClient {
-    /// Binds the sockets and starts their tasks on the current runtime. Session ids, key exchange
-    /// randoms and initialisation vectors are drawn from generators seeded by `entropy`, which must
-    /// be unpredictable outside of simulations. Without IPv6 on this machine, IPv6 BMCs are
-    /// unreachable and all else works.
+    /// Binds the sockets and starts their tasks on the current runtime. Session ids, the random
+    /// numbers of key exchanges and initialisation vectors are drawn from generators seeded by
+    /// `entropy`, which must be unpredictable outside of simulations. If the conductor's host has
+    /// no IPv6, BMCs with IPv6 addresses are unreachable and all else works.
     ///
     /// # Errors
     /// No IPv4 socket could be made.
@@ -193,9 +196,10 @@ impl IpmiClient {
         self.run(target, job, budget).await.map(drop)
     }
 
-    /// Sends one power command, only in the session with this BMC-side id. Once that session has
-    /// been closed, the command has no effect. This fences a caller that resumes after a long
-    /// pause.
+    /// Sends one power command, but only in the IPMI session whose BMC-side id is `session`. After
+    /// that session has been closed, the command has no effect. So a conductor that resumes after a
+    /// long pause cannot switch the machine if another conductor has closed its session in the
+    /// meantime.
     ///
     /// # Errors
     /// [`BmcError::SessionOver`] if this client has already seen the session end;
@@ -223,8 +227,9 @@ impl IpmiClient {
         self.query(target, Job::GetBoot, decode_flags, budget).await
     }
 
-    /// Sets the boot flags. If configured, first disables their one-minute timeout; BMCs without
-    /// that timeout decline this, which is ignored.
+    /// Sets the boot flags. If `keep_boot` is set, first disables the timeout that clears the flags
+    /// after one minute. A BMC without that timeout declines the request, and that error is
+    /// ignored.
     async fn boot_from(
         &self,
         target: &Arc<IpmiTarget>,
@@ -255,7 +260,7 @@ impl IpmiClient {
         self.run(target, set, remaining()).await.map(drop)
     }
 
-    /// Reads the identity of the BMC (Get Device ID).
+    /// Reads the vendor, model and firmware version of the BMC (Get Device ID).
     ///
     /// # Errors
     /// See [`BmcError`]; never later than `budget`.
@@ -268,8 +273,8 @@ impl IpmiClient {
         device.await.map(|device| vendor::identity(&device))
     }
 
-    /// Ensures that a session is open and alive, and returns its ids. The next conductor needs the
-    /// BMC-side id to close the session with [`Self::close_session_by_id`].
+    /// Ensures that a session is open and alive, and returns its ids. A conductor that later takes
+    /// over the node needs the BMC-side id to close the session with [`Self::close_session_by_id`].
     ///
     /// # Errors
     /// See [`BmcError`]; never later than `budget`.

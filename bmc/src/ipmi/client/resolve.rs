@@ -7,8 +7,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long an address is cached. The system resolver has its own caches, which use the real TTL;
-/// this cache avoids a blocking thread per call while a fleet is polled.
+/// How long an address is cached. The system resolver has its own caches, which use the TTL of the
+/// DNS record. But each lookup there occupies a blocking thread, and this cache avoids one lookup
+/// per call while many BMCs are polled.
 const CACHE_TTL: Duration = Duration::from_secs(30);
 /// Maximum number of cached names. A full cache is cleared, which only costs new lookups.
 const NAMES_MAX: usize = 131_072;

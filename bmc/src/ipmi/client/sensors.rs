@@ -46,7 +46,8 @@ impl<'a> SensorCall<'a> {
             SensorSource::All | SensorSource::Resource(_) => 0,
         };
         let (record, next) = match self.record(id).await {
-            // The reservation of another reader cancels ours.
+            // A Reserve SDR Repository command from another client cancels our reservation, and the
+            // BMC then declines the read. So try once more.
             Err(BmcError::Declined { .. }) => self.record(id).await?,
             result => result?,
         };
@@ -59,7 +60,8 @@ impl<'a> SensorCall<'a> {
         Ok(part)
     }
 
-    /// The address of the controller that gets the requests.
+    /// Returns the address of the controller that gets the requests: the target of IPMI bridging if
+    /// that is configured, otherwise the BMC.
     pub(super) fn controller(&self) -> u8 {
         self.target
             .bridge
@@ -119,8 +121,9 @@ pub(super) fn job<const N: usize>(netfn: NetFn, number: u8, data: [u8; N]) -> Jo
     Job::Sensors(RawCommand::new(netfn, number, data))
 }
 
-/// Turns "declined" and "unsupported" into an empty reply. Used for optional features:
-/// reservations, and the sensor of an empty slot.
+/// Turns the errors `Declined` and `Unsupported` into an empty reply. Used for requests that a
+/// working BMC can reject: reservations, which are optional in IPMI, and reading the sensor of an
+/// empty hardware slot.
 pub(super) fn or_empty(result: Result<Reply, BmcError>) -> Result<Reply, BmcError> {
     match result {
         Err(BmcError::Declined { .. } | BmcError::Unsupported { .. }) => Ok(Reply::default()),

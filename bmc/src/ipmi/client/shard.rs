@@ -1,5 +1,6 @@
-//! One UDP socket with its table of BMCs. Calls start on the caller's thread. A single task per
-//! socket runs the timers and reads the responses, many datagrams per wake-up.
+//! A shard of the IPMI client: one UDP socket, and the `Table` with the state of the BMCs that are
+//! called through that socket. Calls start on the caller's thread. A single task per socket runs
+//! the timers and reads the responses, many datagrams per wake-up.
 
 use super::table::{CallId, Effects, Outgoing, Table};
 use crate::ipmi::session::{Ignored, Job, Reply, SessionIds};
@@ -52,7 +53,7 @@ impl Counters {
 /// A socket, its table, and what its task needs.
 pub(super) struct Shard {
     socket: UdpSocket,
-    /// The table's time is counted from here.
+    /// The zero point of the `Mono` timestamps that are passed to the table.
     epoch: Instant,
     table: Mutex<Table>,
     /// When the task will next wake up. A call with an earlier timer wakes the task through
@@ -63,7 +64,7 @@ pub(super) struct Shard {
 }
 
 thread_local! {
-    /// Reused by calls that begin on this thread.
+    /// A buffer for `with_table`, which calls on this thread reuse to avoid allocations.
     static EFFECTS: Cell<Option<Box<Effects>>> = const { Cell::new(None) };
 }
 
@@ -106,8 +107,8 @@ impl Shard {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        // Poisoning is ignored: the runtime has counted the panic, and every conversation still
-        // ends at its deadline.
+        // Lock poisoning is ignored. The runtime has already counted the panic that caused it, and
+        // every call in the table still ends at its deadline.
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -152,8 +153,8 @@ impl Shard {
         self.with_table(|table, _, fx| table.forget(address, fx));
     }
 
-    /// Runs a closure on the table from outside the socket's task, and carries out the resulting
-    /// effects.
+    /// Runs a closure on the table from outside the socket's task. Then sends the datagrams and
+    /// delivers the results that the closure has put into `Effects`.
     fn with_table(&self, run: impl FnOnce(&mut Table, Mono, &mut Effects)) {
         let mut fx = EFFECTS.take().unwrap_or_default();
         fx.clear();
@@ -203,9 +204,10 @@ impl Shard {
                 self.rearm.notify_one();
             }
         }
-        // A failed send ends or delays its call, so that call has nothing more to send now. The
-        // first datagram of the next queued call is dropped here; its timer retransmits it and then
-        // gets the same failure.
+        // `send_failed` has either ended or postponed each failed call, so those calls have nothing
+        // more to send now. If a call has ended, the next queued call has started and put its first
+        // datagram into `fx`. That datagram is dropped here. The timer of the new call retransmits
+        // it, and that send then gets the same error.
         for (caller, result) in fx.done.drain(..) {
             drop(caller.send(result));
         }

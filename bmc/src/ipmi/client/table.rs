@@ -1,5 +1,7 @@
-//! The state of all BMCs of one socket: their conversations, queued calls, timers and warm (open
-//! but idle) sessions.
+//! The state of all BMCs that are called through one UDP socket. Each BMC (a `Peer`) has a slot in
+//! the table, with its protocol state machine (`Conversation`), queued calls and timer. An IPMI
+//! session that is open but idle is called warm. A periodic sweep closes warm sessions that are too
+//! old.
 //!
 //! This module has no sockets and no clock: every method takes the time as an argument, and puts
 //! datagrams and finished calls into [`Effects`]. Each BMC runs one call at a time; further calls
@@ -21,17 +23,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Calls that may wait for one BMC. The sync pool sends one at a time; a few more come from
-/// operators.
+/// Maximum calls that can be queued for one BMC. The sync pool (the conductor's scheduler for BMC
+/// calls) sends one at a time; a few more come from operators.
 const WAITING_MAX: usize = 16;
 /// Maximum BMCs tracked per socket. With 4 sockets that is 262,144, twice the largest fleet we aim
-/// at. For an evicted BMC, the cipher suite has to be negotiated again.
+/// at. Above the limit, the BMC that has been idle longest is evicted from the table, and its
+/// cipher suite has to be negotiated again at its next call.
 const PEERS_MAX: usize = 65_536;
 /// Maximum idle sessions closed in one sweep, so that a sweep never holds the table for longer than
 /// about a millisecond.
 const SWEEP_MAX: usize = 128;
-/// How often idle sessions are checked. [`IDLE_MAX`] leaves 7 s before BMCs expire a session
-/// themselves.
+/// Interval of the sweep. A session is closed after [`IDLE_MAX`] (50 s), and BMCs expire it after
+/// 57 s at the earliest, so the sweep has 7 s to get to it.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 /// Delay before a datagram is sent again after the kernel's send buffer was full.
 const POSTPONE: Duration = Duration::from_millis(5);
@@ -150,7 +153,8 @@ impl Table {
         self.warm.len()
     }
 
-    /// The open session with a BMC, if it serves this target.
+    /// Returns the ids of the open session with the BMC at `address`, if `target` can use that
+    /// session.
     pub(super) fn session_ids(
         &self,
         address: SocketAddr,
@@ -438,8 +442,8 @@ impl Table {
         let Some(Some(peer)) = self.peers.get_mut(slot as usize) else {
             return;
         };
-        // Also needed if the session stays the same, because the target selects the machine behind
-        // the BMC.
+        // `retarget` is needed even if the session stays the same: with IPMI bridging, several
+        // machines share one session, and the target selects the machine.
         peer.conversation.retarget(call.target);
         peer.running = Some((call.serial, call.caller));
         self.out.clear();
@@ -530,8 +534,9 @@ impl Table {
         }
     }
 
-    /// Stores when the peer's timer is due. Adds a timer entry only if no existing entry fires
-    /// early enough.
+    /// Stores `due` as the time of the peer's conversation timer. The peer must be woken at `due`
+    /// or at the first deadline of its queued calls, whichever is earlier. An entry is added to
+    /// `timers` only if the peer's existing entry would fire later than that.
     fn arm(&mut self, slot: u32, due: Mono) {
         let Some(Some(peer)) = self.peers.get_mut(slot as usize) else {
             return;

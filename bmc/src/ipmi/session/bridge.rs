@@ -1,9 +1,10 @@
-//! Bridging to machines behind a BMC: which commands go to their controller, and how failures are
-//! reported.
+//! IPMI bridging, where a BMC forwards commands to the controllers of machines behind it, such as
+//! blades. This module decides which commands are forwarded, and how failures are reported.
 //!
-//! A missing controller is never reported as an unresponsive BMC, because the sync pool would stop
-//! calling the other machines behind that BMC. Some BMCs send nothing until the controller has
-//! responded, so each job first gets a response from the BMC itself, and only then sends its
+//! A missing controller is never reported as an unresponsive BMC, because the sync pool (the
+//! scheduler for BMC calls) would then stop calling the other machines behind that BMC. The two
+//! cases can look the same, because some BMCs send nothing until the controller has responded. So
+//! each job first sends a request that the BMC itself answers, and only then sends its bridged
 //! command.
 
 use super::Job;
@@ -23,14 +24,14 @@ pub(super) const fn for_command(target: &IpmiTarget, command: &Command) -> Optio
     }
 }
 
-/// Whether the command of a job is for another controller.
+/// Whether the command of a job has to be forwarded to a controller behind the BMC.
 pub(super) fn is_needed(target: &IpmiTarget, job: Job, link: &Link) -> bool {
     job.command(link.ids().bmc)
         .is_some_and(|command| for_command(target, &command).is_some())
 }
 
-/// Returns the error for a bridged request without a response. The command may have been carried
-/// out.
+/// Returns the error for a bridged request without a response. It is possible that the controller
+/// has carried out the command.
 pub(super) fn unanswered(errors: ErrorBuilder<'_>) -> BmcError {
     errors.garbled("the request was passed on, and the controller did not answer")
 }

@@ -135,10 +135,13 @@ impl Conversation {
         Ok(self.finish(result))
     }
 
-    /// Handles "duplicate request" (table 5-2, CFh): the BMC will not carry out the request.
-    /// Usually it is still processing the original, and that response will arrive; `ipmitool` waits
-    /// for it too. But the response may be lost, or the request number may have been used in an
-    /// earlier session, so the retransmission gets a new number.
+    /// Handles the completion code "duplicate request" (table 5-2, CFh), with which the BMC refuses
+    /// a request whose number it has seen before.
+    ///
+    /// Usually the request was a retransmission, and the BMC is still processing the original. The
+    /// response to the original will then arrive; `ipmitool` waits for it too. But that response
+    /// can be lost, or the BMC can know the number from an earlier session. So the next
+    /// retransmission gets a new request number, unless the command must not run twice (`frozen`).
     fn handle_duplicate(&mut self, now: Mono) -> Progress {
         let (Phase::Open(link), Some(running)) = (&mut self.phase, &mut self.running) else {
             return self.waiting();
@@ -168,22 +171,24 @@ fn conclude(
     errors: ErrorBuilder<'_>,
 ) -> Result<Reply, BmcError> {
     match (job, code) {
-        // Our own session is discarded regardless of the completion code.
+        // For `Job::Close`, any completion code counts as success, because our own session is
+        // discarded in any case.
         (Job::Close, _) | (_, CompletionCode::OK) => Ok(data.into()),
-        // §22.19: 87h.
+        // §22.19: 87h means that no session has this id.
         (Job::CloseById(_), CompletionCode::INVALID_SESSION_ID) => Err(errors.session_over()),
         // §28.12, §28.13: 80h, parameter not supported.
         (Job::GetBoot | Job::SetBoot(..), CompletionCode(0x80)) => {
             Err(errors.unsupported("it has no such boot option"))
         }
-        // §24.1.
+        // §24.1: the completion codes of Activate Payload, in this arm and the next.
         (Job::Raw(RawCommand::ACTIVATE_CONSOLE, _), CompletionCode(0x80 | 0x82)) => {
             Err(errors.busy("another session has the serial console"))
         }
         (Job::Raw(RawCommand::ACTIVATE_CONSOLE, _), CompletionCode(0x81)) => {
             Err(errors.declined("serial over LAN is disabled in its settings"))
         }
-        // The command may have been carried out, so this must not be reported as "busy".
+        // After a timeout it is possible that the command was carried out. So do not report "busy",
+        // which tells the caller that it was not.
         (job, CompletionCode::TIMEOUT) if job.at_most_once() => Err(errors.garbled(code)),
         _ => Err(errors.code(code)),
     }

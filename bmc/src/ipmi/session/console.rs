@@ -14,13 +14,14 @@ pub struct LastConsolePacket {
     characters: usize,
     /// The BMC has closed the console.
     pub is_over: bool,
-    /// The number of our packet that the BMC acknowledged last, and how many of its keys the BMC
-    /// accepted.
+    /// The number of our packet that the BMC acknowledged last, and how many keystrokes of that
+    /// packet the BMC accepted.
     pub receipt: Option<(u8, usize)>,
 }
 
 impl Conversation {
-    /// Puts a packet with keys into `io.out`. The BMC detects a retransmission by `number`.
+    /// Puts a packet with the keystrokes in `text` into `io.out`. The BMC detects a retransmission
+    /// by `number`.
     pub fn send_keys(&mut self, number: u8, text: &[u8], io: &mut Io<'_>) {
         if let Phase::Open(link) = &mut self.phase {
             let packet = ConsolePacket {
@@ -66,7 +67,8 @@ impl Conversation {
         if number == 0 {
             return Ok(0);
         }
-        // A repeated packet may have more characters than it had before.
+        // A retransmitted packet can have new characters appended. Only those that were in the
+        // earlier copy are `known`.
         let known = if number == last.number {
             last.characters
         } else {

@@ -162,7 +162,8 @@ impl<'a> ErrorBuilder<'a> {
         }
     }
 
-    /// The BMC does not let the user have the level that the node asks for (§22.18: 80h, 81h).
+    /// Converts a failure of Set Session Privilege Level. Unless the BMC is busy, the BMC account
+    /// is not allowed the level in the node's `ipmi_priv_level` (§22.18: 80h, 81h).
     pub(super) fn privilege(&self, code: CompletionCode) -> BmcError {
         if code.is_busy() {
             return self.busy(code);

@@ -21,7 +21,8 @@ use rand::Rng as _;
 /// proposals that they do not support instead of refusing them.
 const SENDS_PER_SUITE: u32 = 2;
 
-/// Offsets from a handshake's first message tag. The tag of an Open Session Request encodes the
+/// Each handshake message has a tag byte, which the response echoes. These constants are offsets
+/// from the first tag of a handshake. An Open Session Request has a different tag for each cipher
 /// suite, so that a late refusal is attributed to the right suite.
 const TAG_SUITE_17: u8 = 0;
 const TAG_SUITE_3: u8 = 1;
@@ -41,9 +42,10 @@ enum Stage {
 pub(super) struct Handshake {
     stage: Stage,
     suite: CipherSuite,
-    /// No other suite than `suite` may be tried: configured, or learned.
+    /// Only `suite` is tried, because it is configured for the node or has worked with this BMC
+    /// before.
     settled: bool,
-    /// The other suite was refused already.
+    /// The BMC has already refused the other of the two cipher suites (3 and 17).
     refused: bool,
     tag: u8,
     console_id: u32,
@@ -73,8 +75,8 @@ pub(super) struct Opened {
 }
 
 impl Handshake {
-    /// A new handshake; `learned` is the suite that worked before, `last_tag` belongs to the
-    /// handshake before.
+    /// Creates a handshake. `learned` is the cipher suite that last worked with this BMC, and
+    /// `last_tag` is the first message tag of the previous handshake.
     pub(super) fn new(
         target: &IpmiTarget,
         learned: Option<CipherSuite>,
@@ -160,8 +162,8 @@ impl Handshake {
                     PayloadType::OpenRequest,
                     &OpenRequest {
                         tag: self.open_tag(),
-                        // 0: as high as the algorithms permit (§13.17); RAKP 1 names the level we
-                        // want.
+                        // 0 asks for the highest privilege level that the algorithms permit
+                        // (§13.17). RAKP 1 then names the level that we want.
                         privilege: 0,
                         console_id: self.console_id,
                         algorithms: self.suite.algorithms(),
@@ -317,8 +319,9 @@ impl Handshake {
                 bmc_id: self.bmc_id,
             }))),
             Ok(_) => Ok(Advance::Failed(errors.refused(RAKP4_CHECK))),
-            // RAKP 2 has proved that the BMC has the same password, so the password is right. The
-            // BMC must be using a different random number than the one that it sent.
+            // The BMC has rejected our proof of the password in RAKP 3. But RAKP 2 has shown that
+            // the BMC has the same password. So the BMC must have checked the proof against a
+            // different random number than the one that it sent in RAKP 2.
             Err(status @ RmcpStatus::INVALID_CHECK_VALUE) => {
                 let reason =
                     format!("Error in RAKP 4 message : {status}, though the password is right");

@@ -1,4 +1,4 @@
-//! The jobs that a conversation can run, and their results.
+//! The jobs that a `Conversation` (the IPMI state machine for one BMC) can run, and their results.
 
 use crate::ipmi::wire::boot::BootOption;
 use crate::ipmi::wire::command::{Command, ControlAction};
@@ -12,10 +12,10 @@ pub enum Job {
     PowerState,
     /// Change the power state.
     Control(ControlAction),
-    /// Change the power state, only in the open session with this BMC-side id. Closing that session
-    /// fences the command.
+    /// Change the power state, but only in the open session with this BMC-side id. After that
+    /// session has been closed, the command can no longer take effect.
     ControlIn(ControlAction, u32),
-    /// Read the identity of the BMC (Get Device ID).
+    /// Read the vendor, model and firmware version of the BMC (Get Device ID).
     Identify,
     /// Read the boot flags.
     GetBoot,
@@ -71,9 +71,9 @@ impl Job {
         }
     }
 
-    /// Whether the job is not idempotent. Such a command is retransmitted bit for bit, so that the
-    /// BMC's replay protection (§6.12.13) keeps it from running twice, and is never resent in a new
-    /// session.
+    /// Whether the job must not run twice, because it is not idempotent. The command of such a job
+    /// is retransmitted bit for bit, so that the BMC's replay protection (§6.12.13) drops the copy
+    /// if the original has arrived. The command is never resent in a new session.
     #[must_use]
     pub const fn at_most_once(self) -> bool {
         match self {

@@ -1,5 +1,8 @@
-//! An open RMCP+ session: sequence numbers both ways, privilege level, age; sealing requests,
-//! opening responses.
+//! An open RMCP+ session: its sequence numbers in both directions, privilege level and age.
+//! Encrypts and signs requests (`seal`), and verifies and decrypts responses (`open`).
+//!
+//! Two kinds of numbers are used. The session sequence number counts packets and protects against
+//! replays. The request number has six bits and matches a response to its request.
 
 use super::handshake::Opened;
 use super::job::SessionIds;
@@ -16,8 +19,8 @@ use baton_model::driver::ipmi::{Bridge, Privilege};
 use baton_model::env::Mono;
 use rand::Rng as _;
 
-/// Maximum retired request numbers before the session is replaced: half of the 64. The other half
-/// keeps a number from being reused too soon.
+/// The session is replaced when this many of the 64 request numbers can no longer be used (see
+/// `Link::retired`). With half of the numbers left, none is reused too soon.
 const RETIRED_MAX: u32 = 32;
 
 /// One open session.
@@ -32,13 +35,14 @@ pub(super) struct Link {
     request: u8,
     /// The first number of the current request, before any `renumber`.
     first_request: u8,
-    /// One bit for each number of the current request, while it waits for a controller behind the
-    /// BMC.
+    /// If the current request is bridged to a controller behind the BMC: one bit for each request
+    /// number under which it was sent, until that controller responds.
     pending: u64,
     /// One bit for each number of an earlier bridged request that got no response. These numbers
-    /// are not reused, because a late response may not identify the blade that sent it.
+    /// are not reused. A late response does not always say which controller (blade) sent it, so it
+    /// could be mistaken for the response to a new request with the same number.
     retired: u64,
-    /// Level that the BMC holds the session at.
+    /// The privilege level that the session currently has at the BMC.
     pub(super) privilege: Privilege,
     pub(super) opened_at: Mono,
     /// When the last packet from the BMC arrived in this session.
@@ -46,7 +50,8 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// `ceiling` is the level that RAKP 1 requested. A session starts at User, unless `ceiling` is
+    /// Creates the session after a handshake. `ceiling` is the highest privilege level of the
+    /// session, as requested in RAKP 1. A session starts at the level User, unless `ceiling` is
     /// lower (§22.18).
     pub(super) fn new(opened: Opened, ceiling: Privilege, now: Mono) -> Self {
         Self {
@@ -106,8 +111,8 @@ impl Link {
     }
 
     /// Puts `command` into `io.out` with a new session sequence number and the current request
-    /// number. The BMC can then recognise a retransmission (§6.12.13, §13.8), but does not drop it
-    /// as a replay.
+    /// number. The unchanged request number lets the BMC recognise a retransmission (§6.12.13,
+    /// §13.8). The new sequence number keeps the BMC from dropping the packet as a replay.
     pub(super) fn send(&mut self, command: &Command, bridge: Option<Bridge>, io: &mut Io<'_>) {
         let data = command.data();
         let request = Request {
@@ -155,8 +160,9 @@ impl Link {
         Ok(())
     }
 
-    /// Decrypts a response and checks that it belongs to `command`. With a bridge, it may be a
-    /// confirmation from an intermediate controller.
+    /// Decrypts a response and checks that it belongs to `command`. With a `bridge`, the result can
+    /// also be the response to Send Message, with which an intermediate controller confirms that it
+    /// forwards the request.
     pub(super) fn receive<'a>(
         &mut self,
         packet: &Packet20<'_>,

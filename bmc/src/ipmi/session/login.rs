@@ -11,9 +11,9 @@ use super::link::Link;
 use super::{Conversation, Io, Phase, Progress};
 use baton_model::env::Mono;
 
-/// Maximum logins per job that end with `Advance::Lost`, where the BMC aborts although the
-/// credentials are right. One retry may succeed, but each attempt may count as a failed login, and
-/// BMCs lock accounts after a few.
+/// Maximum logins per job that end with `Advance::Lost`, which means that the BMC aborted the login
+/// although the credentials are right. One retry is worth trying. More are risky: the BMC can count
+/// each attempt as a failed login, and BMCs lock accounts after a few failures.
 const LOST_MAX: u32 = 2;
 
 impl Conversation {

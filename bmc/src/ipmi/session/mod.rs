@@ -42,15 +42,15 @@ pub const IDLE_MAX: Duration = Duration::from_secs(50);
 /// A session is replaced at this age even if it is in use, so that changed rights and keys take
 /// effect.
 pub const LIFE_MAX: Duration = Duration::from_secs(3600);
-/// A session that was idle for this long is checked before it carries a command that must not run
-/// twice.
+/// If a session was idle for this long, a harmless request first checks that the session is still
+/// alive, before a command that must not run twice is sent in it.
 const CHECK_AFTER: Duration = Duration::from_secs(5);
-/// After this many unanswered sends, a session from an earlier job counts as lost. This does not
-/// apply to a session that the current job opened: there the BMC is just slow, and another login
-/// would add to its load.
+/// After this many unanswered sends, a session that an earlier job opened counts as lost, and a new
+/// login starts. The limit does not apply to a session that the current job opened. In that case
+/// the BMC is just slow, and another login would add to its load.
 const SENDS_WARM: u32 = 2;
-/// Like `SENDS_WARM`, for a session with a response within [`CHECK_AFTER`]. There, packet loss is
-/// the likelier cause.
+/// Replaces `SENDS_WARM` if the session has received a response within the last [`CHECK_AFTER`].
+/// The limit is higher, because packet loss is then likelier than a lost session.
 const SENDS_FRESH: u32 = 3;
 
 /// The buffers and the random generator that a conversation uses. `out` holds the one datagram to
@@ -113,10 +113,10 @@ struct Running {
     started: Mono,
     deadline: Mono,
     stage: JobStage,
-    /// The session of this job was opened by it.
+    /// This job has opened the current session, instead of reusing that of an earlier job.
     opened_here: bool,
-    /// The level was already raised after an "insufficient privilege" response, so it is not raised
-    /// again.
+    /// The privilege level was already raised after an "insufficient privilege" response, so it is
+    /// not raised again.
     raised: bool,
     /// The exact datagram of a command that must not run twice, kept for retransmission.
     frozen: Option<Box<[u8]>>,
@@ -168,8 +168,9 @@ impl Conversation {
     }
 
     /// Switches to another machine, or other credentials, at the same BMC. The cipher suite and
-    /// round-trip estimates are kept. An open session is kept only if both targets share it;
-    /// otherwise call [`Self::close_session`] first.
+    /// round-trip estimates are kept. An open session is kept only if the new target can use it
+    /// too. If not, the session is discarded without telling the BMC, so call
+    /// [`Self::close_session`] first.
     pub fn retarget(&mut self, target: Arc<IpmiTarget>) {
         if !self.target.shares_session_with(&target) {
             self.phase = Phase::Closed;
@@ -311,12 +312,13 @@ impl Conversation {
             }
             let within = running.deadline.since(running.started);
             let error = ErrorBuilder::new(&self.target, running.job).silent(within, running.sends);
-            // A BMC that has not responded for the whole budget has probably lost the session too.
+            // A BMC that has not responded by the job's deadline has probably lost the session too.
             self.phase = Phase::Closed;
             return self.finish(Err(error));
         }
-        // Do not retransmit: a bridge may forward the copy, or respond with "busy", which would be
-        // read as "not carried out".
+        // Do not retransmit a bridged command that must not run twice. The bridge could forward the
+        // copy, so that the command runs twice. Or it could answer the copy with "busy", and the
+        // caller would wrongly conclude that the command was not carried out.
         if is_bridged && running.frozen.is_some() && running.sends_here > 0 {
             return Progress::Waiting(running.deadline);
         }
@@ -325,8 +327,9 @@ impl Conversation {
         }
         match &self.phase {
             Phase::Closed => self.log_in(now, io),
-            // RAKP messages are not retransmitted, so start over. The exception is a message whose
-            // send was postponed.
+            // RAKP messages are never retransmitted (see `login.rs`), so start a new login. If
+            // `sends_here` is 0, the message was postponed and has not been sent yet; the next arm
+            // sends it.
             Phase::Opening(handshake) if handshake.is_answered() && running.sends_here > 0 => {
                 self.log_in(now, io)
             }

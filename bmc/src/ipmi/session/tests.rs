@@ -646,8 +646,8 @@ fn a_command_bound_to_a_session_leaves_in_no_other() {
     let off = Job::ControlIn(ControlAction::PowerDown, ids.bmc);
     assert_eq!(world.run(off).map(drop), Ok(()));
     assert!(!world.bmc.power_on);
-    // The next conductor closes the session. The BMC ignores the late command, and no new session
-    // is opened for it.
+    // Simulate that a conductor has taken over the node and closed the session. The BMC ignores the
+    // late command, and no new session is opened for that command.
     world.bmc.sessions.clear();
     let on = Job::ControlIn(ControlAction::PowerUp, ids.bmc);
     assert!(matches!(world.run(on), Err(BmcError::Silent { .. })));
@@ -689,7 +689,8 @@ fn foreign_datagrams_change_nothing() {
                 .datagram(world.now, &packet, &mut io)
                 .err(),
         );
-        // A packet with a new sequence number is still rejected without the key.
+        // Change the sequence number to an unused one. The packet then passes the replay check, but
+        // fails the integrity check.
         if packet_sequence(&packet) > 0 {
             forged[10] = 200;
             let packet = decode(&forged).unwrap();

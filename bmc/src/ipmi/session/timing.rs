@@ -10,18 +10,21 @@ pub(super) const FIRST: Duration = Duration::from_millis(600);
 const MIN: Duration = Duration::from_millis(250);
 /// Maximum backoff, so that a call of a few seconds still gets several sends.
 const MAX: Duration = Duration::from_secs(2);
-/// Maximum timeout for a BMC that is known to be slower than [`MAX`]. Some BMCs process every
-/// retransmission in turn, and would never catch up with shorter timeouts. No call lasts much
-/// longer than this.
+/// Maximum timeout for a BMC whose measured round trip is longer than [`MAX`]. Such a BMC needs
+/// longer timeouts: some BMCs process every retransmission in turn, and would never catch up if
+/// copies arrived faster than they are answered. The limit is 10 s because no call lasts much
+/// longer.
 const SLOWEST: Duration = Duration::from_secs(10);
-/// Doublings after which [`MAX`] is reached from any start.
+/// Maximum number of times that a timeout is doubled. Four doublings take even the shortest timeout
+/// (`MIN`) past [`MAX`].
 const DOUBLINGS_MAX: u32 = 4;
 
 /// Minimum timeout for a key exchange message. OpenBMC checks the password before it responds,
 /// which takes 200 ms, and more than a second under load (openbmc-test-automation issue 2111).
 const EXCHANGE_MIN: Duration = Duration::from_secs(2);
-/// The key exchange timeout doubles after this many unanswered logins. Two lost packets are
-/// likelier than a fast BMC that has suddenly become this slow.
+/// The key exchange timeout doubles after this many unanswered logins, and not after each one. The
+/// likelier cause of two unanswered logins is packet loss, and not that a fast BMC suddenly needs
+/// longer than the timeout.
 const LOGINS_PER_DOUBLING: u32 = 2;
 
 /// Smoothed round-trip time and its variation.
@@ -31,9 +34,10 @@ pub(super) struct Timing {
 }
 
 impl Timing {
-    /// Records a round trip, measured from the first send. This overestimates if a packet was lost,
-    /// but the error decays. Ignoring such samples (RFC 6298 §3) would mean never learning that a
-    /// BMC is slow.
+    /// Records a round trip, measured from the first send of the message. If a packet was lost and
+    /// retransmitted, the sample is too long, but later samples correct the estimate. RFC 6298 §3
+    /// ignores the samples of retransmitted messages. That is not done here, because every message
+    /// to a slow BMC is retransmitted, so baton would never learn that the BMC is slow.
     pub(super) fn observe(&mut self, round_trip: Duration) {
         self.estimate = Some(match self.estimate {
             None => (round_trip, round_trip / 2),

@@ -9,7 +9,7 @@ use baton_model::machine::{BootDevice, BootMode, BootOrder, BootState};
 const VALID_BIT_CLEARING: u8 = 3;
 /// Parameter 5: the boot flags.
 pub const BOOT_FLAGS: u8 = 5;
-/// Parameter 3, bit 3: the flags stay although no power command follows within 60 s.
+/// Parameter 3, bit 3: the BMC keeps the boot flags even if no power command arrives within 60 s.
 const KEEP_WITHOUT_COMMAND: u8 = 0x08;
 
 /// Parameter 5, data 1: the flags are valid.
@@ -33,14 +33,15 @@ const SELECTORS: [(BootDevice, u8); 5] = [
 pub enum BootOption {
     /// Disables the timeout that clears the boot flags after a minute.
     Keep,
-    /// The boot flags: data 1 and data 2 of parameter 5. The others are zero, which leaves the
-    /// firmware as it is.
+    /// The boot flags: data bytes 1 and 2 of parameter 5. Its other three data bytes are sent as
+    /// zero, which overrides no firmware setting.
     Flags([u8; 2]),
 }
 
 impl BootOption {
-    /// The flags for this order; `None` for a device that IPMI has no selector for. `uefi_disk` is
-    /// the maker's own selector of a disk with UEFI, where it has one.
+    /// Returns the boot flags for `order`, or `None` for a device that IPMI has no selector for.
+    /// `uefi_disk` is the vendor-specific selector for booting from disk with UEFI, if the vendor
+    /// has one.
     #[must_use]
     pub fn flags(order: BootOrder, uefi_disk: Option<u8>) -> Option<Self> {
         let own =

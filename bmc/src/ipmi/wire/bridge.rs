@@ -48,8 +48,9 @@ pub fn is_confirmation(response: &Response<'_>) -> bool {
     (response.netfn, response.command) == (NetFn::APP, SEND_MESSAGE)
 }
 
-/// Returns the innermost response of a message, with the sequence number of the outermost, because
-/// bridges renumber the requests that they forward.
+/// Unwraps nested Send Message responses and returns the innermost response. The result has the
+/// sequence number of the outermost response, because bridges renumber the requests that they
+/// forward.
 ///
 /// # Errors
 /// The message is malformed, or is from a controller that is not on the route.
@@ -57,7 +58,8 @@ pub fn innermost(bridge: Bridge, mut bytes: &[u8]) -> Result<Response<'_>, WireE
     let sequence = Response::decode(bytes)?.sequence;
     loop {
         let response = Response::decode(bytes)?;
-        // A bridge may put its own address in place of the target's.
+        // Accept any address on the route as the sender, because some bridges put their own address
+        // in place of the target's.
         let mut route = bridge
             .hops()
             .map(|hop| hop.address)

@@ -147,8 +147,9 @@ impl RmcpStatus {
     /// Illegal or unrecognized parameter.
     pub const ILLEGAL_PARAMETER: Self = Self(0x12);
 
-    /// Whether a different cipher suite may succeed. `invalid role` is included because some BMCs
-    /// return it for a suite that the requested privilege level may not use; Ironic does the same.
+    /// Whether a login could succeed with a different cipher suite. `invalid role` is included
+    /// because some BMCs return it for a suite that is not allowed at the requested privilege
+    /// level; Ironic does the same.
     #[must_use]
     pub const fn is_cipher_refusal(self) -> bool {
         matches!(
@@ -170,7 +171,8 @@ impl RmcpStatus {
         matches!(self, Self::NO_RESOURCES | Self::NO_RESOURCES_FOR_ROLE)
     }
 
-    /// Returns the text that `ipmitool` prints, which operators search for and Ironic matches.
+    /// Returns the same text as `ipmitool` prints, because operators search for that text and
+    /// Ironic matches on it.
     #[must_use]
     pub const fn text(self) -> &'static str {
         match self.0 {

@@ -128,7 +128,8 @@ pub enum Command {
     },
     /// Set Session Privilege Level (§22.18).
     SetPrivilege(Privilege),
-    /// Get Session Privilege Level: Set with 0, which leaves it as it is (§22.18).
+    /// Reads the privilege level of the session. This is Set Session Privilege Level with level 0,
+    /// which changes nothing (§22.18).
     GetPrivilege,
     /// Close Session (§22.19), by the BMC-side session id. It can also close another client's
     /// session.
@@ -162,7 +163,8 @@ const CHASSIS_CONTROL: u8 = 0x02;
 const SET_BOOT_OPTIONS: u8 = 0x08;
 const GET_BOOT_OPTIONS: u8 = 0x09;
 
-/// Maximum length of request data, which is that of a raw command. Activate Session has 22 bytes.
+/// Maximum length of request data. Raw commands are the longest; the longest typed command,
+/// Activate Session, has 22 bytes.
 pub const REQUEST_DATA_MAX: usize = RAW_DATA_MAX;
 
 /// Request data in a fixed-size buffer, so that no command allocates.
@@ -251,7 +253,8 @@ impl Command {
                 (channel & 0x0F) | if *extended { 0x80 } else { 0 },
                 privilege.number(),
             ]),
-            // Payload type IPMI; list algorithms by cipher suite.
+            // The 0 selects the payload type IPMI, and 0x80 asks to list the algorithms by cipher
+            // suite.
             Self::GetCipherSuites { channel, index } => {
                 data.put(&[channel & 0x0F, 0, 0x80 | (index & 0x3F)])
             }
@@ -276,7 +279,8 @@ impl Command {
                 let (bytes, length) = option.data();
                 data.put(bytes.get(..length).unwrap_or_default())
             }
-            // No set or block selector for this parameter.
+            // The two zeros are the set selector and the block selector, which this parameter does
+            // not use.
             Self::GetBootFlags => data.put(&[BOOT_FLAGS, 0, 0]),
             Self::Raw(raw) => data.put(raw.data()),
         }
@@ -438,8 +442,8 @@ pub struct ChassisStatus {
 }
 
 impl ChassisStatus {
-    /// Returns `Critical` if a fault flag is set. Otherwise the health is unknown, because a BMC
-    /// need not set these flags.
+    /// Returns `Critical` if a fault flag is set. Otherwise returns `None` (unknown), because a BMC
+    /// is not required to report faults in these flags.
     #[must_use]
     pub fn health(&self) -> Option<Health> {
         (self.overload || self.power_fault || self.drive_fault || self.cooling_fault)
@@ -509,8 +513,8 @@ pub struct DeviceId {
 }
 
 impl DeviceId {
-    /// The response data: the eleven mandatory bytes. IPMI version 2.0; SEL, SDR, sensor and
-    /// chassis device bits.
+    /// Returns the response data: the eleven mandatory bytes. Two of them are fixed: 0x02 is IPMI
+    /// version 2.0, and 0x87 announces support for SEL, SDR, sensors and chassis commands.
     #[must_use]
     pub const fn encode(&self) -> [u8; 11] {
         let [m0, m1, m2, _] = self.manufacturer.to_le_bytes();

@@ -14,10 +14,11 @@ use zeroize::{Zeroize, Zeroizing};
 
 pub use baton_model::driver::ipmi::CipherSuite;
 
-/// AES-CBC-128 works on blocks of 16 bytes and starts with as many of initialisation vector
-/// (§13.29.2).
+/// Size in bytes of an AES-CBC-128 block, and of the initialisation vector at the start of an
+/// encrypted payload (§13.29.2).
 const BLOCK: usize = 16;
-/// "Const 1" and "Const 2" of §13.32 are 20 bytes long whatever the hash.
+/// Length in bytes of "Const 1" and "Const 2" (§13.32), from which the session keys are derived. It
+/// is the same for every hash function.
 const KEY_CONSTANT: usize = 20;
 /// The value of the "next header" field, which is always RMCP (§13.28, table 13-8).
 const NEXT_HEADER: u8 = 0x07;
@@ -77,7 +78,7 @@ impl SuiteParameters for CipherSuite {
     }
 }
 
-/// A keyed hash of either suite, its key already scheduled.
+/// The HMAC of either cipher suite, already initialised with its key.
 #[derive(Clone)]
 enum Keyed {
     Sha1(Hmac<Sha1>),
@@ -150,7 +151,7 @@ impl Code {
         self.bytes.get(..self.length).unwrap_or(&self.bytes)
     }
 
-    /// Whether `wire` is this code, in time that does not depend on where they differ.
+    /// Whether the received bytes `wire` equal this code. The comparison takes constant time.
     #[must_use]
     pub fn matches(&self, wire: &[u8]) -> bool {
         bool::from(self.as_bytes().ct_eq(wire))
@@ -163,8 +164,8 @@ impl Drop for Code {
     }
 }
 
-/// The public part of a key exchange: all that both sides hash (§13.31). The password and K_G are
-/// arguments.
+/// The values of a key exchange that are not secret, and that both sides put into their hashes
+/// (§13.31). The secrets, which are the password and K_G, are passed to the methods as arguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Exchange<'a> {
     /// The suite in use.
@@ -267,7 +268,8 @@ pub struct SessionKeys {
     pub traffic: TrafficKeys,
 }
 
-/// K1 and K2, scheduled once per session.
+/// The integrity key K1 and the encryption key K2 (§13.32). Their HMAC and AES states are prepared
+/// once per session.
 #[derive(Clone)]
 pub struct TrafficKeys {
     suite: CipherSuite,
@@ -313,8 +315,9 @@ impl TrafficKeys {
         }
         let payload = out.len().saturating_sub(payload_at);
         patch_length(out, length_at, payload);
-        // Integrity trailer: FFh up to a multiple of four with the two bytes that follow (§13.28,
-        // table 13-8).
+        // Integrity trailer: FFh bytes, then the pad length and the next header byte. The FFh bytes
+        // pad the signed part, including those last two bytes, to a multiple of four (§13.28, table
+        // 13-8).
         let covered_at = start.saturating_add(RMCP_HEADER.len());
         let covered = out.len().saturating_sub(covered_at);
         let pad = 4usize.wrapping_sub(covered.wrapping_add(2) % 4) % 4;
@@ -331,8 +334,10 @@ impl TrafficKeys {
     /// Checks a packet's integrity and puts its decrypted payload into `clear`, which is emptied
     /// first.
     ///
-    /// # Errors Unsigned or cleartext packets (a session of these suites has none, §13.28, §13.29),
-    /// a wrong code, wrong padding, a ciphertext that is not whole blocks.
+    /// # Errors
+    /// The packet is unsigned or unencrypted, which cipher suites 3 and 17 do not allow (§13.28,
+    /// §13.29). Or its integrity code or padding is wrong, or its ciphertext is not a whole number
+    /// of blocks.
     pub fn open(&self, packet: &Packet20<'_>, clear: &mut Vec<u8>) -> Result<(), WireError> {
         clear.clear();
         if !packet.authenticated || !packet.encrypted {

@@ -97,9 +97,10 @@ const fn subject(sensor_type: u8) -> Option<&'static str> {
     })
 }
 
-/// Returns the events of a sensor, indexed by their offset (tables 42-2 and 42-3). IPMI defines no
-/// severities. Here an event is critical if it stops the machine or needs a repair; nothing that an
-/// instance causes in normal operation is critical.
+/// Returns the severity and text of each event that a sensor can report, indexed by event offset
+/// (tables 42-2 and 42-3). IPMI defines no severities, so they are baton's own: an event is
+/// critical if it stops the machine or needs a repair. No event that a tenant's instance causes in
+/// normal operation is critical.
 #[rustfmt::skip]
 const fn events(event_type: u8, sensor_type: u8) -> &'static [(Health, &'static str)] {
     match (event_type, sensor_type) {

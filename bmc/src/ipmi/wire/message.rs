@@ -7,7 +7,8 @@ use super::{Encode, WireError};
 
 /// Slave address of the BMC (§13.8; table 5-4).
 pub const BMC_ADDRESS: u8 = 0x20;
-/// Software id of remote console software (§5.5, 40h..46h shifted with bit 0 set).
+/// Address of remote console software, that is, of an IPMI client (§5.5). Clients have the software
+/// ids 40h to 46h. The address is id 40h, shifted left by one bit, with bit 0 set.
 pub const CONSOLE_ADDRESS: u8 = 0x81;
 /// Request sequence numbers have six bits (§13.8).
 pub const REQUEST_SEQUENCE_MASK: u8 = 0x3F;
@@ -170,7 +171,7 @@ impl Encode for Response<'_> {
 }
 
 impl<'a> Response<'a> {
-    /// Reads a response as a console does.
+    /// Decodes a response on the client side.
     ///
     /// # Errors
     /// Too short, wrong checksums, or an even network function.

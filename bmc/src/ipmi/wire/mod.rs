@@ -50,10 +50,12 @@ pub enum WireError {
     /// The integrity check value does not belong to these bytes under this key.
     #[error("the integrity check value is wrong")]
     Integrity,
-    /// Cleartext or unsigned where the session demands otherwise.
+    /// The packet is unencrypted or unsigned, although its session requires both encryption and a
+    /// signature.
     #[error("the packet is not protected as its session demands")]
     Unprotected,
-    /// The confidentiality padding is wrong, so this is not our plaintext.
+    /// The padding of the decrypted payload is wrong, so the decryption did not produce a valid
+    /// plaintext.
     #[error("the confidentiality padding is wrong")]
     Padding,
 }

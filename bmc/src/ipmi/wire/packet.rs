@@ -1,8 +1,8 @@
 //! The outer layers of a datagram: the RMCP header, then an IPMI 1.5 or RMCP+ session header
 //! (§13.1.3, §13.6).
 //!
-//! [`decode`] parses a datagram without verifying it. Integrity and confidentiality of RMCP+
-//! packets are checked by [`super::crypto::SessionKeys::open`], which has the keys.
+//! [`decode`] parses a datagram without verifying it. RMCP+ packets are verified and decrypted by
+//! `TrafficKeys::open` in `crypto.rs`, which has the session keys.
 
 use super::reader::Reader;
 use super::{DATAGRAM_MAX, Encode, WireError};
@@ -148,8 +148,8 @@ pub struct Packet20<'a> {
     pub sequence: u32,
     /// The payload, still encrypted if `encrypted`.
     pub payload: &'a [u8],
-    /// Everything from the authentication type to the end of the datagram: what the integrity code
-    /// covers, and then the code.
+    /// The bytes from the authentication type to the end of the datagram. They are the bytes that
+    /// the integrity code covers, followed by that code.
     pub(super) covered: &'a [u8],
 }
 
@@ -219,7 +219,8 @@ fn decode_v20(covered: &[u8]) -> Result<Packet20<'_>, WireError> {
     let [_format, kind] = reader.array()?;
     let type_number = kind & 0x3F;
     if type_number == 0x02 {
-        // OEM explicit: IANA and payload id come before the session id.
+        // Payload type 02h ("OEM explicit") has six more bytes before the session id: an IANA
+        // enterprise number and a payload id. Skip them.
         reader.take(6)?;
     }
     let session = reader.u32()?;

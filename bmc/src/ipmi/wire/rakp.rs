@@ -1,5 +1,7 @@
 //! The messages that open an RMCP+ session: Open Session Request and Response (§13.17, §13.18) and
-//! RAKP 1 to 4 (§13.20 to §13.23). Layout only; the codes inside are computed in [`super::crypto`].
+//! RAKP 1 to 4 (§13.20 to §13.23). As in the IPMI specification, "console" means the client. This
+//! module has only the layouts; the authentication codes in the messages are computed in
+//! [`super::crypto`].
 
 use super::code::RmcpStatus;
 use super::reader::Reader;
@@ -19,8 +21,9 @@ pub struct Algorithms {
     pub confidentiality: u8,
 }
 
-/// A payload of type `kind` is 8 bytes: kind, two reserved, length 8 (0 would mean "any"),
-/// algorithm, three reserved.
+/// Length of the block that proposes one algorithm. Its 8 bytes are: the kind of algorithm, two
+/// reserved bytes, this length, the algorithm number, and three reserved bytes. A length of 0 would
+/// mean "any algorithm".
 const ALGORITHM_PAYLOAD: u8 = 8;
 
 impl Algorithms {
@@ -131,8 +134,8 @@ impl Encode for OpenResponse {
 }
 
 impl OpenResponse {
-    /// Decodes the response on the client side. A refusal may end after the status, as that of
-    /// OpenIPMI's simulator does.
+    /// Decodes the response on the client side. A refusal that ends right after the status byte is
+    /// accepted, because OpenIPMI's simulator sends such refusals.
     ///
     /// # Errors
     /// Too short, or algorithm payloads out of order.

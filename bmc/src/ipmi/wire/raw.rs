@@ -3,7 +3,7 @@
 
 use super::message::NetFn;
 
-/// Most data bytes of a raw command. Vendors' commands have a dozen or two.
+/// Maximum number of data bytes in a raw command. Vendor-specific commands have one or two dozen.
 pub const RAW_DATA_MAX: usize = 48;
 
 /// A command of which only the bytes are known.

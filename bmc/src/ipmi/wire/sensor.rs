@@ -25,8 +25,9 @@ pub const THRESHOLD: u8 = 0x01;
 /// The reading type of a sensor whose states are those of its sensor type (table 42-3).
 pub const SPECIFIC: u8 = 0x6F;
 
-/// Whether a sensor with this owner belongs to LUN 0 of `controller`. A blade reports either its
-/// address in the chassis or the standard BMC address.
+/// Whether the sensor with this owner address and LUN belongs to LUN 0 of `controller`. The
+/// standard BMC address is accepted too, because a blade gives either that address or its address
+/// in the chassis as the owner of its sensors.
 pub(super) const fn is_own([owner, lun]: [u8; 2], controller: u8) -> bool {
     (owner == controller || owner == BMC_ADDRESS) && lun & 3 == 0
 }
@@ -46,7 +47,8 @@ pub struct SensorRecord<'a> {
 }
 
 impl<'a> SensorRecord<'a> {
-    /// `None` for other records, other kinds of sensors, and sensors of another controller or
+    /// Decodes a sensor data record. Returns `None` if the record does not describe a sensor, if
+    /// baton does not read this kind of sensor, or if the sensor belongs to another controller or
     /// logical unit.
     #[must_use]
     pub fn decode(bytes: &'a [u8], controller: u8) -> Option<Self> {
@@ -95,7 +97,8 @@ impl<'a> SensorRecord<'a> {
             // Drive slot. Warning: failure predicted, array degraded or rebuilding. Critical:
             // drive, array or rebuild failed.
             (SPECIFIC, 0x0D) => (SensorKind::Disk, [0x00A4, 0x0142]),
-            // HPE's fans have a value, and vendor-specific states that are ignored.
+            // Any other sensor with a known unit: read its value, and ignore its states. HPE's fans
+            // are such sensors; their states are vendor-specific.
             _ => (unit?.kind(), [0, 0]),
         };
         is_own([owner, lun], controller).then(|| Self {
@@ -144,7 +147,9 @@ impl<'a> SensorRecord<'a> {
         }
     }
 
-    /// `(M * raw + B * 10^K1) * 10^K2`, or its reciprocal. Other formulas give no value.
+    /// Converts a raw reading with the formula `(M * raw + B * 10^K1) * 10^K2`, whose coefficients
+    /// are in the record. If the record asks for it, returns the reciprocal. For any other
+    /// conversion function, returns `None`.
     fn measure(&self, raw: u8) -> Option<Measure> {
         let &[format, _, _, formula, m, m_high, b, b_high, _, exponents] =
             self.bytes.get(20..)?.first_chunk()?;

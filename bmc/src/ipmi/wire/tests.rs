@@ -1,4 +1,5 @@
-//! Golden sessions, round trips, and arbitrary bytes into every decoder.
+//! Tests of the IPMI wire format: whole sessions compared with `golden_sessions.txt`, round trips
+//! through encoder and decoder, and arbitrary bytes as input to every decoder.
 #![allow(
     clippy::indexing_slicing,
     clippy::arithmetic_side_effects,
@@ -371,7 +372,8 @@ proptest! {
     #[test]
     fn decoders_are_total(bytes in proptest::collection::vec(any::<u8>(), 0..200), kind in 0u8..0xFF) {
         exercise(&bytes);
-        // The same bytes behind a valid RMCP and session header reach deeper.
+        // Also try the same bytes after a valid RMCP and session header, so that they get past the
+        // header checks.
         let mut framed = vec![0x06, 0x00, 0xFF, 0x07, 0x06, kind, 0, 0, 0, 0, 1, 0, 0, 0];
         framed.extend_from_slice(&u16::try_from(bytes.len()).unwrap().to_le_bytes());
         framed.extend_from_slice(&bytes);

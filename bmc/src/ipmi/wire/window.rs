@@ -1,14 +1,15 @@
 //! Replay protection: which session sequence numbers are still acceptable (§6.12.13).
 
-/// How far back a late packet may be. The specification asks for 16 below the highest number seen
-/// (§6.12.13).
+/// How far the sequence number of a late packet is allowed to be below the highest number seen. The
+/// specification asks for 16 (§6.12.13).
 pub const BEHIND_MAX: u32 = 16;
 
 /// Tracks the highest sequence number seen, and which of the [`BEHIND_MAX`] numbers below it were
 /// seen.
 ///
-/// Jumps ahead are accepted without limit: the number is covered by the integrity code, and a limit
-/// would break a session permanently after a burst of lost packets.
+/// A higher number is always accepted, however far ahead it is. That is safe because the integrity
+/// code covers the number, so an attacker cannot forge it. A limit would break a session
+/// permanently after a burst of lost packets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SequenceWindow {
     highest: u32,

@@ -50,7 +50,8 @@ proptest! {
             prop_assert_eq!(json!(row), json!([lower, upper, read_only]));
         }
 
-        // Machines of one model share the object, so it has the same id in any order and packing.
+        // Machines of one model share one stored description. So its id must not depend on the
+        // order of the attributes, on help texts or on compression.
         attributes.reverse();
         attributes.iter_mut().for_each(|one| one["HelpText"] = help.clone());
         let packed = gzip(&file(&attributes));

@@ -231,7 +231,8 @@ fn parse_all(body: &[u8]) {
             .get("PowerState")
             .and_then(Value::as_str)
             .map_or(PowerReading::Unknown, reading_of);
-        // A repeated key is refused by one parser and overwritten by the other; both are fine.
+        // With a duplicate JSON key, `power_state` fails, whereas `resource` keeps the last value.
+        // Both are acceptable, so the results are compared only if both parsers succeed.
         if let Ok(fast) = fast {
             assert_eq!(fast, slow);
         }

@@ -1,5 +1,5 @@
-//! Property tests with generated log entries: their order and identity are stable despite the
-//! quirks of BMCs.
+//! Property tests with generated log entries: their order and their identifying hash ("mark") are
+//! stable despite the quirks of BMCs.
 
 use super::*;
 use crate::redfish::strategies::damaged;
@@ -44,7 +44,8 @@ proptest! {
         prop_assert_eq!(one.cmp(&other), entries[0].1.cmp(&entries[1].1));
     }
 
-    /// An entry with another mark is reported again, and one with the same mark is not.
+    /// baton reports an entry as new if its mark is unknown. So the mark must differ for different
+    /// events, and must stay the same for one event.
     #[test]
     fn the_mark_depends_on_time_and_message_and_not_on_id_or_time_zone(
         one in (0..2_u32, "[ab]", any::<u8>(), -12..=12_i8),

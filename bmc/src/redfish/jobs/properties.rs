@@ -1,5 +1,5 @@
-//! Property tests with generated tasks: none counts as done, or as safe to resend, unless the BMC
-//! reports that.
+//! Property tests with generated Redfish tasks. A task counts as done, or its job as safe to send
+//! again, only if the BMC reports that.
 
 use super::*;
 use crate::redfish::strategies::damaged;
@@ -42,7 +42,8 @@ proptest! {
         prop_assert_eq!(matches!(state, Some(TaskState::Failed | TaskState::NotReceived)), has_failed);
     }
 
-    /// A file that was not received is sent again, so this state must not be reported wrongly.
+    /// After `TaskState::NotReceived`, baton sends the firmware file again. So that state must be
+    /// reported only if the BMC really failed to download the file.
     #[test]
     fn a_file_was_not_received_only_if_the_task_failed_to_fetch_it(mut resource in any_task()) {
         resource["TaskState"] = "Exception".into();

@@ -1,4 +1,4 @@
-//! Property tests with generated disks and volumes: a disk that is or may be in use never looks
+//! Property tests with generated disks and volumes: a disk that is in use, or could be, never looks
 //! free.
 
 use super::*;
@@ -22,7 +22,7 @@ fn healthy_drive() -> Value {
     })
 }
 
-/// Each of these alone keeps a disk out of a new volume.
+/// Returns JSON pointers with values. Each pair alone makes a disk unfit for a new volume.
 fn obstacles() -> Vec<(&'static str, Value)> {
     vec![
         ("/Oem/Dell/DellPhysicalDisk/RaidStatus", json!("Foreign")),
@@ -64,8 +64,8 @@ proptest! {
         prop_assert!(drive(&at(resource)).unfit.is_some());
     }
 
-    /// A volume without disks keeps all disks of its controller from being chosen. One with some of
-    /// its disks would leave the others free.
+    /// If a volume lists no disks, no disk of its controller is chosen for a new volume, which is
+    /// safe. If it listed only some of its disks, its other disks would look free.
     #[test]
     fn a_volume_has_all_of_its_disks_or_none(
         ids in btree_set(0..9_u8, 1..5),
@@ -82,7 +82,8 @@ proptest! {
         prop_assert_eq!(read(&links), []);
     }
 
-    /// The WWN becomes the root device hint, by which the agent chooses the disk to write to.
+    /// The WWN becomes the root device hint, by which the deploy agent chooses the disk to write
+    /// the image to.
     #[test]
     fn only_a_whole_naa_name_is_a_wwn(format in "NAA|EUI|UUID", name in "[0-9a-fA-F]{16}([0-9a-f]{16})?[0g:]?") {
         let names = json!({"Identifiers": [{"DurableNameFormat": format, "DurableName": name}]});

@@ -7,7 +7,8 @@ use super::{BUDGET, PASSWORD, client, target};
 use baton_model::machine::{BmcError, PowerAction, PowerReading};
 use serde_json::json;
 
-/// Runs one action against a BMC and gives back the outcome and the resets that arrived.
+/// Runs one power action against a BMC. Returns the outcome, and the `ResetType` values that the
+/// BMC received.
 async fn run(bmc: &FakeBmc, action: PowerAction) -> (Result<(), BmcError>, Vec<String>) {
     let server = Server::plain(bmc.handler()).await;
     let (client, target) = (client(), target(&server.origin, json!({})));

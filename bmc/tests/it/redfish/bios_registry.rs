@@ -1,4 +1,4 @@
-//! Attribute registries that are large, packed or broken.
+//! Tests with BIOS attribute registries that are large, compressed or broken.
 
 use super::fake::{FakeBmc, json_response};
 use super::server::{RecordedRequest, Reply, Server};
@@ -8,8 +8,9 @@ use flate2::{Compression, write::GzEncoder};
 use serde_json::json;
 use std::io::Write as _;
 
-/// Reads `file` as the registry, from a BMC that also lists another version and another language of
-/// it.
+/// Starts a BMC that serves `file` with this `status` as its BIOS registry, and reads the registry.
+/// The BMC also lists another version and another language of the registry, which the client must
+/// not choose.
 async fn read(status: u16, file: Vec<u8>) -> Option<BiosRegistry> {
     let link = |path: &str| json!({ "@odata.id": path });
     let bmc = FakeBmc::new();

@@ -1,5 +1,5 @@
-//! Servers that send garbage, too much, too little, too slowly, or nothing. The client must always
-//! return a typed error within its budget.
+//! Tests with servers that send garbage, too much, too little, too slowly, or nothing. The client
+//! must always return a typed error within the call's time limit (`budget`).
 
 use super::Calls as _;
 use super::fake::{FakeBmc, json_response};

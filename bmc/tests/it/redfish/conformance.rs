@@ -1,5 +1,5 @@
-//! Checks the simulated BMCs of each vendor with the DMTF's validator, and against the list in the
-//! manual.
+//! Checks the simulated BMCs of each vendor with the DMTF's Redfish service validator, and against
+//! the list of simulated firmware in `docs/reference/vendors.md`.
 
 use super::sushy::program;
 use baton_bmc::vendor::Vendor;
@@ -12,7 +12,8 @@ use tokio::process::Command;
 async fn the_simulated_bmcs_follow_the_standard() {
     let config = FarmConfig {
         redfish: 5,
-        // The other personalities have quirks that violate the standard.
+        // Only these simulated firmwares ("personalities") are validated. The others have quirks
+        // that violate the standard on purpose.
         personalities: vec![&GENERIC, &IDRAC, &ILO, &XCC, &OPENBMC],
         tls: false,
         redfish_layout: Layout::Addresses {
@@ -34,7 +35,8 @@ async fn the_simulated_bmcs_follow_the_standard() {
             .output();
         let judged = judged.await.expect("run scripts/setup");
         let output = String::from_utf8_lossy(&judged.stdout);
-        // `  - Pass: 15, Warn: 0, Fail: 0, Skip: 23` for each resource.
+        // The validator prints a line like `  - Pass: 15, Warn: 0, Fail: 0, Skip: 23` for each
+        // resource.
         let resources: Vec<&str> = output
             .lines()
             .filter(|line| line.contains("Fail: "))

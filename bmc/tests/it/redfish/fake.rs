@@ -25,7 +25,8 @@ pub(crate) struct State {
     pub(crate) system_path: &'static str,
     pub(crate) members: Vec<&'static str>,
     pub(crate) resets: Vec<String>,
-    /// If set, resets get this status and body and are not carried out.
+    /// If set, requests for `ComputerSystem.Reset` get this status and body and are not carried
+    /// out.
     pub(crate) reset_response: Option<(u16, String)>,
 }
 

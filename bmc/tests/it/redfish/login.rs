@@ -1,4 +1,5 @@
-//! Sessions, basic, and what happens when they end or are refused.
+//! Tests of Redfish sessions and basic authentication, including expired sessions and refused
+//! logins.
 
 use super::Calls as _;
 use super::fake::{FakeBmc, error, error_body};
@@ -83,7 +84,8 @@ async fn a_storm_of_401_ends_after_one_new_login() {
 }
 
 /// 403 means that an authenticated user lacks a permission (DSP0266). It means a refused login only
-/// for the login request itself.
+/// for the request that logs in: the POST of a session, or the first request with basic
+/// authentication.
 #[tokio::test]
 async fn a_user_without_a_right_is_no_refused_login() {
     for (auth, at, refused) in [

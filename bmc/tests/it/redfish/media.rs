@@ -121,8 +121,8 @@ async fn a_drive_that_still_ejects_is_told_again() {
     world.farm.stop().await;
 }
 
-/// Starts a BMC with these virtual drives. `on_change` may override the response to any request
-/// other than GET.
+/// Starts a BMC with these virtual drives. For any request other than GET, `on_change` can return a
+/// response that replaces the default one.
 async fn with_drives(
     drives: Value,
     on_change: impl Fn(&RecordedRequest) -> Option<Reply> + Send + Sync + 'static,

@@ -1,4 +1,5 @@
-//! The Redfish client against servers that behave, misbehave, and are real.
+//! Tests of the Redfish client against correct fake servers, misbehaving fake servers, our BMC
+//! simulator and `sushy-emulator`.
 
 mod actions;
 mod bios_registry;
@@ -41,7 +42,8 @@ fn client() -> RedfishClient {
     RedfishClient::new(RedfishConfig::default())
 }
 
-/// A target with credentials; `extra` overrides single keys, null removes one.
+/// Returns a target with credentials. Each key of `extra` overrides that key of `driver_info`, and
+/// a null value removes the key.
 fn target(origin: &str, extra: Value) -> Arc<RedfishTarget> {
     let mut info = json!({
         "redfish_address": origin,
@@ -59,7 +61,7 @@ fn target(origin: &str, extra: Value) -> Arc<RedfishTarget> {
     Arc::new(parse(NodeId(uuid::Uuid::nil()), map).expect("a valid driver_info"))
 }
 
-/// Single calls, as the tests make them.
+/// Shorthands for single calls of the `RedfishClient`, with the time limit `BUDGET`.
 trait Calls {
     async fn call_once(
         &self,

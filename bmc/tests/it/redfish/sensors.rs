@@ -1,4 +1,5 @@
-//! Sensors in the older and the newer model of Redfish, with the quirks of real BMCs.
+//! Tests of sensors in the older Redfish schemas (`Thermal`, `Power`) and the newer ones
+//! (`ThermalSubsystem`, `PowerSubsystem`, `Sensors`), with the quirks of real BMCs.
 
 use super::fake::{FakeBmc, json_response};
 use super::server::{RecordedRequest, Server};
@@ -11,7 +12,8 @@ pub(super) fn link(path: &str) -> Value {
     json!({"@odata.id": format!("/redfish/v1/{path}")})
 }
 
-/// A BMC with this system and these resources, each with its schema at the end of its path.
+/// Starts a BMC with this ComputerSystem and these resources, which are keyed by path. The last
+/// segment of a path becomes the schema in the resource's `@odata.type`.
 async fn serve(system: Value, resources: Value) -> Server {
     let bmc = FakeBmc::new();
     Server::plain(move |seen: &RecordedRequest| {

@@ -104,7 +104,8 @@ impl Server {
                 let Ok((tcp, _)) = listener.accept().await else {
                     return;
                 };
-                // Otherwise long responses would wait for the client's delayed acknowledgement.
+                // Without `TCP_NODELAY`, long responses would wait for the client's delayed TCP
+                // acknowledgement.
                 tcp.set_nodelay(true).expect("a socket");
                 connections.fetch_add(1, Ordering::SeqCst);
                 let (seen, handler) = (Arc::clone(&seen), Arc::clone(&handler));

@@ -83,7 +83,8 @@ impl Emulator {
                 "SUSHY_EMULATOR_FAKE_SYSTEMS = {}\n",
                 json!(systems)
             ));
-            // Only the driver for libvirt keeps versions.
+            // Only the emulator's libvirt driver stores firmware versions, so add that to the fake
+            // driver.
             config.push_str(
                 "versions = {'BiosVersion': '1.0.0'}\n\
                  FakeDriver.get_versions = lambda self, system: versions\n\
@@ -156,7 +157,8 @@ async fn drives_the_emulator_through_every_power_action() {
         (PowerAction::On, PowerReading::On),
         (PowerAction::SoftOff, PowerReading::Off),
         (PowerAction::On, PowerReading::On),
-        // After a restart, the client reports "powering on" until the settle time has passed.
+        // After a restart of the machine, the client reports "powering on" for a fixed time
+        // (`Vendor::settle`).
         (PowerAction::Reset, PowerReading::PoweringOn),
         (PowerAction::Off, PowerReading::Off),
     ] {

@@ -283,8 +283,8 @@ async fn an_answer_may_end_with_its_connection_and_half_of_one_is_none() {
             tls.flush().await.expect("sent");
             let (mut tcp, _) = tls.into_inner();
             tcp.shutdown().await.expect("the end");
-            // Read the rest of the request, because closing with unread data would reset the
-            // connection.
+            // Read the rest of the request, because closing a socket with unread data would send a
+            // TCP reset.
             drop(tcp.read_to_end(&mut Vec::new()).await);
         });
         let extra = json!({

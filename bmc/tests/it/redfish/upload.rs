@@ -12,7 +12,8 @@ use http_body_util::{BodyExt as _, Full};
 use serde_json::json;
 use std::time::Duration;
 
-/// Starts `count` machines, each with a planned upload of `file`.
+/// Starts `count` simulated machines at `127.2.<third>.*`. For each, a firmware update with `file`
+/// is requested; its upload starts at the first poll.
 async fn uploading(third: u8, count: usize, file: Bytes) -> World {
     let world = World::of(third, vec![&OPENBMC; count]).await;
     world.client.set_firmware(move |_| {

@@ -1,5 +1,5 @@
-//! Traversing a BMC's resources: resources that are missing briefly or permanently, endless
-//! collections, and BMCs that break connections.
+//! Tests of following the links between a BMC's resources: resources that are missing briefly or
+//! permanently, endless collections, and BMCs that break connections.
 
 use super::Calls as _;
 use super::fake::{FakeBmc, error, json_response};
@@ -166,8 +166,8 @@ async fn a_bmc_that_breaks_each_connection_at_its_second_request_is_managed_all_
     world.farm.stop().await;
 }
 
-/// An idle connection may be dead, and it would then be unknown whether the command was carried
-/// out.
+/// It is possible that the BMC has closed an idle connection. If a command were sent on it and
+/// failed, it would be unknown whether the command was carried out.
 #[tokio::test]
 async fn a_power_command_does_not_leave_on_a_connection_that_has_rested() {
     let bmc = FakeBmc::new();

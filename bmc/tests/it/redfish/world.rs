@@ -1,4 +1,5 @@
-//! One machine of each firmware that the simulator imitates, and a client for them all.
+//! A test fixture: one simulated machine for each BMC firmware that the simulator imitates (a
+//! "personality"), and one client for all of them.
 
 use super::Calls as _;
 use super::{BUDGET, client, target};
@@ -14,7 +15,7 @@ use serde_json::json;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-/// A machine, by its number in the farm.
+/// A simulated machine. `number` is its index in the simulator's `Farm`.
 pub(super) struct Machine {
     pub(super) number: u32,
     pub(super) personality: &'static Personality,

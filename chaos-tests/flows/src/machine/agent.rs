@@ -17,7 +17,7 @@ use serde_json::json;
 /// The step that erases the data of a tenant.
 pub const ERASE_STEP: &str = "deploy.erase_devices";
 
-/// Name, priority in cleaning, and whether it can be aborted.
+/// For each step of the agent: its name, its priority in cleaning, and whether it can be aborted.
 const STEPS: [(&str, u32, bool); 5] = [
     ("erase_devices_metadata", 99, true),
     ("erase_devices", 10, true),

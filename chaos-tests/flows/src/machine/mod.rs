@@ -31,7 +31,8 @@ pub struct Durations {
     pub step: Duration,
     /// Between two heartbeats.
     pub heartbeat: Duration,
-    /// How long a job writes. It should be longer than power sync needs to correct a machine.
+    /// How long a firmware or RAID job writes. This should be longer than power sync needs to
+    /// switch a machine back to its recorded power state.
     pub job: Duration,
 }
 
@@ -249,7 +250,8 @@ impl Machine {
     /// Returns the system that boots from a device. The firmware falls back to the disk.
     fn load(&self, device: BootDevice, node: &NodeRecord) -> System {
         let is_network = device == BootDevice::Pxe;
-        // Conductors serve a ramdisk over the network only until its agent has called.
+        // Conductors serve a ramdisk over the network only until the agent in that ramdisk has
+        // called back.
         let is_served = || Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_none());
         match self.image(device) {
             Some(url) if is_medium_url(url) => System::Ramdisk,

@@ -36,8 +36,9 @@ impl Connections {
         !self.volumes.is_empty()
     }
 
-    /// Removes unwanted connections, and then adds the wanted ones. Ports that the record does not
-    /// name are removed only by a clean-up, or when the machine leaves all networks.
+    /// Removes unwanted connections, and then adds the wanted ones. The ports of tenants other than
+    /// the node's current instance are removed only by a clean-up, or when the machine leaves all
+    /// networks.
     pub(super) fn connect(&mut self, node: &NodeRecord, wanted: Network) {
         let reason = match node.intent.as_ref().map(|intent| &intent.kind) {
             Some(IntentKind::Connect(why)) => Some(why),

@@ -1,4 +1,6 @@
-//! Runs a scenario once, and from each of its points again with each fault.
+//! Runs a scenario once without faults, and then again from each of its points with each fault. A
+//! point is a place where the flow can be interrupted: an effect, such as a call or a proposal, or
+//! a wait.
 
 use crate::faults::{Fault, Promise};
 use crate::planted::Bug;
@@ -32,8 +34,8 @@ pub(crate) struct Report {
 /// `available`.
 type Recovered = BTreeSet<String>;
 
-/// Runs to the end after a fault, and checks the promise. A node that has not reached the goal must
-/// get back to `available` by ordinary requests.
+/// Runs to the end after a fault, and checks the outcome that the manual promises (`promise`). A
+/// node that has not reached the goal must get back to `available` by ordinary requests.
 fn conclude(
     world: &mut World,
     goal: State,

@@ -1,4 +1,7 @@
-//! The ways to interrupt a flow, and what the manual promises after each.
+//! The ways to interrupt a provisioning flow, and what the manual promises after each.
+//!
+//! The core is the code that decides what happens next with a node. An effect is an action that the
+//! core requests, such as a call to the BMC or a proposal for the Raft log.
 
 use crate::world::{LateCall, Point, World};
 use baton_engine::interface::{CallError, Effect, Input};
@@ -253,7 +256,8 @@ const fn call_of(point: &Point) -> Option<&Call> {
     }
 }
 
-/// The entry that breaks the lock of provision work also ends that work.
+/// Breaks the lock. If provisioning work held the lock, checks that the same Raft log entry has
+/// also ended that work.
 fn break_lock(world: &mut World) -> Result<(), Violation> {
     let had_work = world.node().has_provision_lock();
     world.operator.abandon_script();

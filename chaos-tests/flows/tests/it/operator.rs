@@ -131,7 +131,8 @@ impl World {
         }
         self.log(|| format!("request {request:?}"));
         self.operator.retry_at = Some(self.now + RETRY);
-        // A maintenance that baton has set stays, and then the script ends here.
+        // This operator does not end a maintenance that baton has set, so in that case the script
+        // ends here.
         if self.operator.recovers || node.fault.is_none() {
             self.keep_busy(Duration::ZERO);
         }

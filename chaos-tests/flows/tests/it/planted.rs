@@ -1,4 +1,5 @@
-//! Each invariant finds a bug that is planted between the core and the world.
+//! Tests that each invariant detects a deliberate bug. The bug is inserted between the node core
+//! (the code that decides what happens next with a node) and the simulated world.
 
 use crate::explore::Report;
 use crate::scenarios::{self, Scenario};

@@ -233,7 +233,8 @@ fn an_abort_ends_the_ramdisk_and_a_failure_leaves_it_for_diagnosis() {
     }
 }
 
-/// A conductor of the previous release must be able to read all stored data and continue the work.
+/// The feature level says which stored formats the cluster is allowed to use. At level 2, a
+/// conductor of the previous release must be able to read all stored data and continue the work.
 #[test]
 fn during_an_upgrade_flows_end_as_usual_and_store_nothing_of_feature_level_3() {
     let all = [scenarios::deployments(), scenarios::early_ends()];

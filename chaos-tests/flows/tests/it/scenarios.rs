@@ -14,7 +14,8 @@ use baton_model::port::node::NodeRequest;
 use baton_model::settings::NodeSettings;
 use std::time::Duration;
 
-/// A job is longer than power sync needs to correct a machine.
+/// A firmware or RAID job lasts longer than power sync needs to switch a machine back to its
+/// recorded state.
 const DURATIONS: Durations = Durations {
     self_test: Duration::from_secs(8),
     step: Duration::from_secs(4),

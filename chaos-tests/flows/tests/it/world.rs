@@ -1,5 +1,7 @@
-//! One node: the replicated state, the core of its owner, and its machine. Effects are performed
-//! one at a time, so a test can stop at any of them. A clone continues on its own.
+//! A simulation of one node: the replicated state, the node core (the code that decides what
+//! happens next with the node), and the machine. Effects (the actions that the core requests) are
+//! performed one at a time, so a test can stop at any of them. A clone of the `World` continues
+//! independently.
 
 use crate::operator::Operator;
 use crate::planted::Bug;
@@ -34,7 +36,7 @@ pub(crate) const NODE: NodeId = NodeId(Uuid::from_u128(43));
 const TICK: Duration = Duration::from_secs(2);
 
 /// A node counts as stable when nothing has changed for this long: enough for power sync to read
-/// and correct.
+/// the machine and correct its power state.
 const QUIET: Duration = Duration::from_secs(36);
 
 /// Every flow here ends within this time, with all its timeouts.
@@ -186,8 +188,8 @@ impl World {
         reply
     }
 
-    /// Declares the owner down, which discards its in-memory state, and lets another conductor take
-    /// over.
+    /// Declares the node's conductor down, which discards that conductor's in-memory state, and
+    /// lets another conductor take over.
     pub(crate) fn take_over(&mut self) {
         self.log(|| "takeover".to_owned());
         self.commit(Command::ConductorDown(self.owner));
@@ -441,7 +443,8 @@ impl World {
 
     /// Runs until the node is stable, and checks the invariants of that state.
     pub(crate) fn finish(&mut self) -> Result<(), Violation> {
-        // Far more than the longest timeout needs: the limit ends a core that never waits.
+        // The number of iterations is far more than the longest timeout needs. The limit only stops
+        // a node core that loops without ever waiting.
         for _ in 0..20_000 {
             let Some(point) = self.next_point() else {
                 if let Some(violation) = self.violation.take() {

@@ -1,8 +1,8 @@
-//! Every acknowledged creation and deletion is visible at the end, and all members have the same
-//! nodes.
+//! Every acknowledged creation and deletion of a node is visible at the end, and all cluster
+//! members have the same nodes.
 //!
-//! The `linearizable` check covers the last written values, because the history includes the final
-//! reads from every member.
+//! The last written field values are not checked here. The `linearizable` check covers them,
+//! because the history of requests includes the final reads from every member.
 
 use crate::blackbox::history::{ClientRequest, ClientResult};
 use crate::blackbox::world::{Final, Records};

@@ -1,9 +1,10 @@
 //! No machine changes its power unless a client requested it, or the machine had left its recorded
 //! state.
 //!
-//! A request justifies power changes from its start until its node was seen without a lock. Any
-//! later change must lead to the state that was recorded at that time. For machines that share a
-//! power supply, a request for one justifies changes of all.
+//! A request justifies power changes from its start until its node is next seen without a lock. Any
+//! later change must restore the power state that is recorded at the time of that change. For
+//! machines that share a power supply (a `family`), a request for one machine justifies changes of
+//! all.
 
 use crate::blackbox::history::{Call, ClientRequest, ClientResult, Ms, Seconds};
 use crate::blackbox::services::{Entry, PowerActivity, family};

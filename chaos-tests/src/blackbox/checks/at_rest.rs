@@ -1,5 +1,6 @@
-//! Every node reaches a stable state. A flow that no operator has interrupted reaches its target
-//! whatever happens to the conductors, unless the manual documents the failure.
+//! Every node reaches a stable state. A flow (a provisioning operation such as a deployment) that
+//! no operator has interrupted must reach its target state, regardless of the faults injected into
+//! the conductors. The only exceptions are failures that the manual documents.
 
 use crate::blackbox::flows::{Flow, Interruption, is_failed, is_idle};
 use crate::blackbox::history::Ms;
@@ -22,7 +23,8 @@ fn had_fault(records: &Records, flow: &Flow, from: Ms, names: &[&str]) -> bool {
 fn is_documented(records: &Records, flow: &Flow, error: &str) -> bool {
     let contains = |text: &str| error.contains(text);
     if contains("the machine was booted 2 times") {
-        // A machine keeps the address of the conductor from which it has booted.
+        // A machine keeps using the address of the conductor from which it has booted, so any fault
+        // since the last boot can explain this error.
         let boot = flow
             .journal
             .last(|event| matches!(event, Event::Boot { .. }));

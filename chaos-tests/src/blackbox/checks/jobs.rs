@@ -1,6 +1,8 @@
-//! A firmware or RAID job is sent at most once, and no conductor changes the power while one runs.
+//! A firmware or RAID job is sent at most once, and no conductor changes the power while a job
+//! runs.
 //!
-//! No flow has the same job twice. A job whose file the BMC could not fetch may be sent again.
+//! No provisioning flow of the test contains the same job twice, so a repeated job is a violation.
+//! As an exception, baton is allowed to resend a job whose file the BMC could not fetch.
 
 use crate::blackbox::flows::Flow;
 use crate::blackbox::services::PowerActivity;

@@ -1,5 +1,6 @@
-//! The checks of a round. Each check reads the round's records and returns messages that name the
-//! node, the time and the members of each violation.
+//! The checks of a round (one test of a new cluster under injected faults). Each check reads what
+//! was recorded during the round, and returns messages that name the node, the time and the cluster
+//! members of each violation.
 
 mod acknowledged;
 mod active;

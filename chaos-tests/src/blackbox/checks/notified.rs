@@ -29,7 +29,8 @@ pub(super) fn check(world: &World, records: &Records, last: &Final) -> Vec<Strin
             if known == Some(event.on) {
                 continue; // told again
             }
-            // The first event for a machine that starts off has no matching power change.
+            // If the first event says "off", it can describe the machine's initial state, so it
+            // needs no matching power change.
             let is_first = known.is_none() && !event.on;
             if !is_first && !edges.any(|on| on == event.on) {
                 wrong.push(format!(

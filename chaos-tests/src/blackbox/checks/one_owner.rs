@@ -1,21 +1,22 @@
-//! No machine is commanded by two owners: the sender of a command holds the node's lock at that
-//! moment, according to the API reads right before, during and right after the command.
+//! No machine is commanded by two conductors: the sender of a command holds the node's lock at that
+//! moment. The evidence is the views (API reads of the node) right before, during and right after
+//! the command.
 //!
-//! The check uses the lock and not the ownership: a member that was paused owns its nodes again a
-//! few milliseconds after it resumes, so a command of its previous session would be mistaken for
-//! one of the new session.
+//! The check looks at who holds the lock, and not at who owns (manages) the node. A member that was
+//! paused owns its nodes again a few milliseconds after it resumes. A command from before the pause
+//! would therefore look like a legitimate new one.
 //!
-//! A command of the previous holder may arrive until the new holder has ended the command's BMC
-//! session. The new holder does that before its own first command, so a late command is a violation
-//! only after another member has commanded the machine.
+//! A command of the previous lock holder can still arrive until the new holder has ended the BMC
+//! session in which that command was sent. The new holder ends that session before its own first
+//! command. So a late command is a violation only after another member has commanded the machine.
 
 use crate::blackbox::history::{ClientRequest, Ms, Seconds};
 use crate::blackbox::services::{Entry, PowerActivity};
 use crate::blackbox::views::{View, machine_of};
 use crate::blackbox::world::Records;
 
-/// If views are farther apart than this, a member may have held the lock unobserved: a machine
-/// takes 300 ms for a command.
+/// If two views are farther apart than this, a member might have held the lock between them
+/// unobserved, because a machine takes only 300 ms to execute a command.
 const BLIND_MS: Ms = 300;
 /// The precision of a command's timestamp.
 const SLACK_MS: Ms = 5;

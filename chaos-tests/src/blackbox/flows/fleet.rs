@@ -1,4 +1,5 @@
-//! The machines for flows: their simulator, their files, their networks and their nodes.
+//! The machines that run provisioning flows (deployment, cleaning and so on): their simulator,
+//! their files, their networks and their nodes.
 
 use super::Kind;
 use crate::blackbox::Plan;
@@ -39,8 +40,8 @@ pub(in crate::blackbox) struct Node {
 pub(in crate::blackbox) struct HeldRequest {
     /// The UUID of the node that the request concerns.
     pub(in crate::blackbox) host: String,
-    /// The machine has progressed so far that the request would do harm, and its operator waits for
-    /// the request to be released.
+    /// Whether the machine has progressed so far that the request would do harm. The machine's
+    /// simulated operator then waits for the request to be released.
     pub(in crate::blackbox) is_due: bool,
 }
 
@@ -156,7 +157,8 @@ impl Node {
         self.machine.driver == "redfish"
     }
 
-    /// One in four has `disable_power_off`; among eight, one of each protocol.
+    /// Whether the node has `disable_power_off`. One node in four does; with eight machines, these
+    /// are one IPMI and one Redfish machine.
     pub(super) const fn stays_on(&self) -> bool {
         self.machine.number % 4 == 2
     }

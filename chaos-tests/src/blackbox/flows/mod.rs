@@ -20,9 +20,9 @@ use super::history::{Ms, Seconds};
 use serde_json::Value;
 use std::fmt;
 
-/// How long networks may be wrong after a takeover or a late request. The owner connects the
-/// machine again after 10 s and then with growing pauses, which takes up to a minute, and further
-/// faults delay that.
+/// How long a machine is allowed to be in the wrong networks after a takeover or a delayed Neutron
+/// request. The node's conductor connects the machine again after 10 s and then with growing
+/// pauses. That takes up to a minute, and further faults delay it.
 pub(super) const REPAIR_LIMIT_MS: Ms = 90_000;
 
 /// The way in which an operator interrupted a running flow.
@@ -92,7 +92,7 @@ impl Flow {
         state(&self.node)
     }
 
-    /// Whether it is an aborted service whose instance baton has yet to start.
+    /// Whether the flow is an aborted servicing after which baton has yet to boot the instance.
     fn awaits_instance(&self) -> bool {
         let is_aborted =
             self.kind == Kind::LeaveService || self.interruption == Some(Interruption::Abort);

@@ -240,8 +240,8 @@ impl Operator<'_> {
     /// Waits for baton's clean-up or repair after a flow, and for a job that is still running.
     async fn settle(&mut self, flow: &mut Flow) -> anyhow::Result<()> {
         let begun = self.world.now();
-        // A clean-up follows an early end. A completed flow has nothing left to do but a repair of
-        // its networks.
+        // If a flow ended early, baton still cleans up. After a completed flow, the only work left
+        // is a repair of the machine's networks.
         let is_done = flow.is_completed() && flow.kind != Kind::LeaveService;
         loop {
             self.observe(flow).await?;
@@ -281,9 +281,9 @@ impl Operator<'_> {
         Ok(())
     }
 
-    /// If a held request would now change the networks of the machine, has it released and leaves
-    /// the node alone, so that only baton's own repair can help. Returns whether the request was
-    /// released.
+    /// If the request that Neutron holds back would now change the networks of the machine, asks
+    /// the fault injector to release it. The operator leaves the node alone meanwhile, so that only
+    /// baton's own repair can help. Returns whether the request was released.
     async fn await_late_request(&mut self, flow: &Flow) -> anyhow::Result<bool> {
         if !self.has_late_request() {
             return Ok(false);
@@ -298,7 +298,8 @@ impl Operator<'_> {
         if let Some(late) = self.world.fleet.late().as_mut() {
             late.is_due = true;
         }
-        // The nemesis now releases the request immediately, and in any case at its own deadline.
+        // The fault injector (`nemesis`) sees `is_due` and releases the request immediately. It
+        // also has a deadline of its own, so this loop ends.
         while self.has_late_request() {
             pause(50).await;
         }

@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 
 /// The file that fills up a disk.
 pub(super) const FILLER: &str = "filler";
-/// The number of file system calls of a start: about 120 until the conductor is ready, plus its
-/// first activity.
+/// The number of file system calls that a conductor makes when it starts: about 120 until it is
+/// ready, and the rest for its first activity.
 const CALLS_OF_A_START: u64 = 150;
-/// The offset between the calls that consecutive rounds make fail.
+/// The number of the first call that is made to fail advances by this much from one round to the
+/// next.
 const CALLS_OF_A_ROUND: u64 = 10;
 /// How long a member may take to come back from a fault that costs it its data.
 const BACK_MS: u64 = 25_000;

@@ -207,9 +207,9 @@ impl Injector<'_> {
         ms
     }
 
-    /// Waits until every member is up again; returns false after `limit`. Faults that destroy a
-    /// member's data need this, because two of them at once may lose committed data without any bug
-    /// in baton.
+    /// Waits until every member is up again; returns false after `limit`. A fault that destroys a
+    /// member's data must wait for this first. If two members lost their data at once, committed
+    /// data could be lost without any bug in baton.
     async fn settled(&self, limit: Ms) -> bool {
         let end = self.world.now() + limit;
         while self.world.now() < end {

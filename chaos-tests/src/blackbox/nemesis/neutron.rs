@@ -1,4 +1,5 @@
-//! A request to Neutron that arrives after its sender has lost the node. Neutron cannot refuse it.
+//! Delays a request to Neutron until the conductor that sent it no longer manages the node. Neutron
+//! cannot recognize such a request as outdated.
 
 use super::{Injected, Injector};
 use crate::blackbox::flows::{HeldRequest, TENANT};
@@ -11,7 +12,8 @@ use serde_json::{Value, json};
 
 /// How long to wait for a matching request: the first deployment of a round starts after 10 s.
 const REQUEST_LIMIT_MS: Ms = 20_000;
-/// The longest pause: time for the rest of a deployment, an undeployment and the next deployment.
+/// The longest time for which the sender is paused: enough for the rest of a deployment, an
+/// undeployment and the next deployment.
 const PAUSE_LIMIT_MS: Ms = 30_000;
 
 impl Injector<'_> {

@@ -56,8 +56,8 @@ impl Injector<'_> {
         Ok(Injected::Yes(format!("for {away} ms")))
     }
 
-    /// Pauses a process between its last lease check and the sending of a power command. The
-    /// process resumes after other members have taken over.
+    /// Pauses a conductor after it has last checked its right to manage the node, and before it
+    /// sends a power command. The conductor resumes after other members have taken over its nodes.
     pub(super) async fn late_command(&mut self) -> anyhow::Result<Injected> {
         let victim = self.world.member(self.victim);
         let (hold, reached) = (victim.fault(HOLD), victim.fault("hold.reached"));

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 /// The width of the drawing, and of its left margin for labels.
 const WIDTH: u64 = 1000;
 const LEFT: u64 = 70;
-/// The height of a lane.
+/// The height of one row of the timeline. Each member has a row, and so does the leader.
 const LANE: u64 = 18;
 /// The height of the two curves.
 const CURVE: u64 = 50;

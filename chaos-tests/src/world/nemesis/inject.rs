@@ -6,8 +6,8 @@ use crate::rng::Rng;
 use crate::world::World;
 use crate::world::net::Host;
 
-/// How long a dead conductor stays away, in milliseconds. From a service manager's restart to a
-/// reboot.
+/// How long a dead conductor stays down, in milliseconds. The range covers everything from a
+/// restart by a service manager to a reboot of the host.
 const AWAY_MS: (u64, u64) = (200, 5000);
 
 /// How long a process is paused: from very briefly to well beyond the lifetime of a session.
@@ -22,8 +22,9 @@ const SILENT_MS: (u64, u64) = (500, 8000);
 /// How long a conductor is drained: long enough to span its restarts.
 const DRAIN_MS: (u64, u64) = (300, 9000);
 
-/// How long a conductor is paused at a breakpoint: from a takeover to beyond the end of the flow
-/// and the first repair.
+/// How long a conductor is paused at a breakpoint. The shortest pause is enough for another
+/// conductor to take over. The longest outlasts the rest of the flow and the first repair of the
+/// machine's networks.
 const BREAKPOINT_MS: (u64, u64) = (2000, 20_000);
 
 /// One fault, with its parameters.

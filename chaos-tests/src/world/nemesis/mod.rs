@@ -1,8 +1,8 @@
-//! The nemesis decides which faults happen, when, and for how long.
+//! The nemesis is the fault injector: it decides which faults happen, when, and for how long.
 //!
-//! After each pause it picks a random injection and schedules its undo actions. Injections may
-//! overlap. An injection that is not applicable, such as killing a dead process, is skipped and
-//! traced. [`Nemesis::heal`] undoes all faults that are still active.
+//! At random intervals it picks a random fault and schedules the actions that undo it. Faults can
+//! overlap. A fault that is not applicable, such as killing a dead process, is skipped and traced.
+//! [`Nemesis::heal`] undoes all faults that are still active.
 
 mod display;
 mod inject;

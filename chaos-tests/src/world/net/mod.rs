@@ -101,7 +101,7 @@ impl Net {
     }
 
     /// Closes the listeners and connections of a killed process. With `sends_resets`, the peers get
-    /// a reset immediately; otherwise they notice nothing.
+    /// a TCP reset immediately; otherwise they notice nothing.
     pub fn kill(&self, host: Host, sends_resets: bool) {
         let mut inner = self.inner();
         inner.listeners.retain(|_, door| door.host != host);

@@ -1,5 +1,5 @@
-//! Version 1 of every stored format. `BATON_WRITE_GOLDEN=1` writes files that are missing; it never
-//! changes one.
+//! Golden-file tests of version 1 of every stored format. With `BATON_WRITE_GOLDEN=1`, missing
+//! golden files are written; existing files are never changed.
 
 use baton_cluster::backup::BackupRec;
 use baton_cluster::codec::blob::Blob;
@@ -29,7 +29,8 @@ fn golden(name: &str, bytes: &[u8]) -> Vec<u8> {
     std::fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The value still encodes to the frozen bytes, and the frozen bytes still decode to the value.
+/// Asserts that the value still encodes to the bytes in its golden file, and that those bytes still
+/// decode to the value.
 fn frozen<T: PartialEq + Debug, E: Debug>(
     name: &str,
     value: &T,

@@ -24,7 +24,8 @@ use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Longest wait of any test for a condition; a loaded machine needs a fraction of it.
+/// The longest time that any test waits for a condition. Even a loaded machine needs only a
+/// fraction of this time.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 /// A session TTL that is longer than any test.

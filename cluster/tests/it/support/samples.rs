@@ -1,5 +1,5 @@
-//! One sample of everything that is stored. The matches have no `_` arm: a new variant must get its
-//! sample here.
+//! One sample of everything that is stored. The `match` expressions have no `_` arm, so that a new
+//! enum variant does not compile until it is handled here.
 
 use baton_cluster::Member;
 use baton_cluster::codec::blob::Blob;

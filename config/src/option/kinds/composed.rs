@@ -1,4 +1,5 @@
-//! Optional values, lists and tables of any kind.
+//! Implements `Kind` (the trait for types of configuration options) for optional values, lists and
+//! tables of any other `Kind`.
 
 use super::{Kind, Misfit, Raw, not_a};
 use std::collections::BTreeMap;
@@ -20,7 +21,7 @@ impl<K: Kind> Kind for Option<K> {
     fn write(value: &Self::Type) -> Raw {
         value.as_ref().map_or(Raw::Unset, K::write)
     }
-    /// An empty variable unsets the option.
+    /// An empty environment variable unsets the option.
     fn from_text(text: &str) -> Raw {
         if text.is_empty() {
             Raw::Unset

@@ -1,4 +1,5 @@
-//! Durations, each kind with its unit. All of them reach the rest of baton as [`Duration`].
+//! The types of configuration options that are durations, one for each unit. The rest of baton sees
+//! all of them as [`Duration`].
 
 use super::{Kind, Misfit, Raw, not_a};
 use std::time::Duration;
@@ -9,7 +10,8 @@ const SECONDS_MAX: u64 = 315_576_000;
 
 /// A duration in seconds; decimals are allowed.
 pub enum Seconds {}
-/// An interval in seconds. 0 or less disables the function (`None`).
+/// An interval in seconds. A value of 0 or less is read as `None`, which disables the feature that
+/// the option controls.
 pub enum Interval {}
 /// A duration in whole milliseconds; the option's name ends in `_ms`.
 pub enum Millis {}

@@ -1,11 +1,12 @@
-//! The option kinds of `[inspector]`.
+//! The value types of the options in `[inspector]`.
 
 use super::{Kind, Misfit, Raw, not_a};
 use baton_model::inspection::options::Device;
 use baton_model::inspection::subnet::is_in;
 use baton_model::json::Json;
 
-/// A list of PCI device descriptions. Ironic uses different keys for aliases and for accelerators.
+/// A list of PCI device descriptions. `ARE_ALIASES` selects the fields of each description, because
+/// Ironic uses different fields for `pci_device_alias` and for accelerators.
 #[derive(Debug)]
 pub struct Devices<const ARE_ALIASES: bool>;
 

@@ -1,5 +1,6 @@
-//! The kinds of option values. Plain Rust types are their own kind; the kinds of durations name
-//! their unit.
+//! The kinds (value types) of configuration options, which implement `Kind`. Plain Rust types such
+//! as `bool` implement `Kind` themselves. Durations have marker types that name the unit, such as
+//! `Seconds`.
 
 mod composed;
 mod durations;

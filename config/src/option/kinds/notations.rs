@@ -5,9 +5,9 @@ use baton_model::ids::ConductorId;
 use std::ops::Range;
 use std::time::Duration;
 
-/// How long one call of a fake interface takes: fixed, or random with a triangular distribution
-/// from its mode `shortest` to `longest`. Source: Ironic `ironic/drivers/modules/fake.py`
-/// (`parse_sleep_range`).
+/// How long one call of a fake interface takes. The delay is either fixed, or random between
+/// `shortest` and `longest` with a triangular distribution that peaks at `shortest`. Source: Ironic
+/// `ironic/drivers/modules/fake.py` (`parse_sleep_range`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct FakeDelay {
     /// The shortest delay, and the likeliest.

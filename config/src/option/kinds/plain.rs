@@ -1,4 +1,5 @@
-//! Plain Rust types: each is its own kind.
+//! Implements `Kind` (the trait for types of configuration options) for plain Rust types such as
+//! `bool`, integers and `String`.
 
 use super::{Kind, Misfit, Raw, not_a};
 use baton_model::secret::Secret;

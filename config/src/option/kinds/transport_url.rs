@@ -60,7 +60,8 @@ fn parse(text: &str) -> Result<TransportUrl, &'static str> {
         );
     }
     let (hosts, vhost) = rest.split_once('/').unwrap_or((rest, ""));
-    // Otherwise a part of a password could be mistaken for a host, and be logged.
+    // If the URL has a login, every host must have one. A host without `@` is probably a piece of a
+    // password with an unescaped `,` or `/`, and would be logged as a host name.
     if rest.contains('@') && !hosts.split(',').all(|host| host.contains('@')) {
         return Err(MALFORMED);
     }

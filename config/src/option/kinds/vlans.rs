@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-/// IEEE 802.1Q reserves 0 and 4095.
+/// Parses a VLAN id. The range is 1 to 4094, because IEEE 802.1Q reserves 0 and 4095.
 fn id(text: &str) -> Result<u16, &'static str> {
     let id = text.trim().parse().ok();
     id.filter(|id| (1..=4094).contains(id))
@@ -65,13 +65,15 @@ impl PortVlans {
     /// `trunk`, as in Ironic's driver.
     ///
     /// # Errors
-    /// The reason, phrased to follow the name of the value in a message.
+    /// The reason, as a phrase such as "needs native_vlan". The caller puts the name of the value
+    /// before it.
     pub fn new(mode: &str, native: Option<&str>, tagged: &str) -> Result<Self, &'static str> {
         let (native, tagged) = (native.map(id).transpose()?, tagged.parse::<Vlans>()?);
         match mode {
             "access" if native.is_none() => Err("needs native_vlan"),
             "access" if !tagged.0.is_empty() => Err("has allowed_vlans, which only a trunk has"),
-            // A switch would allow all VLANs on a trunk without a list.
+            // Refuse a trunk without a list of VLANs, because a switch would then allow all VLANs
+            // on it.
             "trunk" | "hybrid" if tagged.0.is_empty() => Err("needs allowed_vlans"),
             "access" | "trunk" | "hybrid" => Ok(Self { native, tagged }),
             _ => Err("needs the mode access, trunk or hybrid"),

@@ -208,7 +208,8 @@ fn a_one_time_boot_device_is_set_again_before_each_boot() {
     assert_eq!(world.record().power_state, Some(PowerState::On));
     assert_eq!(world.record().last_error, None);
 
-    // Once the BMC accepts a persistent device, baton no longer sets it before each boot.
+    // After the BMC has accepted a persistent device, baton no longer sets the device before each
+    // boot.
     world.request(4, DISK);
     world.commands.clear();
     world.power(5, PowerRequest::Reboot);

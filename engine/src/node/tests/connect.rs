@@ -30,7 +30,8 @@ fn a_machine_is_in_the_network_of_its_ramdisk_then_of_its_instance_and_then_in_n
         world.last_error()
     );
     assert_eq!(world.agent.connected, [Network::Ramdisk, Network::Instance]);
-    // Networks are changed only while the machine is off, so no running system sees both.
+    // Networks are changed only while the machine is off, so no running operating system sees both
+    // networks.
     world.settings.automated_clean = false;
     assert_eq!(
         world.verb(Verb::Delete, json!({})),

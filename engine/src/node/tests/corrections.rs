@@ -1,4 +1,9 @@
-//! The brake on corrections, holds, paced starts, outages and restores.
+//! Tests of the safeguards of power sync.
+//!
+//! A *correction* switches a machine back to its recorded power state. The *brake* stops
+//! corrections when too many machines differ within a short time. A *hold* keeps a correction back
+//! until an operator decides. *Starts* (power-ons) in one rack are paced by a queue. The tests also
+//! cover BMC outages, and restores from a backup.
 
 use super::*;
 use crate::work::Rules;
@@ -30,7 +35,8 @@ impl World {
         self.decide(CorrectionsCommand::Hold { reason, until });
     }
 
-    /// Lets other machines of the rack be found off. Their starts stay in the queue.
+    /// Simulates that power sync finds other machines of the rack off. Their starts stay in the
+    /// queue.
     fn others_differ(&mut self, numbers: std::ops::Range<u128>) {
         for id in numbers.map(|number| NodeId(Uuid::from_u128(100 + number))) {
             let mut record = NodeRecord::new(id, "ipmi".into(), WallMs(0));
@@ -449,7 +455,8 @@ fn a_takeover_keeps_the_fault_of_a_sensor_and_a_fault_does_not_keep_the_brake() 
     world.hardware.fan = Some(Health::Critical);
     world.advance(SECOND * 240);
     assert!(!world.state.is_braked());
-    // The harness derives the random time of the first sensor round from the log index.
+    // The harness derives the random time of the first sensor read from the Raft log index, so a
+    // higher index delays that read.
     world.index += 50_000;
     world.rebuild();
     let reads = world.reads;

@@ -12,7 +12,7 @@ fn refused() -> BmcError {
     }
 }
 
-/// Returns the error of the sync pool while its circuit breaker is open after a refused login.
+/// Returns the error that a BMC call gets while the circuit breaker is open after a refused login.
 fn breaker_open() -> Result<PowerReading, CallError> {
     Err(CallError::BreakerOpen {
         last: refused(),
@@ -85,7 +85,8 @@ fn new_driver_info_takes_the_refusal_out_of_the_record_at_once() {
     assert_eq!(world.failures(), 0, "it was read at once");
 }
 
-/// Runs `act`, and returns 1 if the record has got a new reason to log in, else 0.
+/// Runs `act`. Returns 1 if `login_reason` has increased, which means that there is a new reason to
+/// retry a refused login; otherwise 0.
 fn reasons(world: &mut World, act: impl FnOnce(&mut World)) -> usize {
     let before = world.record().login_reason;
     let reads = world.reads;

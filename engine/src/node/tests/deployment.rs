@@ -306,8 +306,8 @@ fn a_boot_that_takes_longer_than_usual_is_tried_again_soon() {
     assert!(waits.ends_with("such machines took up to 100 s"), "{waits}");
     world.advance(Duration::from_secs(30));
     assert_eq!(boots(&world), 2);
-    // The second boot gets its full share of the configured time, because a machine may be slow
-    // once.
+    // The second boot gets its full half of the configured timeout, because a machine can
+    // occasionally be slower than usual.
     world.advance(Duration::from_secs(800));
     assert_eq!(world.state(), ProvisionState::WaitCallBack);
     world.advance(Duration::from_secs(200));

@@ -1,12 +1,14 @@
-//! Fencing: which command is announced, in which BMC session it is sent, and which session a new
-//! holder ends first.
+//! Tests of fencing, which keeps a command of a previous lock holder from taking effect late. Each
+//! command is *announced* (committed to the Raft log with its BMC session) before it is sent, and a
+//! new holder ends that session first. The tests check which command is announced, in which session
+//! it is sent, and which session is ended.
 
 use super::*;
 use baton_model::command::NodeChange;
 use baton_model::node::intent::BmcWrite;
 
-/// Returns a world whose owner has failed after sending a power command. The core is that of the
-/// next owner.
+/// Returns a world in which the node's conductor has failed after sending a power command. The
+/// world's `core` is that of the next conductor.
 fn orphaned(request: PowerRequest) -> World {
     let mut world = World::new(|_| {});
     world.obeys = false;
@@ -30,8 +32,8 @@ fn the_entry_that_opens_a_power_intent_names_session_and_command() {
         accepted: false,
     };
     assert_eq!(intent.write, Some(write));
-    // Two entries for the conductors, one for the node, and one for the intent: the announcement
-    // needed no entry of its own.
+    // The Raft log has two entries for the conductors, one for the node, and one that takes the
+    // lock: the announcement needed no entry of its own.
     assert_eq!(world.index, 4);
     assert_eq!(world.reads, 1, "the read before the entry serves the work");
 }
@@ -180,8 +182,9 @@ fn nothing_is_announced_by_a_stranger_or_before_the_fence() {
 
 #[test]
 fn an_interrupted_reboot_goes_on_where_the_last_announcement_left_it() {
-    /// The announced command, whether its acceptance was stored, the power state that the next
-    /// owner reads, the commands that it sends, and whether the reboot fails.
+    /// The columns: the announced command, whether its acceptance was stored, the power state that
+    /// the next conductor reads, the commands that this conductor sends, and whether the reboot
+    /// fails.
     type Row = (BmcCommand, bool, PowerReading, &'static [BmcCommand], bool);
     const ROWS: [Row; 8] = [
         (OFF, false, PowerReading::On, &[OFF, ON], false),

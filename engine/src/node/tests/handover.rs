@@ -36,8 +36,8 @@ fn a_holder_that_owns_the_node_no_longer_finishes_its_work_and_begins_nothing() 
     assert_eq!(world.reads, reads, "the schedule is the new owner's");
 }
 
-/// Found by the simulation with seed 100402: a paused conductor got a new session and did not read
-/// the machine for ten minutes.
+/// A paused conductor that gets a new cluster session must not stop reading the machine for ten
+/// minutes. Found by the simulation with seed 100402.
 #[test]
 fn an_owner_that_lost_its_node_for_a_moment_goes_on_reading() {
     let mut world = World::new(|_| {});

@@ -151,7 +151,7 @@ fn sensors_are_read_while_somebody_looks_and_forgotten_afterwards() {
     );
     world.advance(MINUTE * 10);
     view_sensors(&mut world);
-    // The second round goes straight to the fan.
+    // The second read skips the search for sensors, and needs only the one call for the fan.
     assert_eq!(
         (view_sensors(&mut world).history.len(), world.hardware.calls),
         (2, 3)
@@ -247,7 +247,7 @@ fn a_new_critical_entry_is_reported_once_and_needs_attention_for_a_day() {
     world.hardware.logs("another year", Some(WallMs(1 << 40)));
     world.advance(MINUTE * 30);
     assert_eq!(world.index, written);
-    // The entry is logged while no conductor reads the log.
+    // The BMC logs the entry while no conductor reads its event log.
     world.hardware.logs("DIMM", Some(WallMs(world.now.0)));
     for wanted in [Some("DIMM"), Some("DIMM"), None, None] {
         world.rebuild();

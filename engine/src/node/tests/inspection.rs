@@ -147,7 +147,8 @@ fn a_machine_that_does_not_name_its_instruction_set_is_inspected_all_the_same() 
 #[test]
 fn a_silent_bmc_fails_the_inspection_and_a_refused_login_is_recorded_with_it() {
     let mut world = World::new(redfish);
-    // Power sync, whose reads this BMC accepts, is not due during the inspection.
+    // Get the first read of power sync done, so that none is due during the inspection. This BMC
+    // accepts those reads, which would clear the refused login.
     world.advance(Duration::from_secs(2));
     world.read_error = Some(refused_login());
     world.inspect();

@@ -1,4 +1,5 @@
-//! BMC jobs are sent once, never interrupted, and complete only when their result is visible.
+//! BMC jobs, such as firmware updates, are sent only once and never interrupted. A job counts as
+//! complete only when its result can be read from the BMC.
 
 use super::deployment::object;
 use super::*;

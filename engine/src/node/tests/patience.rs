@@ -20,7 +20,7 @@ fn silent() -> CallError {
     dead().map(drop).expect_err("dead")
 }
 
-/// Returns the error of the sync pool while its circuit breaker is open.
+/// Returns the error that a BMC call gets while the circuit breaker is open.
 fn breaker_open() -> CallError {
     let CallError::Bmc(last) = silent() else {
         panic!("it is the BMC's")
@@ -152,8 +152,7 @@ fn a_machine_is_enrolled_though_its_bmc_is_busy_for_a_moment() {
     }
 }
 
-// ---
-// Flows ----------------------------------------------------------------------------------------
+// --- Flows ---
 
 /// Runs a deployment during which the BMC fails with `error` for four minutes, starting after
 /// `away_at` milliseconds.
@@ -202,7 +201,7 @@ fn a_flow_reports_its_retry_time_and_then_fails_with_the_bmc_error() {
     assert!(error.contains("did not respond"), "{error}");
 }
 
-/// Otherwise the machine would boot from its old disk unnoticed.
+/// If the machine were started anyway, it would boot from its old disk unnoticed.
 #[test]
 fn a_machine_whose_boot_device_cannot_be_set_is_not_started() {
     let mut world = World::deployable(|_| {});

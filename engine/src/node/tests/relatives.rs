@@ -118,8 +118,8 @@ fn a_child_whose_parent_is_off_or_in_maintenance_is_only_observed() {
         assert_eq!((world.commands.len(), world.switched.len()), (0, 0));
         assert_eq!(world.core.freshness(world.context()).0, Watch::Nobody);
 
-        // The record has kept the requested state, which is enforced again once the parent supplies
-        // power.
+        // The record has kept the requested power state, and power sync enforces that state again
+        // when the parent supplies power.
         world.bmc = Ok(PowerReading::Off);
         change_parent(
             &mut world,
@@ -164,7 +164,7 @@ fn a_parent_in_maintenance_is_not_switched_on_for_its_child() {
     world.advance(Duration::from_secs(5));
     assert_eq!((world.commands.len(), world.switched.len()), (0, 0));
 
-    // The parent's owner checks the request too, in case the child's owner has outdated
+    // The parent's conductor checks the request too, in case the child's conductor has outdated
     // information.
     let mut parent = World::new(|node| node.power_state = Some(PowerState::Off));
     parent.bmc = Ok(PowerReading::Off);

@@ -295,7 +295,8 @@ fn maintenance_that_begins_between_two_reads_prevents_the_correction() {
         assert_eq!((world.commands.len(), world.failures()), (0, 0));
         assert_eq!(world.record().power_state, Some(PowerState::On));
 
-        // The change comes while either read is in flight, whatever its result.
+        // The change comes while the first or the second read is in flight. The result of that read
+        // must not matter.
         for (read_in_flight, response) in [
             (1, Ok(PowerReading::Off)),
             (1, dead()),

@@ -1,4 +1,5 @@
-//! Flows of steps in the core: order, holds, aborts, failures and takeovers.
+//! Tests of how `NodeCore` runs clean, deploy and service steps: their order, the `hold` step,
+//! aborts, failures and takeovers.
 
 use super::*;
 use baton_model::apply::leave_backup;

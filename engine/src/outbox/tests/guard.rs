@@ -1,4 +1,5 @@
-//! Tests of the race guard.
+//! Tests of `RaceGuard`, which refuses a power request from Nova that would undo a power change
+//! that Nova has not heard of yet.
 
 use super::*;
 use baton_model::node::power::PowerRequest;
@@ -31,7 +32,8 @@ fn the_compute_service_may_not_undo_what_it_has_not_heard_of() {
         "the window is over"
     );
 
-    // After the delivery, Nova gets a moment to record it. Then it may request any state.
+    // After the event is delivered, Nova gets a moment to record it. After that, Nova is allowed to
+    // request any state.
     let delivered = OutboxEvent {
         in_doubt: false,
         status: EventStatus::Delivered {

@@ -76,7 +76,8 @@ fn a_lost_answer_is_waited_out_before_the_event_goes() {
     assert_eq!(former.releases(after(70) + wait), [(one.instance, 1)]);
 }
 
-/// Without this flag, the next owner could send a newer event at once.
+/// Without the flag `in_doubt`, the node's next conductor could send a newer event at once, and the
+/// older request could overtake it.
 #[test]
 fn a_delivered_event_reports_whether_an_older_request_may_arrive() {
     let one = event(1, 1, PowerState::On);
@@ -122,7 +123,7 @@ fn a_sender_that_never_hands_over_is_claimed_from_in_the_end_and_waited_out() {
         None
     );
     assert!(next.next_batch(START + wait * 2).is_some());
-    // The sender may also die in the meantime.
+    // The sender can also die while the next conductor waits for the handover.
     let mut next = Outbox::new(OutboxSettings::default());
     see(&mut next, START, &one, EventDuty::Await);
     see(&mut next, after(5), &one, EventDuty::Claim);
@@ -145,8 +146,8 @@ fn what_comes_back_waits_until_it_is_known_that_it_did_not_go() {
     assert!(outbox.next_batch(after(9_100)).is_some());
 }
 
-/// The session of a conductor may end while the service accepts an event, and its nodes go to
-/// others and come back.
+/// The cluster session of a conductor can end while Nova accepts an event. The conductor's nodes
+/// then move to other conductors, and come back later.
 #[test]
 fn what_the_service_took_is_not_sent_again_in_a_later_session() {
     let all: Vec<_> = (1..=2).map(|n| event(n, 1, PowerState::On)).collect();

@@ -1,15 +1,17 @@
-//! Simulates an hour of faults, in virtual time and from a seed: three conductors with their own
-//! replicas of one log, a Nova that fails in every known way, and a ledger of the events that Nova
-//! accepted.
+//! Simulates an hour of faults in the delivery of power events to Nova, in virtual time and from a
+//! seed. There are three conductors with their own replicas of one Raft log, a Nova that fails in
+//! every known way, and a ledger of the events that Nova accepted. A *notifier* is the part of a
+//! conductor that sends the events.
 //!
 //! Nova is down for twenty minutes; it returns bursts of 5xx and 429, refuses a token, fails single
 //! events, is slow, and loses responses; some requests take many seconds to reach it. Sending
-//! conductors are killed and restart, drain and serve again, and stop as on SIGTERM; one is cut off
-//! from the log but not from Nova, and replicas lag.
+//! conductors are killed and restart, drain and serve again, and stop as on SIGTERM. One conductor
+//! is cut off from the Raft log but not from Nova, and replicas lag.
 //!
-//! At the end, every instance's last delivered state must be its machine's, its changes must have
-//! arrived in order, none may be lost, and only an event without a response may have been delivered
-//! twice. Injected bugs prove that the ledger detects violations.
+//! At the end, the last state delivered for each instance must be the state of its machine. The
+//! changes of each instance must have arrived in order, and none must be lost. An event is allowed
+//! to be delivered twice only if its first delivery got no response. Injected bugs prove that the
+//! ledger detects violations.
 
 mod ledger;
 
@@ -30,8 +32,8 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 const HOUR: u64 = 3_600_000;
 const INSTANCES: u128 = 90;
 const CONDUCTORS: u64 = 3;
-/// The session period. The holder stops `MARGIN` earlier, and the others consider it dead `MARGIN`
-/// later.
+/// How long a conductor's cluster session lasts without renewal, in milliseconds. The conductor
+/// stops acting `MARGIN` before that time, and the others consider it dead `MARGIN` after it.
 const TTL: u64 = 1_000;
 const MARGIN: u64 = 250;
 /// The client's time limit of a request.
@@ -70,11 +72,12 @@ struct Conductor {
     id: u64,
     incarnation: u64,
     alive: bool,
-    /// Whether it is shutting down: it ends once it is idle.
+    /// Whether the conductor is shutting down: it ends as soon as it is idle.
     stopping: bool,
-    /// The log entry of its pending release, whose outcome it sees when it has applied that entry.
+    /// The position in the Raft log of this conductor's pending release (handover) of events. The
+    /// conductor sees the outcome when it has applied that entry.
     release: Option<usize>,
-    /// Cut off from the log and the leader, not from the compute service.
+    /// Whether the conductor is cut off from the Raft log and the leader. It can still reach Nova.
     cut: bool,
     lease_until: u64,
     /// Its replica of the state.
@@ -100,7 +103,7 @@ enum Event {
     Change,
     /// This conductor applies new entries, renews its lease, and runs its notifier.
     Step(u64),
-    /// A request reaches the service.
+    /// A request reaches Nova.
     Arrive(u64),
     /// The response or error of a request reaches the session that sent it.
     Reply(u64),
@@ -114,7 +117,7 @@ enum Event {
     End(u64, u64),
     Start(u64),
     Cut(bool),
-    /// A cut conductor's session is over.
+    /// The cluster session of a conductor that was killed or cut off expires.
     Expire(u64, u64),
 }
 
@@ -352,8 +355,7 @@ impl World {
         }
     }
 
-    // ---
-    // Machines ---------------------------------------------------------------------------------
+    // --- Machines ---
 
     fn change(&mut self) {
         if self.now >= HOUR {

@@ -1,4 +1,8 @@
-//! Chooses the next job to start, and handles the timers of waiting jobs.
+//! Chooses the next job that the sync pool starts, and handles the timers of waiting jobs.
+//!
+//! A *lane* is a set of slots for concurrent calls. Calls to unresponsive BMCs, and calls that take
+//! much longer than usual (*late* calls), use the suspect lane. All other calls use the healthy
+//! lane.
 
 use super::{
     BlockKey, Class, Effect, Flight, JobId, Lane, Mono, PoolRefusal, Priority, RECOVERY_FIRST,
@@ -29,8 +33,8 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// Returns the next job to start: by strict priority, except on the turns of the starvation
-    /// guard.
+    /// Returns the next job to start. Jobs start by strict priority, except that one start in
+    /// `guard_every` prefers a lower priority, so that no priority starves.
     pub(super) fn choose(&self) -> Option<(Class, JobId, BlockKey)> {
         let (turn, guard) = (
             self.starts / self.settings.guard_every,
@@ -51,7 +55,8 @@ impl<T> SyncPool<T> {
         found.map(|(class, (id, block))| (class, id, block))
     }
 
-    /// Whether half of the slots are free, and sensors are below their own limit.
+    /// Whether there is room for a sensor call: more than half of the healthy lane's slots are
+    /// free, and sensor calls are below their own limit.
     const fn has_spare_room(&self) -> bool {
         self.in_flight[0] * 2 < self.concurrency.limit()
             && self.sensors_in_flight < self.sensor_concurrency.limit()
@@ -105,7 +110,8 @@ impl<T> SyncPool<T> {
         };
         let wanted = state.timeout(&entry.job, now, &self.settings);
         let budget = wanted.min(deadline.since(now));
-        // Slow sensor calls stay in their lane: the suspect slots are for power sync.
+        // A sensor call never counts as late before its timeout, so it stays in its lane: the slots
+        // of the suspect lane are for power sync.
         let usual = if class.is_sensors() {
             budget
         } else {

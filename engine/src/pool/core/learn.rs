@@ -1,4 +1,8 @@
 //! Updates the BMC's state, the concurrency limit and the suspect quota from the outcome of a call.
+//!
+//! *Suspects* are calls to a BMC that did not respond last time, and calls that take much longer
+//! than usual. They run in a separate set of slots, the *suspect lane*. The *suspect quota* is the
+//! number of these slots.
 
 use super::{BmcError, BmcKey, Flight, Job, Lane, Mono, Outcome, Priority, SyncPool};
 use baton_model::machine::Call;
@@ -6,7 +10,8 @@ use std::time::Duration;
 
 /// The minimum number of concurrent calls in the suspect lane.
 const SUSPECT_QUOTA_MIN: usize = 32;
-/// BMCs checked for eviction whenever a job ends, so that all are visited within half as many jobs.
+/// The number of BMCs that are checked for eviction whenever a job ends. With two, all of N BMCs
+/// are checked within N/2 jobs.
 const SWEEP_STEP: usize = 2;
 
 impl<T> SyncPool<T> {
@@ -68,8 +73,8 @@ impl<T> SyncPool<T> {
                 if flight.timeout_counts {
                     state.silent(error.clone(), now, jitter, &self.settings);
                     let silent = matches!(error, BmcError::Silent { .. });
-                    // A probe for another conductor is expected to fail, so it does not indicate
-                    // overload.
+                    // A `LogIn` call tests, for another conductor, a BMC that does not respond
+                    // there. It is expected to fail, so its timeout does not indicate overload.
                     if silent && !was_suspect && job.call != Call::LogIn {
                         self.concurrency.silent(flight.started);
                     }
@@ -98,10 +103,11 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// Adapts the quota of the suspect lane. Suspects that time out are dead and cause no load, so
-    /// the quota grows. Suspects that respond indicate a slow network, so it shrinks. One response
-    /// outweighs four timeouts: in an overloaded network most calls may fail, but at dead BMCs all
-    /// do.
+    /// Adapts the quota of the suspect lane after one of its calls has ended. A timeout suggests a
+    /// dead BMC, whose calls cause no load, so the quota grows by one. A response suggests that the
+    /// BMC is alive and the network is slow, so the quota shrinks by four. A response weighs more
+    /// because even in an overloaded network most calls can time out, whereas at dead BMCs all
+    /// calls do.
     pub(super) fn adapt_suspects(&mut self, answered: bool) {
         let least = SUSPECT_QUOTA_MIN.max(self.concurrency.limit() / 4);
         let quota = if answered {
@@ -121,7 +127,8 @@ impl<T> SyncPool<T> {
             };
             let key = *key;
             let idle = state.in_flight.is_none() && state.queue.is_empty();
-            // Keep a BMC with an open auth breaker: dropping it would allow another failed login.
+            // Keep a BMC whose calls are blocked because it has refused the credentials: dropping
+            // its state would allow another failed login.
             let barred = state.auth_broken().is_some_and(|(_, until)| now < until);
             let old = now.since(state.touched_at) >= self.settings.forget_after;
             if idle && old && !barred {

@@ -1,5 +1,10 @@
-//! Tracks which jobs could start: the offer of each BMC, the ready sets of the blocks, and the
-//! first job of each block with free slots.
+//! Tracks which jobs of the sync pool could start, in three levels.
+//!
+//! - Each BMC without a call in flight has an *offer*, its best job that can start now. If all its
+//!   jobs have to wait, it has a *hold* instead: the time of the next check.
+//! - Each *block* (range of BMC addresses) has *ready sets* with the offers of its BMCs, one set
+//!   per class (kind of slot, and priority).
+//! - `eligible` has the first job of each ready set whose block has a free slot.
 
 use super::super::bmc_state::Gate;
 use super::{
@@ -33,7 +38,8 @@ impl<T> SyncPool<T> {
                 }
                 Gate::Open(_) => {}
                 Gate::Later(at) => hold = Some(hold.map_or(at, |hold| hold.min(at))),
-                // `candidates` yields the job that the starvation guard favours twice.
+                // `candidates` can yield a job twice: first because it has waited too long, and
+                // again at its place in the queue. Reject the job only one time.
                 Gate::Shut(_) if shut.iter().any(|(barred, _)| *barred == id) => {}
                 Gate::Shut(refusal) => shut.push((id, refusal)),
             }
@@ -46,8 +52,8 @@ impl<T> SyncPool<T> {
             }
         }
         if let Some((class, id, block)) = offer {
-            // Two nodes may place one BMC in blocks of different size; the state keeps the block in
-            // use.
+            // Two nodes that share a BMC can assign it to address blocks of different size.
+            // Remember which block has the offer, so that `retract` finds it.
             if let Some(state) = self.bmcs.get_mut(&key) {
                 state.block = block;
             }
@@ -141,7 +147,8 @@ impl<T> SyncPool<T> {
 }
 
 impl Block {
-    /// Whether a job of this class may start. Sensors leave half of the slots free.
+    /// Whether the block has a free slot for a job of this class. Sensor calls leave half of the
+    /// slots free.
     pub(super) const fn has_room(&self, class: Class, settings: &PoolSettings) -> bool {
         let places = match class.lane() {
             Lane::Healthy if class.is_sensors() => settings.block_max.div_ceil(2),

@@ -1,4 +1,5 @@
-//! What an unhealthy BMC costs, and how it comes back.
+//! Tests of the breakers that block calls to an unhealthy BMC, and of how calls resume. A *probe*
+//! is a single call that an open breaker lets through.
 
 use super::*;
 
@@ -75,7 +76,8 @@ fn a_probe_is_short_and_a_bmc_that_became_slow_gets_more_time() {
         budgets.push(budget);
         fixture.end(id, Outcome::Failed(&silent()));
     }
-    // After the first timeout, the call includes a login.
+    // After the first timeout, the next call has to log in again, so its time budget includes a
+    // login.
     assert_eq!(budgets, [secs(2), secs(5), secs(8), secs(5)]);
 }
 
@@ -140,7 +142,8 @@ fn virtual_media_bios_settings_and_inspections_have_the_time_that_ironic_gives_t
     }
 }
 
-/// A quick BMC may need a minute for an inspection or an image.
+/// Even a BMC that answers reads quickly can need a minute for an inspection, or to insert a
+/// virtual medium.
 #[test]
 fn what_the_bmc_has_to_work_for_is_given_time_however_quick_it_is() {
     let mut fixture = PoolFixture::new(PoolSettings::default());
@@ -364,7 +367,8 @@ fn a_login_that_was_refused_elsewhere_is_not_tried_here() {
     bar(&mut fixture);
     fixture.pass(secs(300));
     fixture.run_job(job(fixture.now, 1, Priority::Sync), Outcome::Answered);
-    // A response that the pool has received itself overrides the record.
+    // If the pool itself has had a response from the BMC, it ignores a refusal that `bar` reports
+    // from the node record.
     bar(&mut fixture);
     fixture.run_job(job(fixture.now, 1, Priority::Sync), Outcome::Answered);
     assert_eq!(fixture.pool.stats(fixture.now).auth_broken_total, 0);
@@ -411,7 +415,8 @@ fn each_reason_to_try_a_refused_login_allows_one_attempt() {
     fixture.end(attempt, Outcome::Failed(&refused()));
     assert_eq!(fixture.rejected().len(), 1);
     fixture.refusal(with(6));
-    // The record shows a refusal again, and then one of another conductor with a newer reason.
+    // A job has reason 0 while the node record shows a refused login, and is rejected. Then `bar`
+    // reports that another conductor was refused with the newer reason 7.
     fixture.refusal(with(0));
     fixture.pool.bar(
         fixture.now,

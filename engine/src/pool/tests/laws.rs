@@ -51,7 +51,7 @@ enum Fate {
 /// The pool, and a naive model of the state of every job.
 struct Account {
     fixture: PoolFixture,
-    /// By ticket, which is unique here.
+    /// The jobs by ticket, which is unique in this test.
     fates: BTreeMap<u64, (JobId, Job, Fate)>,
 }
 
@@ -202,7 +202,8 @@ proptest! {
         for (ticket, event) in events.into_iter().enumerate() {
             account.run(ticket as u64, event);
         }
-        // Every job ends once calls end and time passes, and `wake_at` gives the times.
+        // Every job must end if all calls are completed and the clock advances to each time that
+        // `wake_at` returns.
         for _ in 0..2_000 {
             while let Some(ticket) = account.flying().pop() {
                 account.end(ticket, 7);

@@ -1,24 +1,27 @@
 //! Simulates a management network of known capacity, to test that the pool finds the best
-//! concurrency limit and that outages hardly affect healthy BMCs.
+//! concurrency limit and that outages hardly affect healthy BMCs. The best limit is the *knee*,
+//! above which more concurrency brings no more throughput.
 
 use super::*;
 use std::collections::BTreeMap;
 
-/// A switch that passes `per_second` calls, queues `queue` of them, and drops the rest.
+/// A network switch that passes `per_second` calls per second, queues `queue` further calls, and
+/// drops the rest.
 #[derive(Clone, Copy)]
 struct Switch {
     per_second: u64,
     queue: u64,
     rtt_us: u64,
-    /// BMCs that do not answer during the outage, of every hundred.
+    /// The percentage of BMCs that do not answer during the outage.
     dead_percent: u64,
     /// The start and end of the outage, in seconds.
     outage: (u64, u64),
-    /// BMCs behind it.
+    /// The number of BMCs behind the switch.
     bmcs: u64,
     /// The interval between reads of each BMC; 0 means again at once.
     interval_us: u64,
-    /// The granularity of due times: reads within this interval are submitted together.
+    /// The granularity of due times: all reads that are due within one such interval (a *beat*) are
+    /// submitted together.
     beat_us: u64,
 }
 
@@ -44,8 +47,8 @@ const CALM: Switch = Switch {
     ..BUSY
 };
 
-/// 10,000 machines of a conductor, read every 16 s in beats of a quarter of a second, by a
-/// simulator that has half a core.
+/// The 10,000 machines of one conductor, each read every 16 s, in bursts that are a quarter of a
+/// second apart. The capacity is that of a BMC simulator with half a CPU core.
 const BEATS: Switch = Switch {
     per_second: 30_000,
     queue: 1_000,
@@ -320,7 +323,8 @@ fn from(limit: usize) -> PoolSettings {
     }
 }
 
-/// Returns the best throughput of any fixed limit on this switch, tried in steps of a third.
+/// Returns the best throughput of any fixed limit on this switch. Each limit that is tried is a
+/// third higher than the one before.
 fn best_fixed(switch: Switch) -> u64 {
     let limits = std::iter::successors(Some(8usize), |limit| Some(limit * 4 / 3));
     let rate = |limit| World::new(switch, fixed(limit)).rate(5, 15);
@@ -354,7 +358,8 @@ fn the_knee_of_a_switch_with_short_queues() {
     finds_the_knee(Switch { queue: 16, ..BUSY });
 }
 
-/// Its round-trip times stay below `QUICK` until the queue is nearly full.
+/// The round-trip times of this switch stay below `QUICK`, up to which the pool sees no delay,
+/// until its queue is nearly full.
 #[test]
 fn the_knee_of_a_quick_switch_with_short_queues() {
     finds_the_knee(Switch {
@@ -382,7 +387,8 @@ fn dead_bmcs_do_not_hide_the_knee() {
     });
 }
 
-/// Here, responses per second of wall time only measure the demand, whatever the limit.
+/// In this scenario, responses per second of wall time measure only the demand, regardless of the
+/// limit.
 #[test]
 fn a_whole_beat_fits_into_the_limit_even_after_a_tenth_of_the_fleet_fell_silent() {
     let together = 10_000 * 256 / 16_000;
@@ -405,8 +411,9 @@ fn a_whole_beat_fits_into_the_limit_even_after_a_tenth_of_the_fleet_fell_silent(
     }
 }
 
-/// A small fleet has so little demand that the limit delays nothing. A failed rack looks like loss,
-/// and lowers the limit needlessly. That must not slow down the burst of a takeover.
+/// A small fleet has so little demand that the limit delays nothing. The timeouts of a failed rack
+/// look like packet loss from overload, and lower the limit needlessly. The lowered limit must not
+/// slow down the burst of reads after a takeover.
 #[test]
 fn a_limit_that_was_lowered_while_little_was_wanted_is_found_again_at_once() {
     let switch = Switch {
@@ -479,8 +486,8 @@ fn the_healthy_do_not_notice_that_a_tenth_of_the_fleet_is_gone() {
         outage: (120, 1_000_000),
         ..CALM
     });
-    // The age of a reading is its interval of 60 s plus this latency. The outage may add half a
-    // percent to it.
+    // The age of a reading is the read interval of 60 s plus this latency. The outage is allowed to
+    // add 300 ms, which is half a percent of that age.
     assert!(holed <= whole + 300_000, "{holed} us instead of {whole} us");
 }
 
@@ -495,7 +502,7 @@ fn after_a_blackout_everybody_is_read_again_and_nothing_is_flooded() {
     world.run_until(secs(320));
     let silent = world.pool.stats(Mono(world.now_us / 1000)).counters.silent;
     assert!(silent > 20_000, "{silent}");
-    // The longest pause of a breaker, and the interval of the node.
+    // Wait for the longest pause of a circuit breaker (120 s), plus the read interval (60 s).
     world.run_until(secs(320 + 120 + 60));
     let stats = world.pool.stats(Mono(world.now_us / 1000));
     let forgotten = world
@@ -525,8 +532,8 @@ fn a_whole_fleet_that_is_due_at_once_leaves_in_turns() {
         let stats = world.pool.stats(Mono(world.now_us / 1000));
         most = most.max(stats.in_flight);
     }
-    // 20,000 at 1,000 a second take 20 s at best. While the pool looks for the knee, a few calls
-    // lose all their datagrams.
+    // 20,000 reads at 1,000 per second take 20 s at best. While the pool searches for the best
+    // limit, a few calls lose all their datagrams.
     let stats = world.pool.stats(Mono(world.now_us / 1000));
     let unread = world.answered_us.iter().filter(|at| **at == 0).count();
     let silent = stats.counters.silent;

@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn sensors_leave_half_of_the_places_free() {
     let settings = PoolSettings::default();
-    // In many blocks, and in one.
+    // First with the BMCs spread over many address blocks, then with all of them in one block.
     for (step, places) in [(100, settings.limit_initial), (1, settings.block_max)] {
         let mut fixture = PoolFixture::new(settings.clone());
         for bmc in 1..100 {

@@ -1,4 +1,5 @@
-//! Makes the calls of a piece of work, polls the power state, and handles the responses.
+//! Makes the calls of a piece of work (an operation that holds a node's lock), polls the power
+//! state, and handles the responses.
 
 use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState};
 use crate::interface::CallError;
@@ -28,13 +29,15 @@ const CONNECT_INTERVAL_MIN: Duration = Duration::from_secs(2);
 /// The shortest time between two polls of a BMC job. Jobs take minutes, and keep their BMC busy.
 const JOB_POLL_MIN: Duration = Duration::from_secs(1);
 
-/// Returns the delay before the next power state poll. `waited` is the time since the command, and
-/// `took` is the duration of the last poll, including its time in the queue.
+/// Returns the delay before the next power state poll. `waited` is the time that has passed since
+/// the command, and `took` is the duration of the last poll, including its time in the queue.
 ///
-/// The delay is at least 1/80 of `waited`: if the machine takes three seconds, the change is seen
-/// at most 40 ms late, and one minute costs at most 370 polls. It is also at least twice `took`: a
-/// slow BMC spends at most a third of its time on polls, and ten thousand machines that are
-/// switched at once are polled as often as capacity allows.
+/// The delay is at least 1/80 of `waited`. So if the machine takes three seconds, the change is
+/// seen at most 40 ms late, and waiting for one minute costs at most 370 polls.
+///
+/// The delay is also at least twice `took`. So a slow BMC spends at most a third of its time on
+/// polls. And if ten thousand machines are switched at once, the queue makes `took` longer, so they
+/// are polled only as often as capacity allows.
 fn poll_delay(waited: Duration, took: Duration) -> Duration {
     (waited / 80).max(took * 2).clamp(POLL_FIRST, POLL_MAX)
 }
@@ -234,7 +237,7 @@ impl Work {
             {
                 return self.advance(ctx);
             }
-            // A BMC may fail briefly while its machine changes state, so only an error that needs
+            // A BMC can fail briefly while its machine changes state, so only an error that needs
             // an operator ends the wait.
             Err(error) if needs_operator(&error) => {
                 return self.fail(&error.to_string(), false, ctx);
@@ -250,8 +253,9 @@ impl Work {
             }
             Ok(_) => {
                 if let Some(retry) = self.retry.take() {
-                    // The machine could not be observed meanwhile, so restart its timeout, up to an
-                    // overall limit.
+                    // The BMC responds again after errors. The machine could not be observed
+                    // meanwhile, so restart the timeout of the power change, up to an overall
+                    // limit.
                     let last = poll.since + poll.limit + retry.duration();
                     poll.deadline = last.min(now + poll.limit);
                 }
@@ -337,7 +341,8 @@ impl Work {
         } = &mut self.state
         {
             *reason = pending_reason;
-            // A BMC does not wait long for the last bytes of an upload.
+            // Poll often during a firmware upload: a BMC does not wait long for the last bytes of
+            // an upload.
             let most = if call.is_about_upload() {
                 JOB_POLL_MIN
             } else {

@@ -1,5 +1,5 @@
-//! Ends a piece of work: builds the Raft entry that releases the lock and stores the result or the
-//! error.
+//! Ends a piece of work (an operation that holds a node's lock): builds the Raft log entry that
+//! releases the lock and stores the result or the error.
 
 use super::{Transition, Work, WorkContext, WorkState};
 use crate::interface::LogEvent;
@@ -69,8 +69,9 @@ impl Work {
         let node = ctx.node;
         if node.has_provision_lock() {
             let changes = end_early(node, cause, text, ctx.context.environment());
-            // Read the power state now: power sync must not enforce the state from before the work,
-            // and does not read a node in maintenance.
+            // Read the power state now, for two reasons. Power sync must not enforce the state from
+            // before the work. And the failure can put the node into maintenance, where power sync
+            // does not read it.
             if cleanup::may_have_switched(node) {
                 return self.start_final_read(changes, ctx);
             }

@@ -1,9 +1,10 @@
-//! Fencing: before any command is sent, ends the BMC session in which a command of a previous lock
-//! holder may still arrive.
+//! Fencing: before any command is sent, ends the BMC session in which a command of a previous
+//! holder of the node's lock could still arrive.
 //!
-//! If a conductor was paused between its decision and sending the packet, its command then belongs
-//! to a session that no longer exists, and the BMC drops it. If the BMC cannot or refuses to end
-//! the session, the new holder waits until the time limit of the command has passed.
+//! A conductor can be paused between deciding on a command and sending the packet, and lose the
+//! lock meanwhile. After fencing, that late command belongs to a BMC session that no longer exists,
+//! so the BMC drops it. If the BMC cannot end the session, or refuses to, the new holder waits
+//! until the time limit of the command has passed.
 
 use super::{Transition, Work, WorkContext, WorkState};
 use crate::interface::{CallError, LogEvent};
@@ -12,8 +13,8 @@ use baton_model::ids::Ticket;
 use baton_model::machine::{BmcError, BmcSession, Call, ErrorClass};
 use std::time::Duration;
 
-/// Added to the command's own [limit](baton_model::machine::BmcCommand::limit), to cover packets in
-/// flight at that moment and clock drift.
+/// Added to the command's own [limit](baton_model::machine::BmcCommand::limit), to cover clock
+/// drift and packets that are still in flight when the limit passes.
 const WAIT_OUT_MARGIN: Duration = Duration::from_secs(5);
 
 /// The delay before a failed attempt to end a BMC session is retried.
@@ -60,8 +61,8 @@ impl Fencing {
 }
 
 impl Work {
-    /// Starts fencing. The work begins once the previous holder's BMC session has been ended, or
-    /// its command has expired.
+    /// Starts fencing. The work begins when the previous holder's BMC session has been ended, or
+    /// that holder's command has expired.
     pub(super) fn start_fencing(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
         let now = ctx.now();
         let previous = ctx.node.unfenced.as_ref();

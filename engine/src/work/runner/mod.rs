@@ -1,8 +1,10 @@
-//! The state machine that runs every kind of work, from fencing to the entry that releases the
-//! lock.
+//! The state machine that runs every kind of *work* (an operation that holds a node's lock). It
+//! begins with *fencing*, which ends the BMC session of a previous lock holder, and ends with the
+//! Raft log entry that releases the lock. In the node record, the lock is an *intent*.
 //!
-//! [`Work::handle`] takes an event and returns what the node core has to do next ([`Transition`]).
-//! A command is sent only after it has been announced, that is, committed to the Raft log.
+//! [`Work::handle`] takes an event and returns what its caller, the node core, has to do next
+//! ([`Transition`]). A command is sent only after it has been *announced*, that is, committed to
+//! the Raft log.
 
 mod call;
 mod end;
@@ -37,8 +39,8 @@ use std::time::Duration;
 pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Whether steps must pause because an operator has put the node into maintenance. Maintenance for
-/// a power fault does not count: baton sets it, and the work itself shows whether the BMC responds
-/// again.
+/// a power fault does not count: baton sets it automatically, and the calls of the work will show
+/// whether the BMC responds again.
 fn must_pause(node: &NodeRecord, kind: &IntentKind) -> bool {
     let state = node.provision_state;
     node.maintenance
@@ -51,9 +53,9 @@ fn must_pause(node: &NodeRecord, kind: &IntentKind) -> bool {
 /// How often paused work checks whether the maintenance has ended.
 const MAINTENANCE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Whether another conductor could continue the node's running work without loss. A draining
-/// conductor hands such work over. It first finishes work that a takeover would fail or leave with
-/// an unknown result.
+/// Whether another conductor could continue the node's running work without loss. A conductor that
+/// is being drained hands such work over. It finishes all other work itself, because a takeover
+/// would fail that work or leave its result unknown.
 #[must_use]
 pub fn can_be_handed_over(node: &NodeRecord) -> bool {
     let Some(intent) = &node.intent else {
@@ -93,7 +95,7 @@ pub(crate) enum WorkEvent {
 pub(crate) enum Transition {
     /// Wait for a response or for the timer.
     Wait,
-    /// Propose these changes, and send `WorkEvent::Saved` once they are committed.
+    /// Propose these changes, and send `WorkEvent::Saved` when they are committed.
     Save(Vec<NodeChange>),
     /// Propose these changes, which end the work and release the lock.
     Close(Vec<NodeChange>),
@@ -113,7 +115,8 @@ enum WorkState {
     },
     /// Polling for a power state.
     AwaitingPower { state: PowerState, poll: Poll },
-    /// The next command is sent at `at`, once it has been announced for an open BMC session.
+    /// The next command is sent at `at`, but only after it has been announced for an open BMC
+    /// session.
     Sending { at: Mono, pending: PendingCommand },
     /// Reading the power state in order to open a BMC session for a command.
     OpeningSession {
@@ -209,7 +212,7 @@ impl WorkContext<'_> {
         self.contact.call(call, Priority::User, self.out)
     }
 
-    /// Whether this conductor may still act on the machine. Logs an event if not.
+    /// Whether this conductor's lease still allows it to act on the machine. Logs an event if not.
     fn has_lease(&mut self) -> bool {
         let has = self.context.now < self.context.lease_until;
         if !has {
@@ -326,8 +329,9 @@ impl Work {
             WorkState::Sending { at, .. }
             | WorkState::Saving { at, .. }
             | WorkState::Closing { at, .. } => *at = later,
-            // Do not retry: without this entry, a later takeover is only less certain whether the
-            // command was executed.
+            // Do not retry. The entry only records that the BMC has accepted the command. Without
+            // it, a conductor that takes over later is merely less certain whether the command was
+            // executed.
             WorkState::SavingAcceptance => self.state = WorkState::Settling(later),
             _ => {}
         }
@@ -393,8 +397,7 @@ impl Work {
         text.into()
     }
 
-    // ---
-    // Time -------------------------------------------------------------------------------------
+    // --- Time ---
 
     /// Returns when the timer must fire next.
     pub(crate) fn wake_at(&self, now: Mono) -> Mono {
@@ -494,8 +497,7 @@ impl Work {
         }
     }
 
-    // ---
-    // Actions ----------------------------------------------------------------------------------
+    // --- Actions ---
 
     /// Plans the next actions from the record. Called after fencing, and each time the work has
     /// saved its progress.
@@ -633,8 +635,7 @@ impl Work {
         Transition::Wait
     }
 
-    // ---
-    // Proposals --------------------------------------------------------------------------------
+    // --- Proposals ---
 
     /// Continues after the proposed changes were committed.
     fn on_saved(&mut self, ctx: &mut WorkContext<'_>) -> Transition {

@@ -1,5 +1,6 @@
-//! Sends commands. A command is only sent in the BMC session that its announcement in the Raft log
-//! names.
+//! Sends commands to the BMC. Each command is first *announced*: it is committed to the Raft log,
+//! together with the id of an open BMC session. The command is sent only in that session, so the
+//! next holder of the node's lock can block a late command by ending the session (*fencing*).
 
 use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState};
 use crate::interface::{CallError, LogEvent};
@@ -25,8 +26,8 @@ pub(super) struct PendingCommand {
     is_optional: bool,
     /// The number of failed attempts.
     tries: u32,
-    /// Whether this one-time boot device replaces a persistent one that the BMC has declined. baton
-    /// then sets it again before each start.
+    /// Whether the command sets a one-time boot device in place of a persistent one that the BMC
+    /// has declined. baton then sets the device again before each start of the machine.
     emulates_persistence: bool,
 }
 
@@ -42,8 +43,9 @@ impl PendingCommand {
 }
 
 impl Work {
-    /// Sends the pending command once it passes the safety check, the lease is valid, a BMC session
-    /// is open, and the command and the session are in the Raft log.
+    /// Sends the pending command if four conditions hold: the command passes the safety check, this
+    /// conductor's lease is valid, a BMC session is open, and the command and the session are in
+    /// the Raft log. Otherwise works towards the missing condition, or fails the work.
     pub(super) fn send(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
         let WorkState::Sending { pending, .. } = &self.state else {
             return Transition::Wait;
@@ -66,15 +68,17 @@ impl Work {
             accepted: false,
         };
         let intent = ctx.node.intent.as_ref();
-        // A BMC may reuse the id of the session that was just ended, so the log must also show that
+        // A BMC can give the new session the id of the session that fencing has just ended. An
+        // earlier announcement could then match this command, so the Raft log must also show that
         // fencing is complete.
         let is_announced = ctx.node.unfenced.is_none()
             && intent.is_some_and(|intent| intent.write.as_ref() == Some(&write));
         if !is_announced {
             let mut changes: Vec<NodeChange> =
                 ctx.contact.fenced_change(ctx.node).into_iter().collect();
-            // Do not store the boot device of a ramdisk: it would be set again when the instance
-            // starts.
+            // Store the boot device so that it is set again before each start. But do not store it
+            // while a ramdisk is being booted, or the ramdisk's device would be set again when the
+            // instance starts.
             if pending.emulates_persistence
                 && Ramdisk::of(ctx.node).is_none_or(|ramdisk| ramdisk.url.is_some())
                 && let Some(order) = write.command.boot_order()
@@ -243,8 +247,9 @@ impl Work {
                         order.device
                     );
                 }
-                // A job that the BMC has refused is not running. After a refused power command, a
-                // job may still be running.
+                // The cause tells `end_early` whether a BMC job could still be running. A job that
+                // the BMC has refused is not running (`Failure`). After any other refused command,
+                // such as a power command, an earlier job may still be running (`Timeout`).
                 let cause = match pending.command {
                     BmcCommand::Job(_) => Cause::Failure,
                     _ => Cause::Timeout,

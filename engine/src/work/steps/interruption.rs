@@ -1,4 +1,5 @@
-//! What an abort, a failure or a takeover means for the running step.
+//! What an abort, a failure or a takeover means for the running step of a flow (a cleaning,
+//! deployment or service).
 
 use super::catalog::{is_agent_defined, resolve, rows_named};
 use baton_model::command::NodeChange;
@@ -9,7 +10,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, is_manual, name};
 use serde_json::Value;
 
-/// The key that marks a step after which its flow is aborted.
+/// The JSON key that marks a step after which its flow is aborted.
 const ABORT_AFTER: &str = "abort_after";
 
 /// Returns the change that aborts the flow after the running step; `None` if that step can be
@@ -35,8 +36,8 @@ pub(crate) fn is_abort_pending(node: &NodeRecord, flow: Flow) -> bool {
         && step.to_map().get(ABORT_AFTER) == Some(&Value::Bool(true))
 }
 
-/// Whether a step runs that may have changed the machine. A step of the deploy agent has not begun
-/// before the agent has listed its steps.
+/// Whether a step is running that may have changed the machine. A step of the deploy agent counts
+/// as not begun until the agent has listed its steps.
 pub(crate) fn has_begun(node: &NodeRecord, flow: Flow) -> bool {
     let progress = Progress::of(node, flow);
     let step = progress.running();
@@ -47,7 +48,7 @@ fn has_agent_listed(node: &NodeRecord, flow: Flow) -> bool {
     Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.listed(flow).is_some())
 }
 
-/// Whether a user may abort while the step waits.
+/// Whether a user is allowed to abort the flow in the middle of this step.
 fn is_abortable(node: &NodeRecord, flow: Flow, step: &Value) -> bool {
     if is_agent_defined(node, flow, step) {
         // The step gets its `abortable` flag when the agent lists its steps. Until then it has not
@@ -58,7 +59,8 @@ fn is_abortable(node: &NodeRecord, flow: Flow, step: &Value) -> bool {
     row.is_none_or(|row| row.abortable)
 }
 
-/// Returns the reason why a new owner cannot resume the flow; `None` if it can.
+/// Returns the reason why a conductor that takes the node over cannot resume the flow; `None` if it
+/// can.
 pub(crate) fn resume_error(node: &NodeRecord, flow: Flow) -> Option<String> {
     let progress = Progress::of(node, flow);
     let Some(step) = progress.running() else {

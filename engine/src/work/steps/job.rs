@@ -1,13 +1,15 @@
-//! The stages that all steps with BMC jobs share: send the job, poll its task, and restart the
-//! machine if the job needs that. The step itself plans the jobs and verifies their results. Each
-//! [`Stage`] is saved before it begins (ADR 33).
+//! The stages that all steps with BMC jobs (such as firmware updates and RAID changes) share: send
+//! the job, poll its Redfish task, and restart the machine if the job needs a restart. The step
+//! itself plans the jobs and verifies their results. Each [`Stage`] is saved before it begins (ADR
+//! 33).
 //!
-//! - A job that is announced in the lock is not sent again. If the response is lost, only its
-//!   visible result can complete the job.
+//! - A job is recorded in the node's lock before it is sent, and a recorded job is never sent
+//!   again. If the BMC's response is lost, the job counts as complete only when its result can be
+//!   read from the BMC.
 //! - The machine is switched off at most once per job, and only when the BMC reports that the job
 //!   is done or waits for a restart.
-//! - The node stays locked in a working state, where power sync, abort and undeploy cannot affect
-//!   it.
+//! - The node stays locked in a working provision state, where power sync, abort and undeploy
+//!   cannot affect it.
 
 use super::step::{Outcome, StepProgress, StepResult, StepRun, perform};
 use crate::work::{Action, Next, plan};
@@ -18,16 +20,17 @@ use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::ramdisk::Ramdisk;
 use std::time::Duration;
 
-/// How long a job may run: Ironic's `firmware_update_overall_timeout`.
+/// The time limit of a job: Ironic's `firmware_update_overall_timeout`.
 pub(super) const JOB_LIMIT: Duration = Duration::from_secs(7200);
-/// How long the result of a finished job may take to show. Some machines write firmware while they
-/// start, and start three times.
+/// How long to wait for the result of a finished job to become visible. Some machines write
+/// firmware while they start, and start three times.
 pub(super) const RESULT_LIMIT: Duration = Duration::from_secs(1800);
 /// The time limit for a download, and for a starting machine until its BMC lists the RAID
 /// controllers.
 pub(super) const READY_LIMIT: Duration = Duration::from_secs(600);
-/// How long the power-off for a task is retried at a busy BMC. A task that was waiting longer ago
-/// may be writing firmware by now.
+/// The machine is switched off when a task reports that it waits for a restart. If the BMC is busy,
+/// the power-off is retried only for this long. After that, the report is too old: the task may be
+/// writing firmware by now.
 const TASK_AGE_MAX: Duration = Duration::from_secs(15);
 
 impl StepProgress for Jobs {
@@ -37,7 +40,8 @@ impl StepProgress for Jobs {
         (self.current.stage == Stage::Watch).then_some(TASK_AGE_MAX)
     }
 
-    /// A BMC that updates its own firmware may refuse logins, or present another certificate.
+    /// The lock is kept through all errors during a firmware update: a BMC that updates its own
+    /// firmware can refuse logins, or present another certificate.
     fn keeps_lock(&self) -> bool {
         matches!(self.left.front(), Some(PlannedJob::Update(_)))
             && matches!(self.current.stage, Stage::Watch | Stage::Verify)
@@ -57,7 +61,8 @@ impl JobRun<'_> {
     }
 
     /// Plans the current stage. `job` is sent in the stage `Send`, and `verify` is performed in the
-    /// stage `Verify`; an error of either one counts only in its stage.
+    /// stage `Verify`. If either argument is an error, the step fails only in the stage that uses
+    /// that argument.
     pub(super) fn begin_stage(
         self,
         job: Result<Job, String>,
@@ -160,8 +165,8 @@ impl JobRun<'_> {
         !current.was_restarted && receipt.is_some_and(|receipt| receipt.at_restart)
     }
 
-    /// Switches the machine off for the job, after a delay. This is not a stage of its own, so that
-    /// after a takeover the next conductor reads the task again first.
+    /// Switches the machine off for the job, after a delay. The power-off is not a saved stage of
+    /// its own, so after a takeover the next conductor first reads the task again.
     pub(super) fn power_off(&self, delay_s: u64) -> Result<Next, String> {
         let mut actions = vec![Action::Settle(Duration::from_secs(delay_s))];
         actions.extend(self.power(PowerRequest::Off)?);
@@ -173,7 +178,8 @@ impl JobRun<'_> {
         plan::plan(node, request, None, None, settings).map_err(|refused| refused.text.into())
     }
 
-    /// Completes the reason why the result of the job is not visible yet.
+    /// Returns `reason`, which says why the result of the job is not visible yet, with a note if
+    /// the BMC's response to the job was lost.
     pub(super) fn not_verified(&self, reason: String) -> String {
         match self.progress.current.receipt {
             None => {
@@ -217,7 +223,8 @@ impl JobRun<'_> {
     }
 }
 
-/// Fails as long as the BMC of a starting machine has not detected the disks.
+/// Returns an error if no controller lists a disk: the BMC of a starting machine needs time to
+/// detect the disks.
 pub(super) fn check_disks_are_listed(controllers: &[Controller]) -> Result<(), String> {
     if controllers.iter().all(|one| one.drives.is_empty()) {
         return Err("the BMC shows no RAID controller with disks".to_owned());

@@ -122,8 +122,9 @@ pub(crate) fn with_offers(
         }
         Flow::Clean | Flow::Service => all.extend_from_slice(rest),
     }
-    // The agent runs on a tenant's machine, so it must not be able to choose the files that baton
-    // serves.
+    // Remove the keys under which baton saves the progress of a step. That progress names files
+    // that baton serves. The agent runs on a tenant's machine, so it must not be able to choose
+    // those files.
     for step in all
         .iter_mut()
         .skip(begun.len())

@@ -1,4 +1,4 @@
-//! RAID volumes that the deploy agent has made or deleted, as the record has them.
+//! Stores in the node record the RAID volumes that the deploy agent has created or deleted.
 
 use baton_model::command::NodeChange;
 use baton_model::json::Json;

@@ -16,7 +16,7 @@ use baton_model::settings::CleaningRunbooks;
 use serde_json::{Map, Value};
 use std::sync::Arc;
 
-/// Returns the flow that a verb starts, and its list of steps.
+/// Returns the flow (cleaning, deployment or service) that a verb starts, and its list of steps.
 fn requested(
     node: &NodeRecord,
     verb: Verb,
@@ -85,7 +85,8 @@ fn check_step(flow: Flow, request: StepRequest<'_>) -> Result<(), String> {
     Err(reason.to_owned())
 }
 
-/// Returns the feature level that the cluster needs for the steps that come with a verb.
+/// Returns the feature level that the cluster needs for the steps that come with a verb. The
+/// feature level is the version of the features that all conductors support.
 pub(in crate::work) fn required_level(
     node: &NodeRecord,
     verb: Verb,

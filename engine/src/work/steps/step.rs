@@ -1,4 +1,5 @@
-//! The trait that every step implements, and the values that its methods take and return.
+//! The trait that every step implements, and the values that its methods take and return. A *flow*
+//! is the cleaning, deployment or service that runs the steps.
 
 use crate::work::{Action, ActionResponse, Next, NodeView};
 use baton_model::command::NodeChange;
@@ -13,12 +14,12 @@ use std::time::Duration;
 
 /// The behaviour of one clean, deploy or service step.
 ///
-/// A step keeps nothing in memory. `begin` plans actions from the record, the runner performs them,
-/// and `finish` either ends the step or saves its progress, after which `begin` is called again. A
-/// new owner of the node also starts with `begin`.
+/// A step keeps nothing in memory. `begin` plans actions from the node record, and the runner
+/// (`Work`) performs them. Then `finish` either ends the step, or saves its progress, after which
+/// `begin` is called again. A conductor that takes the node over also starts with `begin`.
 ///
-/// An error of `check_arguments` or `validate` continues a sentence that starts with the name of
-/// the step. An error of `begin` or `finish` fails the flow.
+/// An error text of `check_arguments` or `validate` continues a sentence that starts with the name
+/// of the step. An error of `begin` or `finish` fails the flow.
 pub(super) trait Step: Sync {
     /// The state that the step saves between its stages; `()` if it has only one stage.
     type Progress: StepProgress;
@@ -56,8 +57,8 @@ pub(super) trait Step: Sync {
         run.done(Vec::new())
     }
 
-    /// Whether a new owner of the node may call `begin` again, whatever the previous owner has
-    /// already sent. If not, a takeover fails the flow.
+    /// Whether a conductor that takes the node over can safely call `begin` again, regardless of
+    /// what the previous conductor has already sent. If not, a takeover fails the flow.
     fn can_resume(&self) -> bool;
 
     /// Whether a later read of the step shows if this command took effect, so that the step can
@@ -67,8 +68,9 @@ pub(super) trait Step: Sync {
     }
 }
 
-/// The saved state of a step. It is stored as JSON in the running step of the flow's list, so it
-/// leaves the record together with the list. A new field needs `#[serde(default)]`.
+/// The saved state of a step. It is stored as JSON inside the running step in the flow's list of
+/// steps, so it is removed from the node record together with the list. A new field needs
+/// `#[serde(default)]`.
 pub(super) trait StepProgress: Default + Serialize + DeserializeOwned {
     /// The key in the step's JSON object. Users and the deploy agent cannot set it.
     const KEY: Option<&'static str>;
@@ -78,7 +80,8 @@ pub(super) trait StepProgress: Default + Serialize + DeserializeOwned {
         None
     }
 
-    /// Whether releasing the lock now could harm the machine, so that no error ends a poll.
+    /// Whether releasing the node's lock now could harm the machine. If so, polling continues after
+    /// any error.
     fn keeps_lock(&self) -> bool {
         false
     }
@@ -134,7 +137,7 @@ pub(in crate::work) enum Outcome {
 
 pub(in crate::work) type StepResult = Result<Outcome, String>;
 
-/// Has the runner perform these actions, and then call `finish`.
+/// Tells the runner to perform these actions, and then to call `finish`.
 pub(super) const fn perform(actions: Vec<Action>) -> StepResult {
     Ok(Outcome::Pending(Next::Run(actions)))
 }
@@ -145,7 +148,7 @@ pub(in crate::work) struct StepRun<'a, P = ()> {
     pub(super) flow: Flow,
     /// The step in Ironic's form, with `interface`, `step` and `args`.
     pub(super) step: Value,
-    /// The default until the step has saved any.
+    /// The saved progress; the default value if the step has not saved any yet.
     pub(super) progress: P,
 }
 

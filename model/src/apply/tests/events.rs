@@ -77,8 +77,9 @@ fn a_newer_event_keeps_the_sender_that_may_have_the_older_one_under_way() {
     assert_eq!(event(&log).sender, next, "nothing is under way any more");
 }
 
-/// A previous sender was paused, and reports late that Nova accepted its request. By then its
-/// successor has sent the event too.
+/// A conductor that sent an event was paused, and reports late that Nova accepted its request. By
+/// then the conductor that took over has sent the same event, and that request could still be in
+/// flight.
 #[test]
 fn a_newer_event_waits_for_the_sender_although_another_one_has_told_the_older() {
     let (mut log, node) = with_event();
@@ -226,8 +227,8 @@ fn the_compute_service_expects_what_its_deployments_do_and_not_what_service_step
     }
 }
 
-/// Otherwise Nova would read the new state from the machine, enforce the old one, and ignore the
-/// event.
+/// Nova must be shown the previous state until it gets the event. Otherwise it would read the new
+/// state from the machine, enforce the old one, and ignore the event.
 #[test]
 fn the_compute_service_believes_in_the_former_state_until_it_hears_of_the_change() {
     let mut log = Log::new();
@@ -245,7 +246,7 @@ fn the_compute_service_believes_in_the_former_state_until_it_hears_of_the_change
 
     log.act(node, ONE, vec![power(PowerState::Off)]);
     assert_eq!(believes(&log), Some(PowerState::On));
-    // Two undelivered changes cancel out.
+    // Further changes that are not delivered either do not alter the state that Nova is shown.
     log.act(node, ONE, vec![power(PowerState::On)]);
     assert_eq!(believes(&log), Some(PowerState::On));
     log.act(node, ONE, vec![power(PowerState::Off)]);

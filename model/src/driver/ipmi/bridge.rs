@@ -33,8 +33,8 @@ pub struct Bridge {
 }
 
 impl Bridge {
-    /// Returns `None` if the route leads to the BMC itself, so that each machine has only one
-    /// representation.
+    /// Parses the bridging keys of `driver_info`. Returns `None` if the route leads to the BMC
+    /// itself, so that this route and no bridging compare as the same machine.
     pub(super) fn parse(
         info: &Map<String, Value>,
         is_dual: bool,

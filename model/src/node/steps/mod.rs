@@ -1,8 +1,10 @@
-//! How the clean, deploy and service steps of a node are stored. The engine defines and runs them.
+//! How the clean, deploy and service steps of a node are stored. The crate `baton-engine` defines
+//! and runs them. A *flow* is one sequence of steps: a cleaning, a deployment or a servicing.
 //!
 //! As in Ironic, a step is a JSON object. A flow's step list and the current index are stored in
 //! `driver_internal_info`, and the running step in `clean_step`, `deploy_step` or `service_step`.
-//! Each step is stored before it begins, so the next owner of the node knows which one was running.
+//! Each step is stored before it begins, so a conductor that takes over the node knows which one
+//! was running.
 
 mod progress;
 
@@ -19,7 +21,7 @@ use crate::json::Json;
 use crate::machine::Flow;
 use serde_json::{Map, Value};
 
-/// The argument of a deployment with the project that the node is leased to
+/// The key, in the arguments of a deploy request, of the project that becomes the node's lessee
 /// (`automatic_lessee_source`).
 pub const LESSEE: &str = "lessee";
 
@@ -81,9 +83,9 @@ pub fn named_children(step: &Value) -> Option<Vec<NodeId>> {
     Some(ids.map(NodeId).collect())
 }
 
-/// Removes the steps of a flow that the node leaves for the state `to`, for whatever reason.
-/// Otherwise the next flow of this kind would run them, and old steps of a manual cleaning may
-/// erase disks.
+/// Removes the steps of the node's current flow if the move to the state `to` ends that flow, for
+/// whatever reason. Otherwise the next flow of this kind would run the old steps, and those of a
+/// manual cleaning could erase disks.
 pub fn leave_steps(node: &mut NodeRecord, to: ProvisionState) {
     let flow = Flow::of(node.provision_state).filter(|flow| Flow::of(to) != Some(*flow));
     if let Some(flow) = flow {

@@ -1,4 +1,6 @@
-//! Reads the progress of a flow from the record, and builds the changes that update it.
+//! Reads the progress of a flow (a cleaning, deployment or servicing) from a node's
+//! `driver_internal_info`, and builds the changes that update it. The keys there start with the
+//! name of the flow, as in `clean_steps`.
 
 use crate::command::NodeChange;
 use crate::json::Json;

@@ -59,7 +59,8 @@ proptest! {
         prop_assert!(shown.chars().count() <= 4096, "it does not fit into last_error");
     }
 
-    /// A cleaning whose steps were dropped would succeed without erasing the disks.
+    /// If baton silently dropped steps that it cannot parse, a cleaning would succeed without
+    /// erasing the disks.
     #[test]
     fn the_steps_of_all_managers_are_read_or_none(
         names in vec(vec("[a-z]{1,5}", 0..3), 1..4),

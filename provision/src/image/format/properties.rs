@@ -8,7 +8,8 @@ use proptest::sample::select;
 
 const TABLE: (usize, &[u8]) = (510, b"\x55\xaa");
 
-/// Generates a head without any signature. No signature consists only of bytes from 0x80 to 0x9f.
+/// Generates the first bytes of a file, without any signature. The bytes are all from 0x80 to 0x9f,
+/// and no signature consists only of such bytes.
 fn background() -> impl Strategy<Value = Vec<u8>> {
     vec(0x80..0xa0_u8, 1..50).prop_map(|some| some.repeat(HEAD_BYTES / some.len() + 1))
 }

@@ -1,5 +1,5 @@
-//! Authentication at a registry: with a password, or with a token from the service that its
-//! challenge names.
+//! Authentication at a container registry: with a password, or with a token from the token service
+//! that the registry names in its `WWW-Authenticate` challenge.
 
 use super::reference::Reference;
 use crate::web::{Web, WebAddress};
@@ -18,7 +18,8 @@ const RESPONSE_BYTES_MAX: usize = 64 << 10;
 pub(super) struct Login(Secret<String>);
 
 impl Login {
-    /// `image_pull_secret` of the instance, else of the node.
+    /// Reads the login from `image_pull_secret` in the node's `instance_info`, or else in its
+    /// `driver_info`.
     pub(super) fn of_node(node: &NodeRecord) -> Option<Self> {
         [
             ("instance_info", &node.instance_info),
@@ -69,7 +70,8 @@ fn entry<'a>(file: &'a Value, image: &Reference) -> Option<&'a str> {
         .as_object()?
         .iter()
         .filter_map(|(key, entry)| {
-            // Docker writes URLs, whose path is the version of its API and no namespace.
+            // Docker writes keys as URLs. The path of such a URL is the version of the registry's
+            // API, not a namespace.
             let (host, namespace) = match key.split_once("://") {
                 Some((_, url)) => (url.split('/').next()?, ""),
                 None => key.split_once('/').unwrap_or((key, "")),

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const MEDIA_TYPES: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
 
-/// The values of the annotation `disktype` that Ironic takes, the preferred one first. `qemu` is
-/// qcow2, `applehv` is raw.
+/// The values of the annotation `disktype` that Ironic accepts, the preferred one first. `qemu`
+/// means qcow2, and `applehv` means raw.
 const DISK_TYPES: [&str; 4] = ["qcow2", "qemu", "raw", "applehv"];
 
 /// An index, which has `manifests`, or the manifest of one image, which has `layers`.
@@ -67,7 +67,8 @@ pub(super) fn choose<'a>(
     entries: &'a [Descriptor],
     cpu_arch: Option<&str>,
 ) -> Result<&'a Descriptor, String> {
-    // Attestations have the architecture `unknown`.
+    // An index can also list attestations (signed build metadata), which are not disks. They have
+    // the architecture `unknown`.
     let disks = entries
         .iter()
         .filter(|one| one.rank().is_some() && one.architecture() != Some("unknown"));

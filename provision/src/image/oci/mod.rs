@@ -1,8 +1,9 @@
 //! [`Registries`]: disk images that are artifacts in container registries (OCI Distribution 1.1).
 //!
-//! A reference resolves to one file whose digest is its checksum, and that file is then handled
-//! like any other image. The registry is queried for each deployment, even if the file is in the
-//! store, because tags can move and credentials can expire.
+//! An image reference resolves to one file, whose digest serves as its checksum. That file is then
+//! handled like any other image. The registry is queried for each deployment, even if the conductor
+//! has cached the file, because a tag can point to another image by then and credentials can
+//! expire.
 
 mod login;
 mod manifest;
@@ -25,12 +26,13 @@ use serde_json::Value;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Largest manifest that registries have to take.
+/// Maximum size of a manifest: the size that the OCI specification expects registries to accept.
 const MANIFEST_BYTES_MAX: usize = 4 << 20;
-/// Maximum number of manifests to follow to a file. An index may list other indexes, but even that
-/// is rare.
+/// Maximum number of manifests that are read on the way from a reference to its file. An index can
+/// list other indexes, but even one such level is rare.
 const DEPTH_MAX: usize = 3;
-/// Longest reason in an error. It may quote a registry, and goes into the record of the node.
+/// Maximum length of the reason in an error. The reason can quote text from a registry, and is
+/// stored in the node's record.
 const REASON_CHARS_MAX: usize = 600;
 
 /// The client of all registries.

@@ -32,7 +32,8 @@ proptest! {
         prop_assert_eq!((address.host(), address.path()), (host, path));
     }
 
-    /// `/`, `?` and `#` end the authority, so the user name would be mistaken for the host.
+    /// An unescaped `/`, `?` or `#` in a password ends the authority of the URL, so the user name
+    /// would be mistaken for the host and the start of the password for the port.
     #[test]
     fn a_password_that_was_not_encoded_is_never_shown(password in "[A-Z]{1,3}[/?#][A-Z]{0,3}") {
         if let Ok(address) = WebAddress::parse(&format!("http://user:{password}@host/a")) {

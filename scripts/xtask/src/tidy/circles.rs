@@ -169,8 +169,8 @@ fn shortest_cycle<'a>(
                     way.push(*before);
                 }
                 way.reverse();
-                // Start at the smallest module, so that a cycle has the same text wherever it was
-                // entered.
+                // Rotate the cycle so that it starts at the module that sorts first. The same cycle
+                // then has the same text regardless of the module at which the search began.
                 let first = way.iter().enumerate().min_by_key(|(_, module)| **module)?.0;
                 way.rotate_left(first);
                 way.push(way.first()?);

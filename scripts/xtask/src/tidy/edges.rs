@@ -63,8 +63,8 @@ const EVERY_LAYER: &[&str] = &[
     "baton",
 ];
 
-/// Each confined library, with the only crates that may depend on it. Any crate may use it as a
-/// dev-dependency.
+/// The confined libraries: third-party libraries that only certain crates may depend on, each with
+/// those crates. Any crate may use such a library as a dev-dependency.
 const CONFINED: &[(&str, &[&str])] = &[
     ("openraft", &["baton-cluster", "baton-chaos-tests"]),
     ("openraft-rt", &["baton-cluster", "baton-chaos-tests"]),
@@ -125,7 +125,7 @@ fn check_manifest(path: &str, text: &str) -> Vec<Finding> {
                 .lines()
                 .take_while(|line| !line.starts_with(name.as_str()))
                 .count();
-            // Any crate may test against the real engine.
+            // Any crate is allowed to have `baton-engine` as a dev-dependency.
             let is_for_tests = kind == "dev-dependencies" && name == "baton-engine";
             if name.starts_with("baton")
                 && name != package

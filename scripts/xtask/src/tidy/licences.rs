@@ -39,9 +39,10 @@ pub(super) fn check(root: &Path) -> anyhow::Result<Vec<Finding>> {
         .collect())
 }
 
-/// Whether the allowed licences satisfy an SPDX expression. Brackets are dropped and `OR` binds
-/// more tightly than `AND`, which matches how brackets are used in practice. For other expressions
-/// this may refuse too much, but never too little.
+/// Whether the allowed licences satisfy an SPDX expression. As a simplification, brackets are
+/// dropped and `OR` binds more tightly than `AND`, which matches the usual form `(A OR B) AND C`.
+/// For other forms, this can refuse an acceptable expression, but never accepts an unacceptable
+/// one.
 fn is_allowed(expression: &str, allowed: &[&str]) -> bool {
     let plain = expression.replace(['(', ')'], "").replace('/', " OR ");
     plain.split(" AND ").all(|part| {

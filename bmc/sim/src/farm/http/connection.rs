@@ -1,5 +1,6 @@
-//! Serves one connection: the TLS handshake if configured, then each request in turn with its BMC.
-//! For a BMC with a fault, it can also stay silent or refuse the handshake.
+//! Serves one TCP connection to a simulated Redfish BMC: performs the TLS handshake if configured,
+//! then passes each request in turn to the BMC. If the BMC has an injected fault, the server can
+//! instead stay silent or refuse the handshake.
 
 use super::super::Shared;
 use super::response::{ConnectionAborted, Payload, X_AUTH_TOKEN, no_such_bmc, response};
@@ -22,14 +23,16 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
-/// The longest request body: a boot override with every field is below 1 KiB.
+/// Maximum size of a request body, except for firmware uploads. The limit is ample: a boot override
+/// with every field is below 1 KiB.
 const BODY_MAX: usize = 16 * 1024;
 /// A TLS handshake that takes longer is abandoned.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(30);
 /// How long a silent BMC keeps a connection: longer than any client waits (Ironic's read timeout is
 /// 60 s).
 const SILENCE_MAX: Duration = Duration::from_secs(300);
-/// A segment that the switch loses this often in a row ends its connection.
+/// If the simulated network switch drops a TCP segment this many times in a row, the connection is
+/// closed.
 const RETRANSMITS_MAX: u32 = 6;
 
 /// Reads and discards all input without responding, until the peer closes or `SILENCE_MAX` has
@@ -76,7 +79,8 @@ impl ClientConnection {
             Err(_elapsed) => return,
         };
         let resumed = stream.get_ref().1.handshake_kind() == Some(rustls::HandshakeKind::Resumed);
-        // With routing by path, the machine is not known yet, so machine 0 counts the handshake.
+        // If BMCs are distinguished by URL path, the machine is not known before the first request.
+        // The handshake is then added to the counters of machine 0.
         if let Some(mut bmc) = self.shared.bmc(self.machine.unwrap_or(0)) {
             if resumed {
                 bmc.core.counters.handshakes_resumed += 1;
@@ -178,8 +182,9 @@ impl ClientConnection {
         }
     }
 
-    /// Returns the queueing delay in the switch. TCP retransmits lost segments with exponential
-    /// backoff, so a loss only causes a wait.
+    /// Passes a request through the simulated network switch, and returns the queueing delay. If
+    /// the switch drops the request, this function waits and tries again with exponential backoff,
+    /// as TCP would. It fails after `RETRANSMITS_MAX` drops.
     async fn pass_switch(&self) -> Result<Duration, ConnectionAborted> {
         for attempt in 0..RETRANSMITS_MAX {
             if let Some(queued) = self.shared.pass_switch() {

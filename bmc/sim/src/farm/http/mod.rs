@@ -22,8 +22,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Connections that may wait to be accepted; the kernel caps it at `net.core.somaxconn` (4096 by
-/// default).
+/// Maximum number of connections waiting to be accepted. The kernel caps the number at
+/// `net.core.somaxconn` (4096 by default).
 const BACKLOG: i32 = 4096;
 /// Delay after a failed accept (out of file descriptors), so that the listener does not spin.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
@@ -36,7 +36,7 @@ enum Routing {
     ByPath,
 }
 
-/// Bound listeners that do not serve yet.
+/// Listeners that are bound but do not accept connections yet.
 pub(super) struct Tcp {
     endpoints: BoundEndpoints,
     listeners: Vec<std::net::TcpListener>,

@@ -47,7 +47,8 @@ async fn get(address: &str) -> Option<Bytes> {
     .await
 }
 
-/// Fetches the file of a machine's task.
+/// Downloads the firmware file of an update task from the URL `address`, and reports the result to
+/// the machine's BMC.
 pub(super) async fn download(shared: Arc<Shared>, machine: u32, address: String) {
     let file = get(&address).await;
     if let Some(mut bmc) = shared.bmc(machine) {

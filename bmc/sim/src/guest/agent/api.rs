@@ -22,8 +22,8 @@ use uuid::Uuid;
 
 /// Maximum size of a command's request body.
 const BODY_BYTES_MAX: usize = 16 << 20;
-/// Number of attempts to download an image, as in the real agent, which pauses for 10 s between
-/// them.
+/// Number of attempts to download an image, as in the real agent. The real agent pauses for 10 s
+/// between attempts; the simulation pauses only for `DOWNLOAD_PAUSE`.
 const DOWNLOADS_MAX: u32 = 10;
 const DOWNLOAD_PAUSE: Duration = Duration::from_millis(200);
 /// How long the API still responds after `system.lockdown` (`serve_ipa_api` in `agent.py`).
@@ -78,7 +78,8 @@ impl Agent {
         }
     }
 
-    /// Returns when the agent has to stop its API and its heartbeats. The machine stays on.
+    /// Waits until a `system.lockdown` command requires the agent to stop its API and its
+    /// heartbeats. The machine stays on.
     pub(super) async fn locked_down(&self) {
         self.lockdown.notified().await;
         sleep(LOCKDOWN_DELAY).await;
@@ -162,7 +163,8 @@ impl Agent {
         let is_service = flow == "service" && self.version == AgentVersion::V9;
         let lacks_system = extension == "system" && !self.version.locks_down();
         let state = match name {
-            // This version does not have the extension.
+            // The imitated agent version does not have the requested extension (`service` or
+            // `system`).
             _ if is_service || lacks_system => {
                 let text = format!("Not found: Extension with id {extension} not found.");
                 return (404, fault(&text));
@@ -285,8 +287,9 @@ impl Agent {
                         "Download of image failed: Received status code {status} from {url}, expected 200."
                     ),
                 },
-                // In the real agent, the handlers for download errors do not catch this error of
-                // the HTTP library.
+                // The request got no response. In the real agent, the HTTP library then raises an
+                // exception that the handlers for download errors do not catch. So the error is
+                // reported as a generic `CommandExecutionError`.
                 Err(error) => Failure {
                     kind: "CommandExecutionError",
                     code: 500,

@@ -39,7 +39,7 @@ impl AgentVersion {
         self >= V11
     }
 
-    /// Whether listing the commands requires the token (since 11.0.0, `api/app.py`).
+    /// Whether listing the commands requires the agent token (from version 11.0.0, `api/app.py`).
     pub(super) fn guards_list(self) -> bool {
         self >= V11
     }
@@ -59,13 +59,14 @@ impl AgentVersion {
         }
     }
 
-    /// The version of its hardware manager.
+    /// Returns the name and version of the agent's hardware manager, as a JSON object.
     pub(super) fn managers(self) -> Value {
         let version = if self == V9 { "1.1" } else { "1.2" };
         json!({ "generic_hardware_manager": version })
     }
 
-    /// The result of `get_<flow>_steps`.
+    /// Returns the result of the agent command `get_<flow>_steps`, where `flow` is `clean`,
+    /// `deploy` or `service`.
     pub(super) fn list(self, flow: &str) -> Value {
         let rows = STEPS.lines().filter(|line| !line.starts_with('#'));
         let steps = rows.filter_map(|row| {
@@ -82,7 +83,8 @@ impl AgentVersion {
             let mut shown = json!({
                 "interface": interface, "step": step, "priority": priority, "reboot_requested": false,
             });
-            // Only clean steps have `abortable`, both in cleaning and in servicing.
+            // Only a step that is available in cleaning has the field `abortable`. Such a step also
+            // has the field when it is listed for servicing.
             if clean != "-" && flow != "deploy" {
                 shown["abortable"] = true.into();
             }

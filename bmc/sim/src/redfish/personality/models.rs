@@ -1,9 +1,11 @@
-//! Personalities of specific models with their own quirks. Each quirk cites a public source.
+//! Personalities (descriptions of the firmware that a simulated BMC imitates) for specific models
+//! with their own quirks. Each quirk cites a public source.
 
 use super::{GENERIC, IDRAC, ILO, Personality, SUPERMICRO, VendorErrorResponse};
 use crate::redfish::quirks::{BootSettings, CD, Drive, MediaBoot, RedfishQuirks, STANDARD};
 
-/// Dell iDRAC 9 with firmware before 6.00: `Cd` means the physical drive (Ironic `redfish/boot.py`,
+/// Dell iDRAC 9 with firmware before 6.00: the boot target `Cd` means the physical drive, so a boot
+/// from virtual media must be selected with a Dell attribute (Ironic `redfish/boot.py`,
 /// `_validate_vendor`; dell/iDRAC-Redfish-Scripting issue 90).
 pub const IDRAC9_5: Personality = Personality {
     name: "dell-idrac9-5",
@@ -36,8 +38,8 @@ pub const IDRAC10: Personality = Personality {
     ..IDRAC
 };
 
-/// HPE iLO 6: every path ends with a slash, and others are redirected (HPE, "Adapting from iLO 4",
-/// Trailing slashes).
+/// HPE iLO 6: every path ends with a slash, and a request without the slash is redirected (HPE,
+/// "Adapting from iLO 4", Trailing slashes).
 pub const ILO6: Personality = Personality {
     name: "hpe-ilo6",
     model: "ProLiant DL380 Gen11",
@@ -63,8 +65,9 @@ pub const SUPERMICRO_UNLICENSED: Personality = Personality {
     ..SUPERMICRO
 };
 
-/// AMI MegaRAC, as in NVIDIA's DGX and at ASRock Rack: the boot override is changed in `SD`
-/// (DMTF/Redfish-Tacklebox issue 144), and images need more than an address (sushy
+/// AMI MegaRAC, as in NVIDIA's DGX and ASRock Rack's boards. The boot override must be changed in
+/// the settings resource `Systems/Self/SD` (DMTF/Redfish-Tacklebox issue 144). `InsertMedia`
+/// requires more parameters than the image URL (sushy
 /// `json_samples/transfer_*_required_error*.json`, bug 2071945).
 pub const AMI: Personality = Personality {
     name: "ami",
@@ -96,8 +99,9 @@ pub const AMI: Personality = Personality {
     ..GENERIC
 };
 
-/// Cisco UCS X and C845A: some drives are for the console, with or without the action, and the
-/// others take DVDs (Ironic release notes handle-dvd-only-vmedia and cisco-c845a-vmedia-fix).
+/// Cisco UCS X and C845A. Some virtual drives are reserved for the virtual console: they either
+/// lack the `InsertMedia` action or refuse it. The usable drives list only the media type `DVD`
+/// (Ironic release notes handle-dvd-only-vmedia and cisco-c845a-vmedia-fix).
 pub const CISCO: Personality = Personality {
     name: "cisco",
     vendor: "Cisco Systems Inc",

@@ -1,4 +1,5 @@
-//! Tests with a chassis whose blade does not respond.
+//! Tests of IPMI bridging: the BMC of a blade chassis forwards requests to a blade that never
+//! responds.
 
 use super::*;
 use baton_model::driver::ipmi::{Bridge, Hop};

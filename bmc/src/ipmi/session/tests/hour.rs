@@ -1,5 +1,7 @@
-//! An hour of power sync over a network that loses one datagram in twenty, with the production node
-//! cores, sync pool and IPMI conversations on a simulated clock. No BMC may be treated as dead.
+//! Simulates an hour of power sync (the periodic reads of the power state) over a network that
+//! loses one datagram in twenty. It runs production code on a simulated clock: `NodeCore` (the
+//! state machine of a node), `SyncPool` (the scheduler for BMC calls) and the IPMI `Conversation`.
+//! The test fails if any BMC is treated as dead.
 
 use super::*;
 use baton_engine::interface::{Context, Effect, Input};
@@ -81,7 +83,8 @@ impl NodeHarness {
         }
     }
 
-    /// Runs one call through the sync pool, which sets its budget and records its outcome.
+    /// Runs one call through the `SyncPool`, which sets the call's time limit (`budget`) and
+    /// records its outcome.
     fn call(&mut self, call: Call, job: Job) -> Result<Reply, BmcError> {
         let target = BmcTarget::Ipmi(Arc::clone(self.world.conversation.target()));
         let request = pool::Job {
@@ -223,6 +226,7 @@ fn an_hour_of_five_percent_loss_faults_nobody_and_switches_nothing() {
         lost.get()
     );
     assert_eq!(faults, 0, "{failed} of {reads} reads failed");
-    // A cold read is four round trips within two seconds, with retransmissions until that deadline.
+    // Allow one failed read in 200. A read without an open session needs four round trips, and all
+    // of them, with any retransmissions, must fit into a time limit of two seconds.
     assert!(failed * 200 <= reads, "{failed} of {reads} reads failed");
 }

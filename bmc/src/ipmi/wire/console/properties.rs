@@ -15,7 +15,8 @@ proptest! {
         let packet = ConsolePacket { number, receipt, accepted, text: &text, ..ConsolePacket::default() };
         let mut bytes = Vec::new();
         packet.encode(&mut bytes);
-        // The bits of the fourth byte would send a break, or flush the console.
+        // The fourth byte must be 0, because its bits would tell the BMC to send a serial break or
+        // to flush its buffers.
         prop_assert_eq!(bytes.get(3), Some(&0));
         prop_assert_eq!(ConsolePacket::decode(&bytes).unwrap(), packet);
     }

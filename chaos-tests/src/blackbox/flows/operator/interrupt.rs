@@ -115,7 +115,8 @@ impl Operator<'_> {
         (!is_refused(&response)).then_some(Interruption::Abort)
     }
 
-    /// Breaks the lock of the flow, and no later one.
+    /// Breaks the lock that the flow holds. The request names that lock (`intent`), so it cannot
+    /// break a later one.
     async fn break_lock(&mut self) -> Option<Interruption> {
         let name = &self.node.name;
         let locks = self.member().admin("/admin/v1/locks").await?;

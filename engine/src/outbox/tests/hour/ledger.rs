@@ -3,7 +3,7 @@
 use super::*;
 use baton_model::command::EventDone;
 
-/// One event that the service took.
+/// One event that Nova accepted.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AcceptedEvent {
     pub(super) at: u64,

@@ -14,8 +14,8 @@ use baton_model::node::power::{PowerRequest, PowerState};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
-/// How long after a restart the BIOS settings may take to show the requested values. Large servers
-/// boot twice to apply them, for about five minutes each time.
+/// How long to wait after a restart for the BIOS settings to show the requested values. Large
+/// servers boot twice to apply the settings, for about five minutes each time.
 const BIOS_LIMIT: Duration = Duration::from_secs(1200);
 
 /// `bios.apply_configuration` and `bios.factory_reset`.
@@ -99,7 +99,7 @@ impl Step for ChangeBios {
         true
     }
 
-    /// The settings show whether the machine was restarted.
+    /// A later read of the BIOS settings shows whether the machine was restarted.
     fn verifies(&self, command: &BmcCommand) -> bool {
         matches!(command, BmcCommand::Power(_))
     }

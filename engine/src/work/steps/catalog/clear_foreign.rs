@@ -1,5 +1,5 @@
-//! `raid.clear_foreign_configuration`: frees disks that have volumes of another controller. No
-//! other step does that.
+//! `raid.clear_foreign_configuration`: frees disks that carry RAID volumes which another controller
+//! has created. No other step frees such disks.
 
 use super::{require_power_off, require_redfish};
 use crate::work::steps::job::{JobRun, check_disks_are_listed};
@@ -10,7 +10,8 @@ use baton_model::node::jobs::Jobs;
 use baton_model::node::power::PowerState;
 use serde_json::Value;
 
-/// It does not record the volumes: that would change what `raid.delete_configuration` deletes.
+/// This step does not store the machine's volumes in `raid_config`, because that would change what
+/// `raid.delete_configuration` deletes.
 pub(super) struct ClearForeign;
 
 impl Step for ClearForeign {
@@ -53,8 +54,8 @@ impl Step for ClearForeign {
     }
 }
 
-/// Parses the controller that the step is limited to. An error is the rest of a sentence that
-/// begins with the name of the step.
+/// Returns the id of the controller that the step is limited to, if any. An error text is the rest
+/// of a sentence that begins with the name of the step.
 fn parse_args(step: &Value) -> Result<Option<String>, String> {
     // A mistyped argument must not clear all controllers.
     let mut given = step["args"].as_object().into_iter().flatten();

@@ -7,8 +7,8 @@ use crate::work::steps::step::{Step, StepResult, StepRun, perform};
 use baton_model::machine::{AgentCall, CallResponse, Network};
 use baton_model::node::power::PowerState;
 
-/// Boots the deploy agent. The flow does that before any step that needs the agent, so this step
-/// is done as soon as it begins.
+/// Boots the deploy agent. `FlowWork`, which runs the steps, boots the agent before any step that
+/// needs it, so this step is done as soon as it begins.
 pub(super) struct BootRamdisk;
 
 impl Step for BootRamdisk {
@@ -33,7 +33,8 @@ impl Step for FinishDisk {
         call_agent(run.view, AgentCall::FinishDisk)
     }
 
-    /// The agent keeps the results of the commands that it has run.
+    /// The agent keeps the results of the commands that it has run, so a repeated call does not run
+    /// them again.
     fn can_resume(&self) -> bool {
         true
     }
@@ -62,7 +63,8 @@ impl Step for TearDownAgent {
     }
 }
 
-/// Boots the instance from its live medium or its volume, and makes that boot device persistent.
+/// Boots the instance from its ISO image (`boot_iso`) or its volume, and makes that boot device
+/// persistent.
 pub(super) struct BootLive;
 
 impl Step for BootLive {
@@ -78,7 +80,7 @@ impl Step for BootLive {
         run.done(vec![power])
     }
 
-    /// A live medium keeps no state, so another boot loses nothing.
+    /// An instance that runs from an ISO image keeps no state, so another boot loses nothing.
     fn can_resume(&self) -> bool {
         true
     }

@@ -25,8 +25,8 @@ const NAME_MAX: usize = 100;
 /// How long to wait after an update of firmware whose version cannot be read: Ironic's
 /// `firmware_update_reboot_delay`.
 const UNVERIFIED_WAIT: Duration = Duration::from_secs(300);
-/// The maximum number of attempts to transfer one file to a BMC. A rolling restart of three
-/// conductors can break three of them.
+/// The maximum number of attempts to transfer one file to a BMC. The node's conductor serves the
+/// file, so a rolling restart of three conductors can break three attempts.
 const TRANSFERS_MAX: u8 = 4;
 
 pub(super) struct UpdateFirmware;
@@ -128,7 +128,8 @@ fn files_url<'a>(run: &JobRun<'a>) -> Result<&'a str, &'static str> {
     url.ok_or("BMCs cannot fetch files from this conductor; set `listen` in [deploy]")
 }
 
-/// Returns the job that makes the BMC fetch the file from this conductor, or ends its upload.
+/// Returns the job that makes the BMC fetch the file from this conductor. If the file was uploaded
+/// to the BMC instead, returns the job that finishes the upload.
 fn job(run: &JobRun<'_>, update: &Update) -> Result<Job, String> {
     let current = &run.progress.current;
     if let Some(upload) = &current.upload {
@@ -141,7 +142,8 @@ fn job(run: &JobRun<'_>, update: &Update) -> Result<Job, String> {
     })
 }
 
-/// Handles the task states that mean more for an update than for other jobs.
+/// Handles the state of the BMC's task. Some states need different handling for a firmware update;
+/// all others go to the common `JobRun::on_task`.
 fn on_task(mut run: JobRun<'_>, update: &Update, task: &Task) -> Result<Next, String> {
     let is_before_restart = !run.progress.current.was_restarted;
     // Firmware other than the BMC's own becomes active when the machine starts.
@@ -186,7 +188,8 @@ fn verify(update: &Update, current: &CurrentJob) -> Vec<Action> {
         // A file without a component may be a BIOS, which is written while the machine starts.
         (None, None) => RESULT_LIMIT,
     };
-    // Without a confirmation the BMC may still be writing, so the lock is kept for longer.
+    // If the BMC's task has not confirmed success, the BMC may still be writing, so the node's lock
+    // is kept for longer.
     let limit = if current.is_confirmed {
         RESULT_LIMIT
     } else {

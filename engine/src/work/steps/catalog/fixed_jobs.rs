@@ -1,5 +1,5 @@
 //! The management steps that send a fixed list of jobs and have no arguments: they restart the BMC,
-//! clear its job queue (Ironic `drac/management.py`), or change the secure boot keys.
+//! clear its job queue (Ironic `drac/management.py`), or change the UEFI secure boot keys.
 
 use super::require_redfish;
 use crate::work::steps::job::{JobRun, READY_LIMIT};
@@ -9,8 +9,8 @@ use baton_model::machine::{Call, CallResponse, Job};
 use baton_model::node::jobs::{CurrentJob, Jobs};
 use std::time::Duration;
 
-/// How long to wait after a BMC restart command. The BMC keeps responding for up to half of this
-/// time.
+/// How long to wait after a command that restarts the BMC. Before it goes down, the BMC keeps
+/// responding for up to half of this time.
 const BMC_SHUTDOWN_WAIT: Duration = Duration::from_secs(60);
 
 pub(super) struct FixedJobs(pub(super) &'static [Job]);

@@ -1,5 +1,6 @@
-//! The catalog of steps. Each step is a file in this folder and a row in [`ALL`]. A step that is
-//! not in the catalog is left to the deploy agent.
+//! The catalog of the clean, deploy and service steps. Each step is a file in this folder and a row
+//! in [`ALL`]. A step that is not in the catalog is left to the deploy agent. A *flow* is a
+//! cleaning, a deployment or a service.
 
 mod agent_step;
 mod bios;
@@ -49,7 +50,7 @@ pub(super) static ALL: &[StepDefinition] = &[
     row("management.clear_event_log", IPMITOOL, &[Clean], &clear_log::ClearLog).level(2).only_on_request(),
 
     // Firmware updates are not allowed in a deployment: Nova switches the machine off as soon as a
-    // deployment fails, when the BMC may still be writing.
+    // deployment fails, and at that moment the BMC may still be writing firmware.
     job_row("firmware.update", &[Clean, Service], &firmware::UpdateFirmware),
     job_row("management.update_firmware", &[Clean, Service], &firmware::UpdateFirmware),
     job_row("raid.apply_configuration", &[Deploy, Service], &raid::ConfigureRaid),
@@ -73,7 +74,7 @@ pub(super) static ALL: &[StepDefinition] = &[
     row("raid.delete_configuration", FAKE, ANY_FLOW, &fake::Instant),
 ];
 
-/// The steps that every node has, whatever interface the request names.
+/// The steps that every node has, regardless of the interface that the request names.
 static BUILT_IN: &[StepDefinition] = &[
     built_in_row("power_on", &power::Switch(On)),
     built_in_row("power_off", &power::Switch(Off)),
@@ -89,7 +90,7 @@ static FOR_CHILDREN: &[StepDefinition] = &[
     built_in_row("reboot", &power::SwitchChildren(Reboot)),
 ];
 
-/// Stands for every step that only the deploy agent defines.
+/// The one definition that is used for all steps that only the deploy agent defines.
 static AGENT_DEFINED: StepDefinition =
     built_in_row("", &agent_step::AgentStep).ramdisk(RamdiskRole::AgentStep);
 
@@ -103,12 +104,14 @@ pub(in crate::work) struct StepDefinition {
     /// The priority in automated cleaning and in deployment. A step with 0 only runs on request.
     pub(super) priority: u64,
     pub(super) abortable: bool,
-    /// The feature level that introduced the step. A cluster below it refuses the request, because
-    /// an older conductor could not take the step over.
+    /// The feature level (the version of the features that all conductors support) that introduced
+    /// the step. A cluster with a lower level refuses a request with the step, because an older
+    /// conductor could not take the step over.
     pub(super) level: u32,
-    /// Whether automated cleaning runs the deploy agent's step of this name instead. Most Redfish
-    /// nodes have the RAID interface `redfish` by default, and the step that deletes their software
-    /// RAID must not delete their hardware RAID.
+    /// If set, automated cleaning does not run this step, but the deploy agent's step of the same
+    /// name. The reason: most Redfish nodes have the RAID interface `redfish` by default. Without
+    /// this flag, the agent's step that deletes software RAID would resolve to the Redfish step and
+    /// delete the hardware RAID.
     only_on_request: bool,
     pub(in crate::work) ramdisk: RamdiskRole,
     pub(in crate::work) step: &'static dyn AnyStep,
@@ -206,7 +209,7 @@ pub(super) fn rows_named(step: &Value) -> impl Iterator<Item = &'static StepDefi
     ALL.iter().filter(move |row| row.name_parts() == parts)
 }
 
-/// Returns the keys under which steps save their progress.
+/// Returns the JSON keys under which steps save their progress.
 pub(super) fn progress_keys() -> impl Iterator<Item = &'static str> {
     ALL.iter().filter_map(|row| row.step.progress_key())
 }

@@ -1,4 +1,5 @@
-//! The steps `hold` and `wait`, which pause a flow and do nothing to the machine.
+//! The steps `hold` and `wait`, which pause a cleaning, deployment or service, and do nothing to
+//! the machine.
 
 use crate::work::steps::step::{Outcome, Step, StepRequest, StepResult, StepRun, perform};
 use crate::work::{Action, Next};

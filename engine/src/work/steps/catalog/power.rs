@@ -55,7 +55,8 @@ impl Step for Switch {
         })
     }
 
-    /// The machine may have restarted already, and a second restart was not requested.
+    /// A reboot is not resumed: the machine may have restarted already, and the user did not
+    /// request a second restart.
     fn can_resume(&self) -> bool {
         !self.0.is_reboot()
     }
@@ -101,7 +102,7 @@ impl Step for SwitchChildren {
         perform(vec![Action::relatives(targets, self.0, number, settings)])
     }
 
-    /// The owners of the children deduplicate the request by its id.
+    /// The conductors of the child nodes deduplicate the request by its id.
     fn can_resume(&self) -> bool {
         true
     }

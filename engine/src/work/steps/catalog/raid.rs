@@ -26,7 +26,9 @@ impl Step for ConfigureRaid {
         require_power_off(request)
     }
 
-    /// The agent builds software RAID. Jobs change `raid_config`, so a step that has begun stays.
+    /// The agent builds software RAID. A step that has begun its BMC jobs is never left to the
+    /// agent: the jobs change `raid_config`, so `is_software` could give another answer in the
+    /// middle of the step.
     fn is_left_to_agent(&self, node: &NodeRecord, step: &Value) -> bool {
         step.get(jobs::KEY).is_none() && layout::is_software(node, step)
     }

@@ -1,8 +1,8 @@
-//! Decides which volumes a RAID step deletes, and on which disks it creates new ones. The keys are
-//! those of Ironic's `raid_config_schema.json`.
+//! Decides which volumes a RAID step deletes, and on which disks it creates new ones. The JSON keys
+//! of a logical disk are those of Ironic's `raid_config_schema.json`.
 //!
-//! The whole layout is calculated before the first job, so nothing is deleted for a layout that
-//! does not fit.
+//! The whole layout is calculated before the first job is sent to the BMC, so nothing is deleted
+//! for a layout that does not fit.
 
 use baton_model::machine::{Controller, Drive, Job, NewVolume, Volume};
 use baton_model::node::record::NodeRecord;
@@ -68,7 +68,7 @@ fn logical_disks(node: &NodeRecord, step: &Value) -> Vec<Value> {
 
 /// Whether the step is for software RAID, which the deploy agent handles. A deletion counts as
 /// software RAID unless the node's RAID configuration names a hardware volume: a user who has never
-/// requested one does not expect to lose the volumes that the machine came with.
+/// requested a hardware volume does not expect to lose the volumes that the machine came with.
 pub(crate) fn is_software(node: &NodeRecord, step: &Value) -> bool {
     let is_soft = |disk: &Value| disk["controller"] == "software";
     let wanted = logical_disks(node, step);
@@ -184,7 +184,8 @@ impl LogicalDisk {
     }
 
     /// Returns how many of `count` disks hold data; `None` if the RAID level does not allow that
-    /// count. 5+0 and 6+0 have two spans.
+    /// count. RAID 5+0 and 6+0 are assumed to stripe over two groups of disks, each with its own
+    /// parity disks.
     fn data_disks(&self, count: usize) -> Option<u64> {
         let (least, is_even) = (self.level()?.1, count.is_multiple_of(2));
         let data = match self.raid_level.as_str() {
@@ -290,7 +291,7 @@ impl Layout {
         }
         let may_convert =
             disk.physical_disks.contains(&drive.id) && disk.raid_type() != Volume::JBOD;
-        // A volume that lists none of the controller's disks may be on any of them.
+        // If a volume lists none of the controller's disks, assume that it could be on any of them.
         let is_known = |path| controller.drives.iter().any(|one| &one.path == path);
         let volumes = controller.volumes.iter();
         let mut volumes = volumes.filter(|volume| {

@@ -14,7 +14,8 @@ pub(super) fn paths(controllers: &[Controller]) -> Vec<Box<str>> {
     let volumes = controllers
         .iter()
         .flat_map(|controller| &controller.volumes);
-    // A new volume may get the path of a JBOD disk that it replaces.
+    // Leave JBOD disks out: a new volume can get the path of a JBOD disk that it replaces, and must
+    // still be recognized as new.
     volumes
         .filter(|volume| !volume.is_jbod())
         .map(|volume| volume.path.clone())
@@ -108,8 +109,8 @@ pub(super) fn record(
     let mut node = node.clone();
     if let Some(previous) = previous {
         let mut properties = node.properties.to_map();
-        // A root device hint that the operator has set may name a disk that still exists, so keep
-        // it.
+        // Remove the root device hint only if it is that of the previous root volume. A different
+        // hint was set by the operator, and can name a disk that still exists.
         if properties.get("root_device") == previous.get("root_device_hint") {
             properties.remove("root_device");
         }
