@@ -7,6 +7,7 @@
 
 use crate::conductor::Registry;
 use crate::node::effects::{READ_TIMEOUT, WALK_TIMEOUT};
+use baton_model::duration::millis;
 use baton_model::ids::{ConductorId, NodeId, RequestId, Revision};
 use baton_model::node::edit::Refused;
 use baton_model::port::BoxFuture;
@@ -54,10 +55,6 @@ pub(crate) struct Router {
     peers: Arc<dyn Peers>,
     local: Arc<Registry>,
     lock_wait_ms: AtomicU64,
-}
-
-fn millis(span: Duration) -> u64 {
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }
 
 impl Router {

@@ -21,6 +21,7 @@ use crate::raft::types::{Member, RaftId, Runtime};
 use crate::sessions::{SessionBook, starts_of};
 use crate::storage::{Opened, Retirement};
 use crate::watch;
+use baton_model::duration::millis;
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, StartCount};
 use baton_model::level::LEVEL;
@@ -31,7 +32,6 @@ use openraft::error::{InitializeError, RaftError};
 use openraft::{Config, SnapshotPolicy};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -40,10 +40,6 @@ use uuid::Uuid;
 /// Maximum of entries in one `AppendEntries` request. Even 64 concurrent writers produce only 64
 /// entries at a time; the limit is higher so that a lagging follower catches up quickly.
 const MESSAGE_ENTRIES_MAX: u64 = 1024;
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
 
 fn raft_config(
     cluster: Uuid,

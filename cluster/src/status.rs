@@ -2,6 +2,7 @@
 
 use crate::handle::Cluster;
 use crate::raft::types::RaftId;
+use baton_model::duration::millis;
 use baton_model::ids::{ConductorId, LogIndex};
 use baton_model::level::LEVEL;
 use baton_model::port::cluster::{
@@ -28,7 +29,7 @@ impl Cluster {
         (ago < INTRUDER_KEPT).then(|| Intruder {
             cluster: *cluster,
             host: host.as_str().into(),
-            heard_ms: u64::try_from(ago.as_millis()).unwrap_or(u64::MAX),
+            heard_ms: millis(ago),
         })
     }
 }

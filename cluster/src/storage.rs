@@ -276,9 +276,9 @@ impl LockedStorage {
                     source,
                 })?;
                 if known.is_some() && !found {
-                    return Err(KvError::Damaged {
-                        detail: "it is missing, though this conductor has an identity".to_owned(),
-                    });
+                    return Err(KvError::damaged(
+                        "it is missing, though this conductor has an identity",
+                    ));
                 }
                 Box::new(SledEngine::open(&data.store())?)
             }
@@ -291,10 +291,9 @@ impl LockedStorage {
         if let Some(identity) = known
             && log.anchor != Some(identity.anchor)
         {
-            return Err(KvError::Damaged {
-                detail: "it is not the store that this conductor's identity was made with"
-                    .to_owned(),
-            });
+            return Err(KvError::damaged(
+                "it is not the store that this conductor's identity was made with",
+            ));
         }
         Ok((opening, log, state))
     }

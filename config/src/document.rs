@@ -76,13 +76,7 @@ pub fn reference() -> String {
                 .unwrap_or_default();
             let default = match spec.default {
                 Raw::Unset => "unset".to_owned(),
-                Raw::Bool(_)
-                | Raw::Int(_)
-                | Raw::Float(_)
-                | Raw::Text(_)
-                | Raw::Hidden(_)
-                | Raw::List(_)
-                | Raw::Table(_) => format!("`{}`", spec.default),
+                _ => format!("`{}`", spec.default),
             };
             let (kind, doc) = (cell(&spec.kind), cell(&paragraph(spec.doc)));
             let marks = marks(spec).join(", ");
@@ -138,13 +132,7 @@ fn marks(spec: &Spec) -> Vec<&'static str> {
 fn default(spec: &Spec, before: &str) -> String {
     match spec.default {
         Raw::Unset => String::new(),
-        Raw::Bool(_)
-        | Raw::Int(_)
-        | Raw::Float(_)
-        | Raw::Text(_)
-        | Raw::Hidden(_)
-        | Raw::List(_)
-        | Raw::Table(_) => format!("{before}{}", spec.default),
+        _ => format!("{before}{}", spec.default),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Durations as operators write them in selectors and on the command line.
+//! Durations as operators write them in selectors and on the command line, and as milliseconds.
 
 use std::time::Duration;
 
@@ -8,6 +8,12 @@ use std::time::Duration;
 /// The text is not a duration.
 pub fn parse(text: &str) -> Result<Duration, String> {
     span_of(text).ok_or_else(|| format!("'{text}' is not a duration; use 30s, 10m, 2h or 3d"))
+}
+
+/// Returns the whole milliseconds of `span`, saturating at `u64::MAX`.
+#[must_use]
+pub fn millis(span: Duration) -> u64 {
+    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn span_of(text: &str) -> Option<Duration> {

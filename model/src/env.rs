@@ -1,6 +1,7 @@
 //! Traits for time and randomness. The program injects the real implementations, and a simulation
 //! injects its own.
 
+use crate::duration::millis;
 use crate::ids::WallMs;
 use std::fmt;
 use std::ops::{Add, Sub};
@@ -23,20 +24,14 @@ impl Mono {
 impl Add<Duration> for Mono {
     type Output = Self;
     fn add(self, rhs: Duration) -> Self {
-        Self(
-            self.0
-                .saturating_add(u64::try_from(rhs.as_millis()).unwrap_or(u64::MAX)),
-        )
+        Self(self.0.saturating_add(millis(rhs)))
     }
 }
 
 impl Sub<Duration> for Mono {
     type Output = Self;
     fn sub(self, rhs: Duration) -> Self {
-        Self(
-            self.0
-                .saturating_sub(u64::try_from(rhs.as_millis()).unwrap_or(u64::MAX)),
-        )
+        Self(self.0.saturating_sub(millis(rhs)))
     }
 }
 
@@ -67,17 +62,4 @@ pub struct Env {
     pub clock: Arc<dyn Clock>,
     /// The source of randomness.
     pub entropy: Arc<dyn Entropy>,
-}
-
-impl Env {
-    /// Returns a uniformly random duration in `[0, span)`; zero for a zero span.
-    #[must_use]
-    pub fn random_duration(&self, span: Duration) -> Duration {
-        let millis = u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
-        if millis == 0 {
-            Duration::ZERO
-        } else {
-            Duration::from_millis(self.entropy.next_u64() % millis)
-        }
-    }
 }

@@ -6,6 +6,7 @@
 //! entries once. Only nodes that power sync reads count: a node in manual maintenance or in
 //! `enroll` is never stale.
 
+use crate::duration::millis;
 use crate::env::Mono;
 use crate::ids::NodeId;
 use serde::{Deserialize, Serialize};
@@ -82,7 +83,7 @@ impl Freshness {
                 Watch::Recovery => report.recovering += 1,
                 Watch::Sync => {
                     let age = now.since(entry.confirmed.unwrap_or(entry.since));
-                    let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+                    let age_ms = millis(age);
                     // Power sync does not read a machine while a deployment waits for it. So a node
                     // is not counted as stale for the time before power sync began to read it
                     // again.

@@ -12,6 +12,7 @@ use crate::shared::Shared;
 use actix::{Handler, Message, ResponseFuture};
 use baton_engine::work::can_be_handed_over;
 use baton_model::command::{Command, Session};
+use baton_model::duration::millis;
 use baton_model::state::StateView;
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,7 +75,7 @@ async fn drain(shared: Arc<Shared>, grace_period: Duration) {
             || (held.can_be_handed_over && waited >= HANDOVER_GRACE.min(grace_period))
             || waited >= grace_period;
         if done {
-            let elapsed_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
+            let elapsed_ms = millis(waited);
             tracing::info!(
                 elapsed_ms,
                 handed_over = held.count,

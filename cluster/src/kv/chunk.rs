@@ -104,12 +104,6 @@ fn numbered(mut key: Vec<u8>, number: u16) -> Vec<u8> {
     key
 }
 
-fn damaged(what: &str) -> KvError {
-    KvError::Damaged {
-        detail: what.to_owned(),
-    }
-}
-
 /// A value of several chunks while it is being joined.
 struct Partial {
     count: u16,
@@ -123,12 +117,12 @@ impl<E: Engine> Engine for Chunked<E> {
         let large = &mut self.large;
         self.engine.load(tree, &mut |stored, piece| {
             let Some((key, number)) = stored.split_last_chunk::<2>() else {
-                return Err(damaged("a key is too short to be ours"));
+                return Err(KvError::damaged("a key is too short to be ours"));
             };
             let number = u16::from_be_bytes(*number);
             if number == 0 {
                 let Some((value, count)) = piece.split_last_chunk::<2>() else {
-                    return Err(damaged("a value is too short to be ours"));
+                    return Err(KvError::damaged("a value is too short to be ours"));
                 };
                 let count = u16::from_be_bytes(*count);
                 if count <= 1 {
@@ -145,10 +139,12 @@ impl<E: Engine> Engine for Chunked<E> {
                 return Ok(());
             }
             let Some(whole) = partial.get_mut(key) else {
-                return Err(damaged("a piece of a value has no beginning"));
+                return Err(KvError::damaged("a piece of a value has no beginning"));
             };
             if whole.next != number {
-                return Err(damaged("a piece in the middle of a value is missing"));
+                return Err(KvError::damaged(
+                    "a piece in the middle of a value is missing",
+                ));
             }
             whole.value.extend_from_slice(piece);
             whole.next = number.saturating_add(1);
@@ -162,7 +158,7 @@ impl<E: Engine> Engine for Chunked<E> {
         if partial.is_empty() {
             Ok(())
         } else {
-            Err(damaged("the last piece of a value is missing"))
+            Err(KvError::damaged("the last piece of a value is missing"))
         }
     }
 

@@ -101,6 +101,13 @@ pub enum KvError {
     },
 }
 
+impl KvError {
+    pub(crate) fn damaged(detail: impl Into<String>) -> Self {
+        let detail = detail.into();
+        Self::Damaged { detail }
+    }
+}
+
 impl From<KvError> for io::Error {
     fn from(error: KvError) -> Self {
         Self::other(error)

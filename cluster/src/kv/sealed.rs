@@ -17,9 +17,7 @@ pub(crate) struct Sealed<E> {
 impl From<KeyError> for KvError {
     fn from(error: KeyError) -> Self {
         match error {
-            KeyError::Changed => Self::Damaged {
-                detail: error.to_string(),
-            },
+            KeyError::Changed => Self::damaged(error.to_string()),
             other => Self::Key(other),
         }
     }

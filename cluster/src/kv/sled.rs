@@ -83,14 +83,14 @@ fn failed(attempt: &'static str) -> impl FnOnce(io::Error) -> KvError {
 fn from_sled(attempt: &'static str) -> impl FnOnce(::sled::Error) -> KvError {
     move |error| match error {
         ::sled::Error::Io(source) => failed(attempt)(source),
-        ::sled::Error::Corruption { .. } => KvError::Damaged {
-            detail: format!("could not {attempt}: a page fails its checksum"),
-        },
+        ::sled::Error::Corruption { .. } => {
+            KvError::damaged(format!("could not {attempt}: a page fails its checksum"))
+        }
         ::sled::Error::CollectionNotFound(_)
         | ::sled::Error::Unsupported(_)
-        | ::sled::Error::ReportableBug(_) => KvError::Damaged {
-            detail: format!("could not {attempt}: {error}"),
-        },
+        | ::sled::Error::ReportableBug(_) => {
+            KvError::damaged(format!("could not {attempt}: {error}"))
+        }
     }
 }
 
@@ -128,14 +128,13 @@ impl SledEngine {
                 return Err(failed("open its files")(error));
             }
             Ok(Err(error)) => {
-                return Err(KvError::Damaged {
-                    detail: format!("it does not open: {error}"),
-                });
+                return Err(KvError::damaged(format!("it does not open: {error}")));
             }
             Err(panic) => {
-                return Err(KvError::Damaged {
-                    detail: format!("it does not open: {}", panic_text(panic.as_ref())),
-                });
+                return Err(KvError::damaged(format!(
+                    "it does not open: {}",
+                    panic_text(panic.as_ref())
+                )));
             }
         };
         let file = OpenOptions::new()
@@ -182,9 +181,7 @@ impl SledEngine {
             None => 0,
             Some(bytes) => <[u8; 8]>::try_from(&*bytes)
                 .map(u64::from_be_bytes)
-                .map_err(|_| KvError::Damaged {
-                    detail: "its count of writes is unreadable".to_owned(),
-                })?,
+                .map_err(|_| KvError::damaged("its count of writes is unreadable"))?,
         };
         let mut noted = [0; 12];
         match self.mark.read_exact_at(&mut noted, 0) {
@@ -195,18 +192,16 @@ impl SledEngine {
         let [a, b, c, d, e, f, g, h, crc @ ..] = noted;
         let count = [a, b, c, d, e, f, g, h];
         if crc != crc32fast::hash(&count).to_be_bytes() {
-            return Err(KvError::Damaged {
-                detail: format!("its {MARK_FILE} file is unreadable"),
-            });
+            return Err(KvError::damaged(format!(
+                "its {MARK_FILE} file is unreadable"
+            )));
         }
         let noted = u64::from_be_bytes(count);
         if self.count < noted {
-            return Err(KvError::Damaged {
-                detail: format!(
-                    "it holds {} synced writes, {noted} were made: its newest writes are lost",
-                    self.count
-                ),
-            });
+            return Err(KvError::damaged(format!(
+                "it holds {} synced writes, {noted} were made: its newest writes are lost",
+                self.count
+            )));
         }
         Ok(())
     }
@@ -333,21 +328,19 @@ fn prepare(dir: &Path) -> Result<(), KvError> {
     let path = dir.join(FORMAT_FILE);
     match fs::read_to_string(&path) {
         Ok(text) if text == FORMAT => Ok(()),
-        Ok(text) => Err(KvError::Damaged {
-            detail: format!(
-                "its {FORMAT_FILE} file says `{}`",
-                text.escape_debug().take(80).collect::<String>()
-            ),
-        }),
+        Ok(text) => Err(KvError::damaged(format!(
+            "its {FORMAT_FILE} file says `{}`",
+            text.escape_debug().take(80).collect::<String>()
+        ))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             if dir
                 .join("db")
                 .try_exists()
                 .map_err(failed("look for its data file"))?
             {
-                return Err(KvError::Damaged {
-                    detail: format!("its {FORMAT_FILE} file is missing"),
-                });
+                return Err(KvError::damaged(format!(
+                    "its {FORMAT_FILE} file is missing"
+                )));
             }
             // Write the `FORMAT` file last, so that a directory that has this file is complete.
             File::create(dir.join(MARK_FILE))
@@ -359,9 +352,9 @@ fn prepare(dir: &Path) -> Result<(), KvError> {
                 .map_err(failed("write its FORMAT file"))?;
             sync_dir(dir)
         }
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(KvError::Damaged {
-            detail: format!("its {FORMAT_FILE} file is no text"),
-        }),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(KvError::damaged(format!(
+            "its {FORMAT_FILE} file is no text"
+        ))),
         Err(error) => Err(failed("read its FORMAT file")(error)),
     }
 }
@@ -391,11 +384,8 @@ fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
 /// Converts a panic into `KvError::Damaged`, because sled also panics on damage that it finds after
 /// opening.
 fn guarded<T>(attempt: impl FnOnce() -> Result<T, KvError>) -> Result<T, KvError> {
-    catch_unwind(AssertUnwindSafe(attempt)).unwrap_or_else(|panic| {
-        Err(KvError::Damaged {
-            detail: panic_text(panic.as_ref()).to_owned(),
-        })
-    })
+    catch_unwind(AssertUnwindSafe(attempt))
+        .unwrap_or_else(|panic| Err(KvError::damaged(panic_text(panic.as_ref()))))
 }
 
 /// Syncs the `MARK` file when the store is closed.

@@ -63,9 +63,7 @@ pub(crate) fn unreadable(error: CodecError) -> KvError {
         | CodecError::Magic { .. }
         | CodecError::Schema { .. }
         | CodecError::Checksum { .. }
-        | CodecError::TooLarge { .. } => KvError::Damaged {
-            detail: error.to_string(),
-        },
+        | CodecError::TooLarge { .. } => KvError::damaged(error.to_string()),
     }
 }
 
@@ -119,9 +117,10 @@ pub fn load(opening: &mut Opening) -> Result<LoadedLog, KvError> {
             [ENTRY_PREFIX, index @ ..] => {
                 let entry = decode_entry(value).map_err(unreadable)?;
                 if index != entry.log_id.index.to_be_bytes() {
-                    return Err(KvError::Damaged {
-                        detail: format!("log entry {} stands in another's place", entry.log_id),
-                    });
+                    return Err(KvError::damaged(format!(
+                        "log entry {} stands in another's place",
+                        entry.log_id
+                    )));
                 }
                 if content
                     .purged
@@ -136,9 +135,7 @@ pub fn load(opening: &mut Opening) -> Result<LoadedLog, KvError> {
                 }
             }
             _ => {
-                return Err(KvError::Damaged {
-                    detail: "the log holds a key that is not baton's".to_owned(),
-                });
+                return Err(KvError::damaged("the log holds a key that is not baton's"));
             }
         }
         Ok(())
@@ -146,9 +143,7 @@ pub fn load(opening: &mut Opening) -> Result<LoadedLog, KvError> {
     let first = content.purged.map_or(0, |purged| purged.index + 1);
     for (expected, index) in (first..).zip(content.entries.keys()) {
         if *index != expected {
-            return Err(KvError::Damaged {
-                detail: format!("log entry {expected} is missing"),
-            });
+            return Err(KvError::damaged(format!("log entry {expected} is missing")));
         }
     }
     opening.clean(left_over)?;

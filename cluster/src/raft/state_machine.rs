@@ -144,9 +144,9 @@ pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
                 }
             }
             _ => {
-                return Err(KvError::Damaged {
-                    detail: "the state holds a key that is not baton's".to_owned(),
-                });
+                return Err(KvError::damaged(
+                    "the state holds a key that is not baton's",
+                ));
             }
         }
         Ok(())

@@ -11,6 +11,7 @@
 
 use super::concurrency_limit::QUICK;
 use super::job::{Class, Job, JobId, Lane, PoolRefusal, Priority};
+use baton_model::duration::millis;
 use baton_model::endpoint::{BlockKey, Endpoint, Protocol};
 use baton_model::env::Mono;
 use baton_model::ids::{LogIndex, NodeId};
@@ -252,10 +253,9 @@ impl BmcState {
     }
 
     pub(super) fn is_suspect(&self) -> bool {
-        match self.failure.as_deref() {
-            Some(trouble) => !matches!(trouble.kind, BmcFailureKind::Busy { .. }),
-            None => false,
-        }
+        self.failure
+            .as_deref()
+            .is_some_and(|trouble| !matches!(trouble.kind, BmcFailureKind::Busy { .. }))
     }
 
     pub(super) fn auth_broken(&self) -> Option<(&BmcFailure, Mono)> {
@@ -506,7 +506,7 @@ impl BmcState {
 
 /// Returns half to all of `pause`, so that BMCs that failed together are not probed together.
 fn jittered(pause: Duration, jitter: u64) -> Duration {
-    let half = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX) / 2;
+    let half = millis(pause) / 2;
     Duration::from_millis(half + jitter % half.max(1))
 }
 

@@ -19,6 +19,7 @@
 //!
 //! Invariant: `limit_min <= limit <= limit_max`, and a limit that is not reached is never raised.
 
+use baton_model::duration::millis;
 use baton_model::env::Mono;
 use baton_model::settings::PoolSettings;
 use std::time::Duration;
@@ -127,10 +128,6 @@ impl Window {
         let answers = self.answers.saturating_mul(1_000_000);
         answers.saturating_mul(limit) / self.taken_ms.max(least_ms).max(1)
     }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[derive(Clone, Copy, Debug)]

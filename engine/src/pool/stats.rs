@@ -7,6 +7,7 @@
 
 use super::histogram::Histogram;
 use super::job::{PoolRefusal, Priority};
+use baton_model::duration::millis;
 use baton_model::endpoint::BmcKey;
 use baton_model::ids::NodeId;
 use baton_model::port::power::{PoolReport, RefusedBmc, SlowNode};
@@ -133,7 +134,6 @@ pub struct SlowBmc {
 impl From<PoolStats> for PoolReport {
     fn from(stats: PoolStats) -> Self {
         let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
-        let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         Self {
             limit: count(stats.limit),
             in_flight: [stats.in_flight, stats.suspects_in_flight].map(count),
