@@ -53,11 +53,8 @@ fn patch_body(bios: &Value, wanted: &Map<String, Value>) -> Result<Value, String
         .filter_map(|(name, value)| Some((name.clone(), typed(value, find(name)?))))
         .collect();
     let mut body = json!({ "Attributes": attributes });
-    let times = bios.pointer("/@Redfish.Settings/SupportedApplyTimes");
-    let on_reset = times
-        .and_then(Value::as_array)
-        .is_some_and(|times| times.iter().any(|time| time == "OnReset"));
-    if on_reset {
+    let mut times = decode::items(&bios["@Redfish.Settings"]["SupportedApplyTimes"]);
+    if times.any(|time| time == "OnReset") {
         body["@Redfish.SettingsApplyTime"] = json!({
             "@odata.type": "#Settings.v1_0_0.PreferredApplyTime", "ApplyTime": "OnReset",
         });
@@ -87,10 +84,7 @@ impl Conversation<'_> {
     /// Requests a reset of all settings, which takes effect at the next boot.
     pub(super) async fn reset_bios(&mut self) -> Result<(), BmcError> {
         let (_, bios) = self.bios().await?;
-        let target = bios
-            .pointer("/Actions/#Bios.ResetBios/target")
-            .and_then(Value::as_str)
-            .and_then(decode::link)
+        let target = decode::action_target(&bios, "#Bios.ResetBios")
             .ok_or_else(|| self.unsupported("its Bios has no action #Bios.ResetBios"))?;
         self.invoke(&target, &json!({})).await
     }

@@ -9,7 +9,7 @@ use baton_model::json::Json;
 use baton_model::machine::{BiosRegistry, BmcError, CallResponse};
 use baton_model::object::BODY_BYTES_MAX;
 use flate2::read::GzDecoder;
-use hyper::{Method, Uri};
+use hyper::Uri;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
@@ -175,12 +175,8 @@ impl Conversation<'_> {
                 "other registries are being read".into(),
             ));
         };
-        let limit = TIME_MAX.min(
-            self.scope
-                .deadline
-                .saturating_duration_since(Instant::now())
-                / 2,
-        );
+        let remaining = self.scope.deadline.duration_since(Instant::now());
+        let limit = TIME_MAX.min(remaining / 2);
         let result = timeout(limit, self.registry_of(&bios)).await;
         let result = result.unwrap_or_else(|_| Err(self.scope.silent(limit)));
         Ok(CallResponse::BiosRegistry(result.unwrap_or_else(|error| {
@@ -201,10 +197,7 @@ impl Conversation<'_> {
         let path = location_of(&self.required(&file).await?);
         let path = path.ok_or_else(|| self.unsupported("it has no copy of the registry"))?;
         self.body_max = BYTES_MAX;
-        let response = self.request(&Method::GET, &path, None).await?;
-        if !response.status.is_success() {
-            return Err(self.unexpected(&response));
-        }
+        let response = self.get(&path).await?;
         let described = describe(&response.body, &bios["Attributes"]);
         described.map(Some).map_err(|reason| self.garbled(&reason))
     }

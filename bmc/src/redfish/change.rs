@@ -6,9 +6,7 @@
 //! `If-Match`.
 
 use super::conversation::Conversation;
-use super::decode;
 use super::exchange::HttpResponse;
-use crate::vendor::Vendor;
 use baton_model::machine::BmcError;
 use bytes::Bytes;
 use hyper::header::{self, HeaderMap, HeaderValue};
@@ -76,14 +74,6 @@ impl Conversation<'_> {
                     reason: self.error_text(response),
                 })
             }
-            StatusCode::BAD_REQUEST | StatusCode::CONFLICT | StatusCode::PRECONDITION_FAILED => {
-                let message = decode::error_message(&response.body);
-                if Vendor::means_busy(&message) {
-                    Err(self.busy(response))
-                } else {
-                    Err(self.declined(response))
-                }
-            }
             _ => Err(self.unexpected(response)),
         }
     }
@@ -108,11 +98,7 @@ impl Conversation<'_> {
         path: &Uri,
         body: &Value,
     ) -> Result<HttpResponse, BmcError> {
-        let found = self.request(&Method::GET, path, None).await?;
-        if !found.status.is_success() {
-            return Err(self.unexpected(&found));
-        }
-        let version = version_in(&found.headers);
+        let version = version_in(&self.get(path).await?.headers);
         self.change(path, version, body).await
     }
 

@@ -167,23 +167,26 @@ pub(super) fn link(text: &str) -> Option<Uri> {
 /// Returns the link in the `@odata.id` of the object at the JSON `pointer`.
 #[must_use]
 pub(super) fn link_at(resource: &Value, pointer: &str) -> Option<Uri> {
-    resource
-        .pointer(pointer)?
-        .get("@odata.id")?
-        .as_str()
-        .and_then(link)
+    link(resource.pointer(pointer)?["@odata.id"].as_str()?)
+}
+
+/// Returns the path to which the action `name` of `resource` is posted.
+#[must_use]
+pub(super) fn action_target(resource: &Value, name: &str) -> Option<Uri> {
+    link(resource["Actions"][name]["target"].as_str()?)
+}
+
+/// Returns the items of a JSON array. Any other value has none.
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
 }
 
 /// Returns the links in a collection's `Members`; malformed entries are skipped.
 #[must_use]
 pub(super) fn members(collection: &Value) -> Vec<Uri> {
-    collection
-        .get("Members")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
+    items(&collection["Members"])
         .take(MEMBERS_MAX)
-        .filter_map(|member| member.get("@odata.id")?.as_str().and_then(link))
+        .filter_map(|member| link_at(member, ""))
         .collect()
 }
 
@@ -204,37 +207,23 @@ pub(super) fn reset_action(system: &Value) -> Option<ResetAction> {
     let action = system.get("Actions")?.get("#ComputerSystem.Reset")?;
     Some(ResetAction {
         target: action.get("target")?.as_str().and_then(link)?,
-        allowed: action
-            .get("ResetType@Redfish.AllowableValues")
-            .and_then(reset_set),
-        action_info: action
-            .get("@Redfish.ActionInfo")
-            .and_then(Value::as_str)
-            .and_then(link),
+        allowed: reset_set(&action["ResetType@Redfish.AllowableValues"]),
+        action_info: action["@Redfish.ActionInfo"].as_str().and_then(link),
     })
 }
 
 /// The allowed values of `ResetType` in an ActionInfo (DSP0266 §ActionInfo).
 #[must_use]
 pub(super) fn action_info(info: &Value) -> Option<ResetSet> {
-    info.get("Parameters")?
-        .as_array()?
-        .iter()
-        .find(|parameter| parameter.get("Name").and_then(Value::as_str) == Some("ResetType"))?
-        .get("AllowableValues")
-        .and_then(reset_set)
+    let parameter = items(&info["Parameters"]).find(|one| one["Name"] == "ResetType")?;
+    reset_set(&parameter["AllowableValues"])
 }
 
 /// Converts a list of `ResetType` values into a set; `None` for an empty list.
 fn reset_set(values: &Value) -> Option<ResetSet> {
     let values = values.as_array().filter(|values| !values.is_empty())?;
-    Some(
-        values
-            .iter()
-            .filter_map(Value::as_str)
-            .filter_map(ResetType::from_word)
-            .collect(),
-    )
+    let words = values.iter().filter_map(Value::as_str);
+    Some(words.filter_map(ResetType::from_word).collect())
 }
 
 /// Returns a text field, trimmed and truncated; `None` if it is absent, empty or not a string.
@@ -253,12 +242,8 @@ pub(super) fn error_message(body: &[u8]) -> String {
     };
     // DSP0266 wraps the error in an `error` object; some BMCs omit the wrapper.
     let error = response.get("error").unwrap_or(&response);
-    let mut parts = Vec::new();
-    for key in ["code", "message"] {
-        if let Some(text) = error.get(key).and_then(Value::as_str) {
-            parts.push(text);
-        }
-    }
+    let texts = ["code", "message"].map(|key| error[key].as_str());
+    let mut parts: Vec<&str> = texts.into_iter().flatten().collect();
     // Some iDRACs send one message in place of a list (sushy release note
     // fix-extended-info-error-handling).
     let extended = match error.get("@Message.ExtendedInfo") {
@@ -281,17 +266,8 @@ pub(super) fn error_message(body: &[u8]) -> String {
 /// Sanitises untrusted text: one line, without control characters, truncated to [`TEXT_CHARS_MAX`].
 #[must_use]
 pub(super) fn printable(text: &str) -> String {
-    let mut out: String = text
-        .chars()
-        .map(|character| {
-            if is_printable(character) {
-                character
-            } else {
-                ' '
-            }
-        })
-        .take(TEXT_CHARS_MAX)
-        .collect();
+    let shown = text.chars().map(|c| if is_printable(c) { c } else { ' ' });
+    let mut out: String = shown.take(TEXT_CHARS_MAX).collect();
     if text.chars().nth(TEXT_CHARS_MAX).is_some() {
         out.push('…');
     }

@@ -172,9 +172,10 @@ impl Conversation<'_> {
         credentials: &Credentials,
         body: &Option<Bytes>,
     ) -> Request<Full<Bytes>> {
+        let json = HeaderValue::from_static("application/json");
         let mut headers = HeaderMap::with_capacity(8);
         headers.insert(header::HOST, self.link.host.clone());
-        headers.insert(header::ACCEPT, HeaderValue::from_static("application/json"));
+        headers.insert(header::ACCEPT, json.clone());
         headers.insert(ODATA_VERSION, HeaderValue::from_static("4.0"));
         if !self.link.any_encoding {
             headers.insert(
@@ -189,10 +190,7 @@ impl Conversation<'_> {
             headers.insert(header::IF_MATCH, version);
         }
         if body.is_some() {
-            headers.insert(
-                header::CONTENT_TYPE,
-                HeaderValue::from_static("application/json"),
-            );
+            headers.insert(header::CONTENT_TYPE, json);
         }
         let mut request = Request::new(Full::new(body.clone().unwrap_or_default()));
         *request.method_mut() = method.clone();

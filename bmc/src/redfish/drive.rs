@@ -2,45 +2,12 @@
 //! `resources/manager/virtual_media.py` for the parameters that BMCs require besides the image URL.
 
 use super::decode;
-use hyper::Uri;
-use serde_json::{Map, Value, json};
-
-/// The actions of a virtual drive.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Action {
-    Insert,
-    Eject,
-}
-
-impl Action {
-    const fn pointer(self) -> &'static str {
-        match self {
-            Self::Insert => "/Actions/#VirtualMedia.InsertMedia/target",
-            Self::Eject => "/Actions/#VirtualMedia.EjectMedia/target",
-        }
-    }
-}
-
-/// Returns the target of an action; `None` for a drive that is changed with PATCH, or cannot be
-/// changed.
-pub(super) fn target(drive: &Value, action: Action) -> Option<Uri> {
-    let target = drive.pointer(action.pointer())?;
-    target.as_str().and_then(decode::link)
-}
-
-/// Returns the path of the drive.
-pub(super) fn path(drive: &Value) -> Option<Uri> {
-    decode::link_at(drive, "")
-}
+use serde_json::{Map, Value};
 
 /// Returns how well a drive suits media of this kind, where lower is better; `None` if it does not
 /// accept them.
 pub(super) fn fitness(drive: &Value, kind: &str) -> Option<u8> {
-    let types: Vec<&str> = drive
-        .get("MediaTypes")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
+    let types: Vec<&str> = decode::items(&drive["MediaTypes"])
         .filter_map(Value::as_str)
         .collect();
     match kind {
@@ -81,24 +48,21 @@ pub(super) fn complete(insertion: &mut Map<String, Value>, message: &str) -> boo
         Some(("nfs", _)) => "NFS",
         _ => "HTTP",
     };
+    let account = [("UserName", "none"), ("Password", "none")];
     for (named, parameters) in [
         (
             "TransferProtocolType",
-            json!({"TransferProtocolType": protocol}),
+            &[("TransferProtocolType", protocol)][..],
         ),
-        ("TransferMethod", json!({"TransferMethod": "Stream"})),
+        ("TransferMethod", &[("TransferMethod", "Stream")]),
         // The image needs no login, but the BMC of an NVIDIA DGX requires a user name anyway.
-        ("UserName", json!({"UserName": "none", "Password": "none"})),
-        ("Password", json!({"UserName": "none", "Password": "none"})),
+        ("UserName", &account),
+        ("Password", &account),
     ] {
         if message.contains(named) && !insertion.contains_key(named) {
-            insertion.extend(
-                parameters
-                    .as_object()
-                    .into_iter()
-                    .flatten()
-                    .map(|(name, value)| (name.clone(), value.clone())),
-            );
+            for &(name, value) in parameters {
+                insertion.insert(name.to_owned(), value.into());
+            }
             return true;
         }
     }
@@ -108,6 +72,7 @@ pub(super) fn complete(insertion: &mut Map<String, Value>, message: &str) -> boo
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn drives_are_chosen_by_what_they_take() {

@@ -74,9 +74,7 @@ impl Conversation<'_> {
                 return Err(self.unsupported(&format!("{path} is missing or forbidden")));
             };
             if link_at(&service, "/Entries").is_some() {
-                let target = service["Actions"]["#LogService.ClearLog"]["target"]
-                    .as_str()
-                    .and_then(decode::link);
+                let target = decode::action_target(&service, "#LogService.ClearLog");
                 let target = target.ok_or_else(|| {
                     self.unsupported("its event log has no action #LogService.ClearLog")
                 })?;

@@ -27,12 +27,7 @@ fn shown(subscription: &Value) -> Value {
 impl Conversation<'_> {
     /// Reads the collection of subscriptions, and returns its path and content.
     async fn subscriptions(&mut self) -> Result<(Uri, Value), BmcError> {
-        let root = self.root_path()?;
-        let root = self.resource(&root).await?;
-        let service = match root {
-            Some(root) => self.linked(&root, "/EventService").await?,
-            None => None,
-        };
+        let service = self.linked_from_root("/EventService").await?;
         let path = service.and_then(|service| decode::link_at(&service, "/Subscriptions"));
         let path = path.ok_or_else(|| self.unsupported("it has no event service"))?;
         let collection = self.resource(&path).await?;
@@ -50,12 +45,11 @@ impl Conversation<'_> {
             .iter()
             .map(|path| json!({"@odata.id": path.path()}))
             .collect();
-        let mut by_id = Map::new();
         let read = |subscription: &Value| {
             let id = decode::text(subscription, "Id")?;
             Some((id.into_string(), shown(subscription)))
         };
-        by_id.extend(self.each(&members, SUBSCRIPTIONS_MAX, read).await?);
+        let by_id = Map::from_iter(self.each(&members, SUBSCRIPTIONS_MAX, read).await?);
         let document = json!({
             "collection": {
                 "@odata.id": path.path(),

@@ -80,8 +80,7 @@ impl Conversation<'_> {
             .all(|storage| storage.drives.is_empty())
         {
             let devices = |storage: &Value| {
-                let devices = storage.get("Devices").and_then(Value::as_array);
-                let devices = devices.into_iter().flatten().take(DRIVES_MAX);
+                let devices = decode::items(&storage["Devices"]).take(DRIVES_MAX);
                 Some(devices.map(Disk::of).collect::<Vec<Disk>>())
             };
             let simple = self.each_of(&system, "/SimpleStorage", STORAGES_MAX, devices);

@@ -74,15 +74,11 @@ fn task(resource: &Value) -> Option<Task> {
         .as_u64()
         .map(|percent| format!("{percent} %"));
     let parts = [Some(word), percent.as_deref(), message["Message"].as_str()];
+    let parts: Vec<&str> = parts.into_iter().flatten().collect();
     Some(Task {
         state,
         wants_restart: Extensions::all(|oem| &oem.wants_restart).any(|known| id == Some(known)),
-        message: parts
-            .into_iter()
-            .flatten()
-            .collect::<Vec<_>>()
-            .join(", ")
-            .into(),
+        message: parts.join(", ").into(),
     })
 }
 
@@ -147,10 +143,8 @@ impl Conversation<'_> {
                 } else {
                     Method::DELETE
                 };
-                (
-                    self.request(&method, &order.target, body).await?,
-                    order.at_restart,
-                )
+                let response = self.request(&method, &order.target, body).await?;
+                (response, order.at_restart)
             }
         };
         self.check_change(&response)?;
@@ -284,9 +278,7 @@ impl Conversation<'_> {
         action: &str,
         body: Value,
     ) -> Result<Start<'static>, BmcError> {
-        let target = resource["Actions"][action]["target"]
-            .as_str()
-            .and_then(decode::link);
+        let target = decode::action_target(resource, action);
         Ok(Start::Request(JobRequest {
             target: target
                 .ok_or_else(|| self.unsupported(&format!("it has no action {action}")))?,
@@ -304,9 +296,8 @@ impl Conversation<'_> {
 
     /// Reads a task, or its monitor.
     pub(super) async fn read_task(&mut self, path: &str) -> Result<Task, BmcError> {
-        let response = self
-            .request(&Method::GET, &self.parse_path(path)?, None)
-            .await?;
+        let uri = self.parse_path(path)?;
+        let response = self.request(&Method::GET, &uri, None).await?;
         let body = decode::resource(&response.body);
         let mut found = match body.as_ref().ok().and_then(task) {
             Some(found) => found,

@@ -8,7 +8,7 @@
 
 use super::conversation::Conversation;
 use super::decode;
-use super::drive::{self, Action};
+use super::drive;
 use super::exchange::HttpResponse;
 use super::pool::Insertion;
 use baton_model::json::Json;
@@ -112,16 +112,13 @@ impl Conversation<'_> {
     }
 
     async fn eject(&mut self, media: &Value) -> Result<(), BmcError> {
-        let response = match drive::target(media, Action::Eject) {
-            Some(target) => self.invoke_on_drive(&target, &Map::new()).await?,
-            // Older services have no action; clearing `Image` ejects it (DSP2046 VirtualMedia
-            // `Image`).
-            None => {
-                let path = self.path_of(media)?;
-                let body = json!({"Image": null, "Inserted": false});
-                return self.change_unread(&path, &body).await;
-            }
+        // Older services have no action; clearing `Image` ejects it (DSP2046 VirtualMedia
+        // `Image`).
+        let Some(target) = decode::action_target(media, "#VirtualMedia.EjectMedia") else {
+            let body = json!({"Image": null, "Inserted": false});
+            return self.change_unread(&self.path_of(media)?, &body).await;
         };
+        let response = self.invoke_on_drive(&target, &Map::new()).await?;
         self.check_change(&response)
     }
 
@@ -228,7 +225,7 @@ impl Conversation<'_> {
             is_accepted: false,
         };
         self.link.insertion = Some(Box::new(begun.clone()));
-        match drive::target(media, Action::Insert) {
+        match decode::action_target(media, "#VirtualMedia.InsertMedia") {
             Some(target) => self.invoke_insert(&target, image).await?,
             None => {
                 let body = json!({"Image": image, "Inserted": true});
@@ -277,6 +274,6 @@ impl Conversation<'_> {
     }
 
     fn path_of(&self, media: &Value) -> Result<Uri, BmcError> {
-        drive::path(media).ok_or_else(|| self.garbled("a virtual drive without a path"))
+        decode::link_at(media, "").ok_or_else(|| self.garbled("a virtual drive without a path"))
     }
 }

@@ -46,8 +46,7 @@ fn number(resource: &Value, key: &str) -> Option<u64> {
 }
 
 fn strings(resource: &Value, key: &str) -> Vec<String> {
-    let list = resource.get(key).and_then(Value::as_array);
-    let items = list.into_iter().flatten().filter_map(Value::as_str);
+    let items = decode::items(&resource[key]).filter_map(Value::as_str);
     items.take(STRINGS_MAX).map(decode::printable).collect()
 }
 
@@ -197,8 +196,7 @@ pub(super) struct Storage {
 
 impl Storage {
     pub(super) fn of(storage: &Value) -> Self {
-        let controllers = storage.get("StorageControllers").and_then(Value::as_array);
-        let controllers = controllers.into_iter().flatten().take(CONTROLLERS_MAX);
+        let controllers = decode::items(&storage["StorageControllers"]).take(CONTROLLERS_MAX);
         let controllers = controllers.map(|controller| {
             let mut shown = json!({
                 "member_id": text(controller, "MemberId"), "name": text(controller, "Name"),
@@ -271,10 +269,7 @@ impl Parts {
     }
 
     fn memory_mb(&self) -> Option<u64> {
-        let gib = self
-            .system
-            .pointer("/MemorySummary/TotalSystemMemoryGiB")?
-            .as_f64()?;
+        let gib = self.system["MemorySummary"]["TotalSystemMemoryGiB"].as_f64()?;
         // Some BMCs report fractions. Implausibly large values are rejected.
         let mib = (gib * 1024.0).round();
         (mib > 0.0 && mib < 1e15).then(|| {
@@ -289,10 +284,8 @@ impl Parts {
     }
 
     fn cpus(&self) -> Option<u64> {
-        let summary = |key: &str| {
-            let count = self.system.pointer(&format!("/ProcessorSummary/{key}"))?;
-            count.as_u64().filter(|count| *count > 0)
-        };
+        let counts = &self.system["ProcessorSummary"];
+        let summary = |key: &str| counts[key].as_u64().filter(|count| *count > 0);
         let threads = self.processors.iter().map(|processor| processor.threads);
         let threads = threads.fold(0_u64, u64::saturating_add);
         summary("LogicalProcessorCount")
@@ -316,11 +309,7 @@ impl Parts {
     }
 
     fn boot_mode(&self) -> Option<BootMode> {
-        match self
-            .system
-            .pointer("/Boot/BootSourceOverrideMode")?
-            .as_str()?
-        {
+        match self.system["Boot"]["BootSourceOverrideMode"].as_str()? {
             "UEFI" => Some(BootMode::Uefi),
             "Legacy" => Some(BootMode::Bios),
             _ => None,
@@ -340,17 +329,14 @@ impl Parts {
     }
 
     fn vendor(&self) -> Map<String, Value> {
-        let own = self.serial.and_then(|field| text(&self.system, field));
+        let system = &self.system;
+        let own = self.serial.and_then(|field| text(system, field));
         let mut vendor = Map::new();
-        put(&mut vendor, "product_name", text(&self.system, "Model"));
-        let serial = own.or_else(|| text(&self.system, "SerialNumber"));
+        put(&mut vendor, "product_name", text(system, "Model"));
+        let serial = own.or_else(|| text(system, "SerialNumber"));
         put(&mut vendor, "serial_number", serial);
-        put(
-            &mut vendor,
-            "manufacturer",
-            text(&self.system, "Manufacturer"),
-        );
-        put(&mut vendor, "system_uuid", text(&self.system, "UUID"));
+        put(&mut vendor, "manufacturer", text(system, "Manufacturer"));
+        put(&mut vendor, "system_uuid", text(system, "UUID"));
         vendor
     }
 

@@ -91,17 +91,7 @@ impl Conversation<'_> {
             StatusCode::BAD_REQUEST | StatusCode::CONFLICT => {
                 self.interpret_refusal(action, &response).await
             }
-            StatusCode::METHOD_NOT_ALLOWED | StatusCode::NOT_IMPLEMENTED => {
-                Err(BmcError::Unsupported {
-                    bmc: self.name(),
-                    operation: self.scope.operation,
-                    reason: self.error_text(&response),
-                })
-            }
-            _ if Vendor::means_busy(&decode::error_message(&response.body)) => {
-                Err(self.busy(&response))
-            }
-            _ => Err(self.unexpected(&response)),
+            _ => self.check_change(&response).map(|()| ResetOutcome::Done),
         }
     }
 

@@ -55,11 +55,26 @@ impl Conversation<'_> {
 
     /// Reads a resource that must exist. The error includes the BMC's message.
     pub(super) async fn required(&mut self, path: &Uri) -> Result<Value, BmcError> {
+        let response = self.get(path).await?;
+        decode::resource(&response.body).map_err(|reason| self.garbled(&reason))
+    }
+
+    /// Reads `path`. Any status other than a success is an error.
+    pub(super) async fn get(&mut self, path: &Uri) -> Result<HttpResponse, BmcError> {
         let response = self.request(&Method::GET, path, None).await?;
         if !response.status.is_success() {
             return Err(self.unexpected(&response));
         }
-        decode::resource(&response.body).map_err(|reason| self.garbled(&reason))
+        Ok(response)
+    }
+
+    /// Reads the resource that the service root links to at `pointer`, if both exist.
+    pub(super) async fn linked_from_root(
+        &mut self,
+        pointer: &str,
+    ) -> Result<Option<Value>, BmcError> {
+        let root = self.resource(&self.root_path()?).await?;
+        self.linked(&root.unwrap_or_default(), pointer).await
     }
 
     /// Reads the resource that `resource` links to at `pointer`.
@@ -118,9 +133,6 @@ impl Conversation<'_> {
 
 /// Returns the links in the array at `pointer`.
 pub(super) fn links(resource: &Value, pointer: &str) -> Vec<Uri> {
-    let list = resource.pointer(pointer).and_then(Value::as_array);
-    list.into_iter()
-        .flatten()
-        .filter_map(|link| link.get("@odata.id")?.as_str().and_then(decode::link))
-        .collect()
+    let list = decode::items(resource.pointer(pointer).unwrap_or(&Value::Null));
+    list.filter_map(|link| decode::link_at(link, "")).collect()
 }

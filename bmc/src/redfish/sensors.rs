@@ -80,7 +80,7 @@ fn of_system(system: &Value) -> SensorPart {
 fn of_resource(resource: &Value) -> SensorPart {
     let schema = resource["@odata.type"].as_str().unwrap_or_default();
     let schema = schema.trim_start_matches('#').split('.').next();
-    let list = |key: &str| resource[key].as_array().into_iter().flatten();
+    let list = |key: &str| decode::items(&resource[key]);
     let path = resource["@odata.id"].as_str().unwrap_or_default();
     let chassis = path
         .trim_end_matches('/')

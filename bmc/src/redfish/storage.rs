@@ -72,8 +72,7 @@ fn volume((path, found): &(Uri, Value)) -> Volume {
     if found["Links"]["Drives"].as_array().map(Vec::len) != Some(drives.len()) {
         drives.clear();
     }
-    let mut names = found["Identifiers"].as_array().into_iter().flatten();
-    let wwn = names
+    let wwn = decode::items(&found["Identifiers"])
         .find(|name| name["DurableNameFormat"] == "NAA")
         .map(|name| word(name, "DurableName"));
     Volume {
@@ -153,31 +152,19 @@ impl Conversation<'_> {
                 let linked = self.every_member(&storage, "/Controllers").await?;
                 controller = linked.into_iter().next().unwrap_or_default().1;
             }
-            let types = controller["SupportedRAIDTypes"]
-                .as_array()
-                .into_iter()
-                .flatten();
-            let types: Vec<Box<str>> = types
+            let types: Vec<Box<str>> = decode::items(&controller["SupportedRAIDTypes"])
                 .filter_map(Value::as_str)
                 .map(|one| decode::printable(one).into())
                 .collect();
             if types.iter().any(|one| &**one != Volume::JBOD) {
+                let drives = self.every(&storage, "/Drives").await?;
+                let volumes = self.every_member(&storage, "/Volumes").await?;
                 found.push(Controller {
                     id: word(&storage, "Id"),
                     collection: plain(&collection),
                     types,
-                    drives: self
-                        .every(&storage, "/Drives")
-                        .await?
-                        .iter()
-                        .map(drive)
-                        .collect(),
-                    volumes: self
-                        .every_member(&storage, "/Volumes")
-                        .await?
-                        .iter()
-                        .map(volume)
-                        .collect(),
+                    drives: drives.iter().map(drive).collect(),
+                    volumes: volumes.iter().map(volume).collect(),
                 });
             }
         }

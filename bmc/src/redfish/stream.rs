@@ -120,16 +120,10 @@ impl Connector<'_> {
         // more data.
         tcp.set_nodelay(true)
             .map_err(|error| ConnectError::Unreachable(error.to_string()))?;
-        let counted = Counted::new(self.open);
+        let _counted = Counted::new(self.open);
         if !endpoint.tls {
             let io = Io::Plain(tcp);
-            return Ok((
-                Stream {
-                    io,
-                    _counted: counted,
-                },
-                None,
-            ));
+            return Ok((Stream { io, _counted }, None));
         }
         let shared = self
             .tls
@@ -153,13 +147,7 @@ impl Connector<'_> {
             })?;
         let kind = tls.get_ref().1.handshake_kind();
         let io = Io::Tls(Box::new(tls));
-        Ok((
-            Stream {
-                io,
-                _counted: counted,
-            },
-            kind,
-        ))
+        Ok((Stream { io, _counted }, kind))
     }
 }
 
@@ -196,6 +184,13 @@ fn tcp_error(error: &io::Error) -> ConnectError {
 }
 
 impl Stream {
+    fn writer(&mut self) -> Pin<&mut (dyn AsyncWrite + Unpin)> {
+        match &mut self.io {
+            Io::Plain(tcp) => Pin::new(tcp),
+            Io::Tls(tls) => Pin::new(tls.as_mut()),
+        }
+    }
+
     /// Whether the connection can carry a request: it is open, and no unsolicited data has arrived.
     /// Needs no system call while the socket is idle. Pending TLS messages, such as tickets, are
     /// processed.
@@ -234,10 +229,7 @@ impl AsyncWrite for Stream {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        match &mut self.io {
-            Io::Plain(tcp) => Pin::new(tcp).poll_write(cx, bytes),
-            Io::Tls(tls) => Pin::new(tls.as_mut()).poll_write(cx, bytes),
-        }
+        self.writer().poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
@@ -245,10 +237,7 @@ impl AsyncWrite for Stream {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        match &mut self.io {
-            Io::Plain(tcp) => Pin::new(tcp).poll_write_vectored(cx, slices),
-            Io::Tls(tls) => Pin::new(tls.as_mut()).poll_write_vectored(cx, slices),
-        }
+        self.writer().poll_write_vectored(cx, slices)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -256,17 +245,11 @@ impl AsyncWrite for Stream {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut self.io {
-            Io::Plain(tcp) => Pin::new(tcp).poll_flush(cx),
-            Io::Tls(tls) => Pin::new(tls.as_mut()).poll_flush(cx),
-        }
+        self.writer().poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut self.io {
-            Io::Plain(tcp) => Pin::new(tcp).poll_shutdown(cx),
-            Io::Tls(tls) => Pin::new(tls.as_mut()).poll_shutdown(cx),
-        }
+        self.writer().poll_shutdown(cx)
     }
 }
 

@@ -145,13 +145,7 @@ impl Conversation<'_> {
     /// The only member of `Systems`.
     async fn only_member(&mut self) -> Result<Uri, BmcError> {
         let systems = self.systems_path().await?;
-        let response = self.request(&Method::GET, &systems, None).await?;
-        if !response.status.is_success() {
-            return Err(self.unexpected(&response));
-        }
-        let collection =
-            decode::resource(&response.body).map_err(|reason| self.garbled(&reason))?;
-        let members = decode::members(&collection);
+        let members = decode::members(&self.required(&systems).await?);
         if let [only] = members.as_slice() {
             return Ok(only.clone());
         }
@@ -222,11 +216,7 @@ impl Conversation<'_> {
                 return Ok(found);
             }
         }
-        let root = self.root_path()?;
-        let managers = match self.resource(&root).await? {
-            Some(root) => self.linked(&root, "/Managers").await?,
-            None => None,
-        };
+        let managers = self.linked_from_root("/Managers").await?;
         let members = managers.as_ref().map(decode::members);
         Ok(members.filter(|all| all.len() == 1).unwrap_or_default())
     }

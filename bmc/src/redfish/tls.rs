@@ -191,13 +191,10 @@ async fn load_system() -> Result<Vec<CertificateDer<'static>>, String> {
 /// path into `redfish_verify_ca`. So the error is the same for every cause, and does not reveal
 /// which files exist on the conductor's host.
 async fn load_path(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    let found = match load_any(path).await {
-        Ok(found) => found,
-        Err(error) => {
-            tracing::debug!(path, %error, "CA certificates cannot be read");
-            Vec::new()
-        }
-    };
+    let found = load_any(path).await.unwrap_or_else(|error| {
+        tracing::debug!(path, %error, "CA certificates cannot be read");
+        Vec::new()
+    });
     if found.is_empty() {
         return Err(format!(
             "redfish_verify_ca {path} is not a readable file or directory with PEM certificates"

@@ -123,32 +123,28 @@ impl Farm {
     /// # Errors
     /// The configuration is invalid, a socket cannot be bound, or the CA file cannot be written.
     pub async fn start(config: FarmConfig) -> Result<Self, FarmError> {
-        let census = MachineCounts::of(&config)?;
-        addressing::check(config.ipmi_layout, census.ipmi(), "ipmi")?;
-        addressing::check(config.redfish_layout, census.redfish(), "redfish")?;
+        let counts = MachineCounts::of(&config)?;
+        addressing::check(config.ipmi_layout, counts.ipmi(), "ipmi")?;
+        addressing::check(config.redfish_layout, counts.redfish(), "redfish")?;
         if config.personalities.is_empty() {
             return Err(FarmError::Config("no personality is given".into()));
         }
-        let udp = udp::bind(config.ipmi_layout, census.ipmi())?;
-        let tcp = http::bind(config.redfish_layout, census.redfish())?;
-        let control = match config.control {
-            Some(at) => {
-                let listener = TcpListener::bind(at)
-                    .await
-                    .map_err(|source| FarmError::bind("the control endpoint", at, 0, 1, source))?;
-                Some(listener)
-            }
-            None => None,
-        };
+        let udp = udp::bind(config.ipmi_layout, counts.ipmi())?;
+        let tcp = http::bind(config.redfish_layout, counts.redfish())?;
+        let mut control = None;
+        if let Some(at) = config.control {
+            let failed = |source| FarmError::bind("the control endpoint", at, 0, 1, source);
+            control = Some(TcpListener::bind(at).await.map_err(failed)?);
+        }
         let control_at = control.as_ref().and_then(|one| one.local_addr().ok());
-        let tls = if config.tls && census.redfish() > 0 {
+        let tls = if config.tls && counts.redfish() > 0 {
             Some(Arc::new(tls::Tls::new(&config)?))
         } else {
             None
         };
         let shared = Arc::new(Shared {
-            bmcs: build(&config, census),
-            counts: census,
+            bmcs: build(&config, counts),
+            counts,
             ipmi: udp.endpoints(),
             redfish: tcp.endpoints(),
             tls: config.tls,
@@ -290,7 +286,7 @@ impl Drop for Farm {
     }
 }
 
-fn build(config: &FarmConfig, census: MachineCounts) -> Box<[Mutex<Bmc>]> {
+fn build(config: &FarmConfig, counts: MachineCounts) -> Box<[Mutex<Bmc>]> {
     let mut blueprint = Blueprint {
         accounts: config.accounts.clone().into(),
         kg: config.kg.as_ref().map(|kg| kg.expose().as_slice().into()),
@@ -301,10 +297,10 @@ fn build(config: &FarmConfig, census: MachineCounts) -> Box<[Mutex<Bmc>]> {
         journal_capacity: config.journal_capacity,
         seed: config.seed,
     };
-    (0..census.total())
+    (0..counts.total())
         .zip(config.personalities.iter().cycle())
         .map(|(number, personality)| {
-            let ordinal = census
+            let ordinal = counts
                 .redfish_ordinal(number)
                 .and_then(|one| usize::try_from(one).ok());
             let trees = &config.trees;

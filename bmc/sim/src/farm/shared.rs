@@ -77,29 +77,15 @@ impl Shared {
             .counts
             .ipmi_ordinal(number)
             .and_then(|ordinal| self.ipmi.of(ordinal));
-        let redfish = self.counts.redfish_ordinal(number).and_then(|ordinal| {
-            let at = self.redfish.of(ordinal)?;
-            let scheme = if self.tls { "https" } else { "http" };
-            let prefix = match &self.redfish {
-                BoundEndpoints::Paths { .. } => format!("/bmc/{number}"),
-                BoundEndpoints::Nowhere
-                | BoundEndpoints::Addresses { .. }
-                | BoundEndpoints::Ports { .. } => String::new(),
-            };
-            Some((format!("{scheme}://{at}"), prefix))
-        });
-        let (redfish, redfish_system_id) = match redfish {
-            Some((origin, prefix)) => {
-                let id = format!("{prefix}/redfish/v1/Systems/{}", personality.system);
-                let address = if prefix.is_empty() {
-                    origin
-                } else {
-                    format!("{origin}{prefix}/redfish/v1")
-                };
-                (Some(address), Some(id))
-            }
-            None => (None, None),
-        };
+        let ordinal = self.counts.redfish_ordinal(number);
+        let at = ordinal.and_then(|ordinal| self.redfish.of(ordinal));
+        let scheme = if self.tls { "https" } else { "http" };
+        let by_path = matches!(self.redfish, BoundEndpoints::Paths { .. });
+        let root = by_path.then(|| format!("/bmc/{number}/redfish/v1"));
+        let redfish =
+            at.map(|at| format!("{scheme}://{at}{}", root.as_deref().unwrap_or_default()));
+        let root = root.as_deref().unwrap_or("/redfish/v1");
+        let redfish_system_id = at.map(|_| format!("{root}/Systems/{}", personality.system));
         Some(MachineInfo {
             number,
             name: format!("sim-{number:05}"),

@@ -20,6 +20,7 @@ use tokio::net::UdpSocket;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+const WHAT: &str = "simulated IPMI";
 /// Number of lanes. A lane is one of the wildcard sockets that share the IPMI port through
 /// `SO_REUSEPORT`; the kernel distributes the senders over the lanes. Each lane has its own receive
 /// buffer. A buffer of the default size (208 KiB) holds only about 250 small datagrams, so 16 lanes
@@ -50,7 +51,6 @@ pub(super) enum Udp {
 
 /// Binds the sockets for `count` BMCs in this layout.
 pub(super) fn bind(layout: Layout, count: u32) -> Result<Udp, FarmError> {
-    const WHAT: &str = "simulated IPMI";
     if count == 0 {
         return Ok(Udp::Nothing);
     }
@@ -134,15 +134,8 @@ impl Udp {
         tasks: &TaskTracker,
     ) -> Result<(), FarmError> {
         let delayed = Arc::new(AtomicUsize::new(0));
-        let failed = |source| {
-            FarmError::bind(
-                "simulated IPMI",
-                SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0),
-                0,
-                0,
-                source,
-            )
-        };
+        let at = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0);
+        let failed = |source| FarmError::bind(WHAT, at, 0, 0, source);
         match self {
             Self::Nothing => {}
             Self::Lanes { first, sockets, .. } => {

@@ -5,7 +5,7 @@ use super::ROOT;
 use super::message::{RedfishResponse, Request};
 use crate::core::Core;
 use hyper::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
 const DEVICE: &str = "ServerBoot.1.FirstBootDevice";
 const ONCE: &str = "ServerBoot.1.BootOnce";
@@ -43,7 +43,7 @@ impl FirstDevice {
                 RedfishResponse::json(&body)
             }
             Method::PATCH => {
-                let body: Value = serde_json::from_slice(request.body).unwrap_or(Value::Null);
+                let body = request.json();
                 let text = |key: &str| body.get("Attributes")?.get(key)?.as_str();
                 if let Some(device) = text(DEVICE) {
                     self.is_virtual = device == VIRTUAL;

@@ -150,9 +150,8 @@ impl Bios {
                 .get(name)
                 .is_some_and(|old| std::mem::discriminant(old) == std::mem::discriminant(value));
             if !fits {
-                return RedfishResponse::error(
-                    400,
-                    "Base.1.8.PropertyValueTypeError",
+                return RedfishResponse::bad_request(
+                    "PropertyValueTypeError",
                     &format!(
                         "The value {value} for the property {name} is of a different type than the property can accept."
                     ),

@@ -81,12 +81,8 @@ impl Boot {
             "IndicatorLED" => (&mut self.led, LEDS),
             _other => return Err(RedfishResponse::unknown_property(field).into()),
         };
-        match list.iter().find(|one| value.as_str() == Some(one)) {
-            Some(one) => *slot = one,
-            None => {
-                return Err(Box::new(RedfishResponse::not_in_list(field, value)));
-            }
-        }
+        let known = list.iter().find(|one| value.as_str() == Some(one));
+        *slot = *known.ok_or_else(|| RedfishResponse::not_in_list(field, value))?;
         Ok(())
     }
 }

@@ -16,7 +16,7 @@ use crate::activity::Event;
 use crate::core::Core;
 use baton_model::env::Mono;
 use hyper::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::time::Duration;
 
 /// Duration of a task unless its firmware file contains `takes_ms=`. The duration is long enough
@@ -209,11 +209,7 @@ impl Jobs {
         core.activity
             .write(now, Event::JobReceived { job, accepted });
         if !accepted {
-            return RedfishResponse::error(
-                400,
-                "Base.1.8.GeneralError",
-                "Another task is not finished.",
-            );
+            return RedfishResponse::bad_request("GeneralError", "Another task is not finished.");
         }
         self.count += 1;
         let task = self.task.insert(Box::new(Task {
@@ -262,10 +258,8 @@ impl Jobs {
         if let Some(body) = firmware::adapter(core, rest, here, self.nic.as_deref()) {
             return Some(only_get(request, || body));
         }
-        let (fetches, is_post) = (
-            core.personality.file != "openbmc",
-            request.method == Method::POST,
-        );
+        let fetches = core.personality.file != "openbmc";
+        let is_post = request.method == Method::POST;
         let body = match rest {
             "/UpdateService" => {
                 let mut service = json!({
@@ -283,24 +277,18 @@ impl Jobs {
                 return Some(
                     match firmware::uploaded(&String::from_utf8_lossy(request.body)) {
                         Some(name) => self.start(core, now, request, JobKind::of_file(name), None),
-                        None => RedfishResponse::error(
-                            400,
-                            "Base.1.8.GeneralError",
+                        None => RedfishResponse::bad_request(
+                            "GeneralError",
                             "The form or its Targets are not valid.",
                         ),
                     },
                 );
             }
             "/UpdateService/Actions/UpdateService.SimpleUpdate" if is_post && fetches => {
-                let body: Value = serde_json::from_slice(request.body).unwrap_or_default();
+                let body = request.json();
                 let address = body["ImageURI"].as_str().unwrap_or_default();
-                return Some(self.start(
-                    core,
-                    now,
-                    request,
-                    JobKind::of_file(address),
-                    Some(address),
-                ));
+                let work = JobKind::of_file(address);
+                return Some(self.start(core, now, request, work, Some(address)));
             }
             "/TaskService" => json!({
                 "@odata.id": here(), "@odata.type": "#TaskService.v1_1_0.TaskService", "Id": "TaskService", "Name": "Task Service",

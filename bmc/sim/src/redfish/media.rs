@@ -2,6 +2,7 @@
 
 use super::ROOT;
 use super::message::{RedfishResponse, Request};
+use super::parts::collection;
 use super::quirks::Drive;
 use super::resource::only_get;
 use crate::activity::Event;
@@ -63,17 +64,8 @@ impl Media {
         );
         let [id, actions, action] = below;
         let Some(id) = id else {
-            let members: Vec<Value> = drives
-                .iter()
-                .map(|drive| json!({"@odata.id": format!("{base}/{}", drive.id)}))
-                .collect();
-            return only_get(request, || {
-                json!({
-                    "@odata.id": base, "@odata.type": "#VirtualMediaCollection.VirtualMediaCollection",
-                    "Name": "VirtualMedia Collection",
-                    "Members@odata.count": members.len(), "Members": members,
-                })
-            });
+            let ids = drives.iter().map(|drive| drive.id);
+            return only_get(request, || collection(&base, "VirtualMedia", ids));
         };
         let Some(drive) = drives.iter().find(|drive| drive.id == id) else {
             return RedfishResponse::not_found(request.path);

@@ -30,6 +30,13 @@ pub struct Request<'a> {
     pub remote: Option<SocketAddr>,
 }
 
+impl Request<'_> {
+    /// Returns the body, or null if it is not JSON.
+    pub(super) fn json(&self) -> Value {
+        serde_json::from_slice(self.body).unwrap_or_default()
+    }
+}
+
 /// An HTTP response of a simulated Redfish service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RedfishResponse {
@@ -110,20 +117,24 @@ impl RedfishResponse {
         }});
         Self {
             status,
-            body: body.to_string().into_bytes(),
-            ..Self::default()
+            ..Self::json(&body)
         }
+    }
+
+    /// Returns a 400 response with the message `id` of the Base registry.
+    pub(super) fn bad_request(id: &str, text: &str) -> Self {
+        Self::error(400, &format!("Base.1.8.{id}"), text)
     }
 
     /// 400: the body is not a JSON object.
     pub(super) fn malformed() -> Self {
         let text = "The request body was not a JSON object.";
-        Self::error(400, "Base.1.8.MalformedJSON", text)
+        Self::bad_request("MalformedJSON", text)
     }
 
     pub(super) fn missing_property(name: &str) -> Self {
         let text = format!("The property {name} is a required property.");
-        Self::error(400, "Base.1.8.PropertyMissing", &text)
+        Self::bad_request("PropertyMissing", &text)
     }
 
     pub(super) fn internal_error() -> Self {
@@ -135,7 +146,7 @@ impl RedfishResponse {
     pub(super) fn unknown_property(name: &str) -> Self {
         let text =
             format!("The property {name} is not in the list of valid properties for the resource.");
-        Self::error(400, "Base.1.8.PropertyUnknown", &text)
+        Self::bad_request("PropertyUnknown", &text)
     }
 
     /// 400: the property cannot have this value.
@@ -143,7 +154,7 @@ impl RedfishResponse {
         let text = format!(
             "The value {value} for the property {name} is not in the list of acceptable values."
         );
-        Self::error(400, "Base.1.8.PropertyValueNotInList", &text)
+        Self::bad_request("PropertyValueNotInList", &text)
     }
 
     /// 412: the resource has changed since it was read.

@@ -129,12 +129,11 @@ impl RedfishService {
             };
         }
         let path = request.path.trim_end_matches('/');
-        let rest = match path {
-            "/redfish" => return versions(request),
-            _below => match path.strip_prefix(ROOT) {
-                Some(rest) => rest,
-                None => return RedfishResponse::not_found(path),
-            },
+        if path == "/redfish" {
+            return versions(request);
+        }
+        let Some(rest) = path.strip_prefix(ROOT) else {
+            return RedfishResponse::not_found(path);
         };
         let opens_sessions = match &self.recorded {
             Some(recorded) if rest.is_empty() => return recorded.root(),
@@ -179,28 +178,29 @@ impl RedfishService {
         let segments = (parts.next().unwrap_or(""), parts.next(), parts.next());
         let action = (parts.next(), parts.next());
         let last = parts.next();
+        let is_system = segments.1 == Some(personality.system);
+        let is_manager = segments.1 == Some(personality.manager);
+        let is_chassis = segments.1 == Some(personality.chassis);
         let settings = personality.quirks.boot_settings.map(|settings| settings.id);
         let unlicensed = personality.quirks.unlicensed;
         match (segments, action) {
-            (("Systems", Some(id), None), (None, None)) if id == personality.system => {
+            (("Systems", _, None), (None, None)) if is_system => {
                 self.system(core, now, request, false)
             }
-            (("Systems", Some(id), below @ Some(_)), (None, None))
-                if id == personality.system && below == settings =>
-            {
+            (("Systems", _, below @ Some(_)), (None, None)) if is_system && below == settings => {
                 self.system(core, now, request, true)
             }
-            (("Systems", Some(id), Some("Bios" | "SecureBoot")), _)
-                if id == personality.system && unlicensed.is_some() =>
+            (("Systems", _, Some("Bios" | "SecureBoot")), _)
+                if is_system && unlicensed.is_some() =>
             {
                 unlicensed.map(RedfishResponse::vendor).unwrap_or_default()
             }
-            (("Systems", Some(id), Some("Bios")), below) if id == personality.system => {
+            (("Systems", _, Some("Bios")), below) if is_system => {
                 core.machine.settle(now);
                 self.bios.handle(core, request, self.boot.mode, below)
             }
-            (("Systems", Some(id), Some(place)), (one, two))
-                if id == personality.system && parts::COLLECTIONS.contains(&place) =>
+            (("Systems", _, Some(place)), (one, two))
+                if is_system && parts::COLLECTIONS.contains(&place) =>
             {
                 parts::handle(core, request, place, (one, two, last))
             }
@@ -211,14 +211,12 @@ impl RedfishService {
             (("EventService", one, two), (None, None)) => {
                 self.subscriptions.events(request, (one, two))
             }
-            (("Managers", Some(id), Some("VirtualMedia")), (one, two))
-                if id == personality.manager =>
-            {
+            (("Managers", _, Some("VirtualMedia")), (one, two)) if is_manager => {
                 self.media.handle(core, now, request, [one, two, last])
             }
-            (("Managers", Some(id), Some("Oem")), (Some("Dell"), Some("DellAttributes")))
-                if id == personality.manager
-                    && last == Some(id)
+            (("Managers", _, Some("Oem")), (Some("Dell"), Some("DellAttributes")))
+                if is_manager
+                    && last == segments.1
                     && personality.quirks.media_boot == MediaBoot::Attribute =>
             {
                 let response = self.first_device.handle(core, request);
@@ -230,33 +228,27 @@ impl RedfishService {
                 }
                 response
             }
-            (("Systems", Some(id), Some("SecureBoot")), (None, None))
-                if id == personality.system =>
-            {
+            (("Systems", _, Some("SecureBoot")), (None, None)) if is_system => {
                 self.secure_boot(core, request)
             }
-            (("Systems", Some(id), Some("Actions")), (Some("ComputerSystem.Reset"), None))
-                if id == personality.system =>
+            (("Systems", _, Some("Actions")), (Some("ComputerSystem.Reset"), None))
+                if is_system =>
             {
                 reset(core, now, request, caller, |word| {
                     personality.resets.contains(&word)
                 })
             }
             (
-                ("Systems", Some(id), Some("SecureBoot")),
+                ("Systems", _, Some("SecureBoot")),
                 (Some("Actions"), Some("SecureBoot.ResetKeys")),
-            ) if id == personality.system => self.reset_part(core, request, "ResetKeysType"),
-            (("Managers", Some(id), Some("Actions")), (Some("Manager.Reset"), None))
-                if id == personality.manager =>
-            {
+            ) if is_system => self.reset_part(core, request, "ResetKeysType"),
+            (("Managers", _, Some("Actions")), (Some("Manager.Reset"), None)) if is_manager => {
                 self.reset_part(core, request, "ResetType")
             }
             (("Systems", None, None), _) => only_get(request, || {
                 collection(prefix, "ComputerSystem", "Systems", personality.system)
             }),
-            (("Managers", Some(id), Some("NetworkProtocol")), (None, None))
-                if id == personality.manager =>
-            {
+            (("Managers", _, Some("NetworkProtocol")), (None, None)) if is_manager => {
                 only_get(request, || resource::protocols(core, prefix))
             }
             (("Managers", None, None), _) => only_get(request, || {
@@ -265,15 +257,11 @@ impl RedfishService {
             (("Chassis", None, None), _) => only_get(request, || {
                 collection(prefix, "Chassis", "Chassis", personality.chassis)
             }),
-            (("Managers", Some(id), None), (None, None)) if id == personality.manager => {
+            (("Managers", _, None), (None, None)) if is_manager => {
                 only_get(request, || manager(core, prefix, self.jobs.bmc.as_deref()))
             }
-            (("Chassis", Some(id), None), (None, None)) if id == personality.chassis => {
-                self.chassis(core, now, request)
-            }
-            (("Chassis", Some(id), Some(name @ ("Thermal" | "Power"))), (None, None))
-                if id == personality.chassis =>
-            {
+            (("Chassis", _, None), (None, None)) if is_chassis => self.chassis(core, now, request),
+            (("Chassis", _, Some(name @ ("Thermal" | "Power"))), (None, None)) if is_chassis => {
                 only_get(request, || sensors::resource(core, now, prefix, name))
             }
             (("SessionService", None, None), _) => {
@@ -289,17 +277,8 @@ impl RedfishService {
                 })
             }
             (("SessionService", Some("Sessions"), None), _) => only_get(request, || {
-                let members: Vec<_> = self
-                    .sessions
-                    .iter()
-                    .map(|(id, _)| json!({"@odata.id": session_path(prefix, id)}))
-                    .collect();
-                json!({
-                    "@odata.id": format!("{prefix}{ROOT}/SessionService/Sessions"),
-                    "@odata.type": "#SessionCollection.SessionCollection",
-                    "Name": "Session Collection",
-                    "Members@odata.count": members.len(), "Members": members,
-                })
+                let ids = self.sessions.iter().map(|(id, _)| id);
+                parts::collection(&format!("{prefix}{ROOT}{SESSIONS}"), "Session", ids)
             }),
             (("SessionService", Some("Sessions"), Some(id)), (None, None)) => {
                 self.session(core, request, id)
@@ -328,12 +307,11 @@ impl RedfishService {
     // --- Login ----------------------------------------------------------------------------------
 
     fn login(&mut self, core: &mut Core, now: Mono, request: &Request<'_>) -> RedfishResponse {
-        let body: Value = serde_json::from_slice(request.body).unwrap_or(Value::Null);
+        let body = request.json();
         let field = |name| body.get(name).and_then(Value::as_str);
         let (Some(name), Some(password)) = (field("UserName"), field("Password")) else {
-            return RedfishResponse::error(
-                400,
-                "Base.1.8.PropertyMissing",
+            return RedfishResponse::bad_request(
+                "PropertyMissing",
                 "The properties UserName and Password are required strings.",
             );
         };

@@ -8,6 +8,7 @@ use crate::core::Core;
 use crate::fault::Part;
 use crate::sensors::health_of;
 use serde_json::{Value, json};
+use std::fmt::Display;
 
 /// Number of network interfaces of each machine; the last one is disabled.
 pub const INTERFACES: u32 = 3;
@@ -77,9 +78,10 @@ pub(super) fn handle(
 }
 
 /// Returns a collection of numbered resources of one type.
-pub(super) fn collection(base: &str, kind: &str, numbers: impl Iterator<Item = u32>) -> Value {
-    let members: Vec<Value> = numbers
-        .map(|number| json!({"@odata.id": format!("{base}/{number}")}))
+pub(super) fn collection(base: &str, kind: &str, ids: impl IntoIterator<Item: Display>) -> Value {
+    let members: Vec<Value> = ids
+        .into_iter()
+        .map(|id| json!({"@odata.id": format!("{base}/{id}")}))
         .collect();
     json!({
         "@odata.id": base, "@odata.type": format!("#{kind}Collection.{kind}Collection"), "Name": format!("{kind} Collection"),

@@ -130,9 +130,8 @@ impl Raid {
                 "Actions": {"#DellRaidService.ClearForeignConfig": {"target": format!("{here}/ClearForeignConfig")}},
             }),
             ("/Volumes", ..) if request.method == Method::POST => {
-                return RedfishResponse::error(
-                    400,
-                    "Base.1.8.GeneralError",
+                return RedfishResponse::bad_request(
+                    "GeneralError",
                     "The controller cannot create this volume.",
                 );
             }

@@ -5,7 +5,6 @@ use super::message::{RedfishResponse, Request};
 use super::session::Sessions;
 use crate::core::Core;
 use hyper::Method;
-use serde_json::Value;
 
 impl RedfishService {
     /// Executes `Manager.Reset` or `SecureBoot.ResetKeys`. `parameter` is the field of the request
@@ -19,7 +18,7 @@ impl RedfishService {
         if request.method != Method::POST {
             return RedfishResponse::method_not_allowed("POST");
         }
-        let body: Value = serde_json::from_slice(request.body).unwrap_or_default();
+        let body = request.json();
         match (parameter, body[parameter].as_str()) {
             ("ResetType", Some("GracefulRestart")) => {
                 core.counters.bmc_restarts += 1;

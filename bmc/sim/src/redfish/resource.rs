@@ -3,7 +3,7 @@
 
 use super::message::{RedfishResponse, Request};
 use super::quirks::MediaBoot;
-use super::{ROOT, attributes};
+use super::{ROOT, attributes, parts};
 use crate::core::Core;
 use baton_model::machine::PowerReading;
 use hyper::Method;
@@ -41,13 +41,7 @@ pub(super) fn service_root(core: &Core, prefix: &str) -> Value {
 }
 
 pub(super) fn collection(prefix: &str, kind: &str, place: &str, id: &str) -> Value {
-    json!({
-        "@odata.id": format!("{prefix}{ROOT}/{place}"),
-        "@odata.type": format!("#{kind}Collection.{kind}Collection"),
-        "Name": format!("{kind} Collection"),
-        "Members@odata.count": 1,
-        "Members": [{"@odata.id": format!("{prefix}{ROOT}/{place}/{id}")}],
-    })
+    parts::collection(&format!("{prefix}{ROOT}/{place}"), kind, [id])
 }
 
 pub(super) fn protocols(core: &Core, prefix: &str) -> Value {

@@ -2,6 +2,7 @@
 
 use super::ROOT;
 use super::message::{RedfishResponse, Request};
+use super::parts::collection;
 use super::resource::only_get;
 use hyper::Method;
 use serde_json::{Map, Value, json};
@@ -37,17 +38,10 @@ impl EventSubscriptions {
                 self.subscribe(&base, request.body)
             }
             (Some("Subscriptions"), None) => only_get(request, || {
-                let members: Vec<Value> = self
-                    .subscriptions
-                    .iter()
-                    .map(|(id, _)| json!({"@odata.id": format!("{base}/Subscriptions/{id}")}))
-                    .collect();
-                json!({
-                    "@odata.id": format!("{base}/Subscriptions"),
-                    "@odata.type": "#EventDestinationCollection.EventDestinationCollection",
-                    "Name": "Event Subscriptions",
-                    "Members@odata.count": members.len(), "Members": members,
-                })
+                let ids = self.subscriptions.iter().map(|(id, _)| id);
+                let mut all = collection(&format!("{base}/Subscriptions"), "EventDestination", ids);
+                all["Name"] = "Event Subscriptions".into();
+                all
             }),
             (Some("Subscriptions"), Some(id)) => self.subscription(request, id),
             _nowhere => RedfishResponse::not_found(request.path),
@@ -56,18 +50,14 @@ impl EventSubscriptions {
 
     fn subscribe(&mut self, base: &str, body: &[u8]) -> RedfishResponse {
         let Ok(Value::Object(mut body)) = serde_json::from_slice(body) else {
-            return RedfishResponse::error(
-                400,
-                "Base.1.8.MalformedJSON",
-                "The body is no JSON object.",
-            );
+            return RedfishResponse::bad_request("MalformedJSON", "The body is no JSON object.");
         };
         if !body.get("Destination").is_some_and(Value::is_string) {
             return RedfishResponse::missing_property("Destination");
         }
         if self.subscriptions.len() >= SUBSCRIPTIONS_MAX {
             let text = "The resource cannot be created: the limit is reached.";
-            return RedfishResponse::error(400, "Base.1.8.ResourceExhaustion", text);
+            return RedfishResponse::bad_request("ResourceExhaustion", text);
         }
         self.last += 1;
         let id = self.last;

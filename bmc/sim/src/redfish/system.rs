@@ -69,7 +69,7 @@ impl RedfishService {
         request: &Request<'_>,
     ) -> RedfishResponse {
         if request.method == Method::PATCH {
-            let body: Value = serde_json::from_slice(request.body).unwrap_or(Value::Null);
+            let body = request.json();
             return match body.get("LocationIndicatorActive").and_then(Value::as_bool) {
                 Some(lit) => {
                     self.chassis_lit = lit;
@@ -111,7 +111,7 @@ impl RedfishService {
                 RedfishResponse::outdated()
             }
             Method::PATCH => {
-                let body: Value = serde_json::from_slice(request.body).unwrap_or(Value::Null);
+                let body = request.json();
                 match body.get("SecureBootEnable").and_then(Value::as_bool) {
                     Some(on) => {
                         self.secure_boot = on;
@@ -127,10 +127,8 @@ impl RedfishService {
     /// Returns the system's ETag, which changes with the reported power state and the boot
     /// override.
     fn etag(&self, core: &mut Core, now: Mono) -> String {
-        let power = match core.faults.claim(now) {
-            Some(claim) => claim,
-            None => core.machine.power(now),
-        };
+        let claim = core.faults.claim(now);
+        let power = claim.unwrap_or_else(|| core.machine.power(now));
         let weak = if core.personality.etag_weak { "W/" } else { "" };
         let number = match power {
             PowerReading::On => 1,
@@ -212,6 +210,7 @@ fn write_system(
 ) -> std::fmt::Result {
     let p = core.personality;
     let number = core.number;
+    let path = format_args!("{prefix}{ROOT}/Systems/{}", p.system);
     let state = match power {
         PowerReading::On => "\"On\"",
         PowerReading::Off => "\"Off\"",
@@ -220,11 +219,7 @@ fn write_system(
         PowerReading::Unknown => "null",
     };
     out.push_str(r##"{"@odata.type":"#ComputerSystem.v1_13_0.ComputerSystem","@odata.id":""##);
-    write!(
-        out,
-        "{prefix}{ROOT}/Systems/{}\",\"@odata.etag\":\"",
-        p.system
-    )?;
+    write!(out, "{path}\",\"@odata.etag\":\"")?;
     for c in etag.chars() {
         if c == '"' {
             out.push('\\');
@@ -270,44 +265,36 @@ fn write_system(
     if let Some(settings) = settings {
         write!(
             out,
-            r##","@Redfish.Settings":{{"@odata.type":"#Settings.v1_3_0.Settings","SettingsObject":{{"@odata.id":"{prefix}{ROOT}/Systems/{}/{}"}}}}"##,
-            p.system, settings.id
+            r##","@Redfish.Settings":{{"@odata.type":"#Settings.v1_3_0.Settings","SettingsObject":{{"@odata.id":"{path}/{}"}}}}"##,
+            settings.id
         )?;
     }
     write!(
         out,
-        r#","SecureBoot":{{"@odata.id":"{prefix}{ROOT}/Systems/{0}/SecureBoot"}},"Bios":{{"@odata.id":"{prefix}{ROOT}/Systems/{0}/Bios"}},"BiosVersion":"{1}""#,
-        p.system,
+        r#","SecureBoot":{{"@odata.id":"{path}/SecureBoot"}},"Bios":{{"@odata.id":"{path}/Bios"}},"BiosVersion":"{}""#,
         updated.unwrap_or(p.firmware)
     )?;
     for place in parts::COLLECTIONS {
-        write!(
-            out,
-            r#","{place}":{{"@odata.id":"{prefix}{ROOT}/Systems/{}/{place}"}}"#,
-            p.system
-        )?;
+        write!(out, r#","{place}":{{"@odata.id":"{path}/{place}"}}"#)?;
     }
     if !p.logs_at_manager() {
         write!(
             out,
-            r#","LogServices":{{"@odata.id":"{prefix}{ROOT}/Systems/{}/LogServices"}}"#,
-            p.system
+            r#","LogServices":{{"@odata.id":"{path}/LogServices"}}"#
         )?;
     }
     write!(out, r#","IndicatorLED":"{}""#, boot.led)?;
     out.push_str(r##","ProcessorSummary":{"Count":2},"Actions":{"#ComputerSystem.Reset":{"##);
     write!(
         out,
-        r#""target":"{prefix}{ROOT}/Systems/{}/Actions/ComputerSystem.Reset","ResetType@Redfish.AllowableValues":["#,
-        p.system
+        r#""target":"{path}/Actions/ComputerSystem.Reset","ResetType@Redfish.AllowableValues":["#
     )?;
     write_list(out, p.resets);
     out.push_str(r#"]}},"Links":{"#);
     if core.faults.has(FaultKind::ForeignDisks) {
         write!(
             out,
-            r#""Oem":{{"Dell":{{"DellRaidService":{{"@odata.id":"{prefix}{ROOT}/Systems/{}/Storage/2/Service"}}}}}},"#,
-            p.system
+            r#""Oem":{{"Dell":{{"DellRaidService":{{"@odata.id":"{path}/Storage/2/Service"}}}}}},"#
         )?;
     }
     write!(
@@ -341,11 +328,10 @@ pub(super) fn reset(
     if request.method != Method::POST {
         return RedfishResponse::method_not_allowed("POST");
     }
-    let body: Value = serde_json::from_slice(request.body).unwrap_or(Value::Null);
+    let body = request.json();
     let Some(wanted) = body.get("ResetType").and_then(Value::as_str) else {
-        return RedfishResponse::error(
-            400,
-            "Base.1.8.ActionParameterMissing",
+        return RedfishResponse::bad_request(
+            "ActionParameterMissing",
             "The action ComputerSystem.Reset requires the parameter ResetType to be present in the request body.",
         );
     };
@@ -360,9 +346,8 @@ pub(super) fn reset(
         (true, "PushPowerButton") if core.machine.is_on(now) => PowerAction::SoftOff,
         (true, "PushPowerButton") => PowerAction::On,
         _unknown => {
-            return RedfishResponse::error(
-                400,
-                "Base.1.8.ActionParameterNotSupported",
+            return RedfishResponse::bad_request(
+                "ActionParameterNotSupported",
                 &format!("The parameter ResetType with the value {wanted} is not supported."),
             );
         }
@@ -375,9 +360,8 @@ pub(super) fn reset(
             .map_or_else(|| RedfishResponse::empty(204), RedfishResponse::vendor),
         Outcome::NeedsPower => RedfishResponse::vendor(core.personality.needs_power),
         Outcome::Busy => RedfishResponse::vendor(core.personality.busy),
-        Outcome::Refused => RedfishResponse::error(
-            400,
-            "Base.1.8.ActionNotSupported",
+        Outcome::Refused => RedfishResponse::bad_request(
+            "ActionNotSupported",
             "The operating system does not take part in a graceful shutdown.",
         ),
     }

@@ -35,16 +35,12 @@ pub(super) async fn receive(mut body: Incoming) -> Option<Bytes> {
 
 async fn get(address: &str) -> Option<Bytes> {
     let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
-    let response = timeout(SILENCE_MAX, client.get(address.parse().ok()?))
-        .await
-        .ok()?;
-    receive(
-        response
-            .ok()
-            .filter(|answer| answer.status().is_success())?
-            .into_body(),
-    )
-    .await
+    let response = timeout(SILENCE_MAX, client.get(address.parse().ok()?)).await;
+    let response = response
+        .ok()?
+        .ok()
+        .filter(|one| one.status().is_success())?;
+    receive(response.into_body()).await
 }
 
 /// Downloads the firmware file of an update task from the URL `address`, and reports the result to
