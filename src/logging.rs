@@ -25,17 +25,12 @@ impl LogLevel {
 pub(crate) fn start(config: &Config) -> anyhow::Result<LogLevel> {
     let (filter, handle) = reload::Layer::new(parse(&config.log.level)?);
     let registry = tracing_subscriber::registry().with(filter);
+    let layer = fmt::layer().with_writer(stderr);
     match config.log.format {
         LogFormat::Text => registry
-            .with(
-                fmt::layer()
-                    .with_ansi(stderr().is_terminal())
-                    .with_writer(stderr),
-            )
+            .with(layer.with_ansi(stderr().is_terminal()))
             .try_init(),
-        LogFormat::Json => registry
-            .with(fmt::layer().json().with_writer(std::io::stderr))
-            .try_init(),
+        LogFormat::Json => registry.with(layer.json()).try_init(),
     }
     .context("could not start the log")?;
     Ok(LogLevel(handle))

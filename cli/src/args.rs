@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Arguments that select the conductor to connect to.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub struct AdminArgs {
     /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
     #[arg(long, short, value_name = "FILE")]
@@ -56,11 +56,7 @@ pub(super) fn names(current: &OsStr) -> Vec<CompletionCandidate> {
     /// The longest time that the user has to wait for completions after pressing the Tab key.
     const COMPLETION_TIMEOUT: Duration = Duration::from_secs(2);
     let query = async |start: &str| {
-        let admin = AdminArgs {
-            config: None,
-            admin: None,
-        };
-        let operator = admin.operator()?;
+        let operator = AdminArgs::default().operator()?;
         operator.selected(&format!("{start}*"), &|_| {}).await
     };
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -82,7 +78,6 @@ pub(super) fn names(current: &OsStr) -> Vec<CompletionCandidate> {
 
 /// Loads the configuration from `file`, or else from the default file of this host.
 pub(super) fn load(file: Option<&Path>) -> Result<Config, ClientError> {
-    Config::load(Config::file(file), &Environment::of_process()).map_err(ClientError::because(
-        "could not load the configuration".to_owned(),
-    ))
+    let config = Config::load(Config::file(file), &Environment::of_process());
+    config.map_err(ClientError::because("could not load the configuration"))
 }

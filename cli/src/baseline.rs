@@ -8,10 +8,10 @@ use super::batch::BatchLimits;
 use super::nodes::Node;
 use super::power::question;
 use super::screen::confirm;
-use super::status::{columns, display_text};
+use super::status::{columns, display_text, fields};
 use super::{AdminClient, ClientError, list, render};
 use futures_util::{StreamExt as _, stream};
-use hyper::Method;
+
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -73,11 +73,7 @@ impl BaselineArgs {
 }
 
 fn joined(texts: &Value) -> String {
-    list(texts)
-        .iter()
-        .map(display_text)
-        .collect::<Vec<_>>()
-        .join(", ")
+    Vec::from_iter(list(texts).iter().map(display_text)).join(", ")
 }
 
 fn members(group: &Value) -> impl Iterator<Item = String> {
@@ -98,19 +94,12 @@ fn describe(one: &Value) -> String {
     let mut rows = vec![["NODES", "WHAT", "FOUND", "WANTED", "NAMES"].map(str::to_owned)];
     rows.extend(list(&one["differences"]).iter().map(|row| {
         let text = |key: &str| {
-            row[key]
-                .as_str()
-                .unwrap_or("(missing)")
-                .replace(char::is_control, " ")
+            let text = row[key].as_str().unwrap_or("(missing)");
+            text.replace(char::is_control, " ")
         };
         let what = format!("{} {}", text("kind"), text("name"));
-        [
-            row["nodes"]["count"].to_string(),
-            what,
-            text("found"),
-            text("wanted"),
-            names(&row["nodes"]),
-        ]
+        let (count, names) = (row["nodes"]["count"].to_string(), names(&row["nodes"]));
+        [count, what, text("found"), text("wanted"), names]
     }));
     if rows.len() > 1 {
         lines.push(columns(&rows).trim_end().to_owned());
@@ -154,8 +143,7 @@ impl AdminClient {
         end: &str,
     ) -> Result<(), ClientError> {
         let path = format!("/v1/nodes/{}", node.name);
-        self.request(Method::PUT, &format!("{path}/states/provision"), Some(body))
-            .await?;
+        self.put(&format!("{path}/states/provision"), body).await?;
         // A node whose action has failed keeps its `target_provision_state`, so a failed state also
         // counts as finished.
         let is_finished = |now: &Value| {
@@ -164,7 +152,7 @@ impl AdminClient {
                     || display_text(&now["provision_state"]).ends_with("failed"))
         };
         let now = self.poll_until(&path, LIMIT, is_finished).await?;
-        let [state, error] = ["provision_state", "last_error"].map(|key| display_text(&now[key]));
+        let [state, error] = fields(&now, ["provision_state", "last_error"]);
         if state == end {
             return Ok(());
         }
@@ -191,9 +179,8 @@ impl AdminClient {
             ));
         }
         let matches = async || {
-            let report = self
-                .compare(Some(runbook), &display_text(&now["uuid"]))
-                .await?;
+            let uuid = display_text(&now["uuid"]);
+            let report = self.compare(Some(runbook), &uuid).await?;
             Ok::<_, ClientError>(report["baselines"][0]["matching"]["count"] == 1)
         };
         if matches().await? {
@@ -313,29 +300,22 @@ impl AdminClient {
                 .skip_reason(node)
                 .or(unread.contains(&node.name).then_some("BMC not read"));
             if let Some(why) = why {
-                skipped
-                    .entry(why)
-                    .or_default()
-                    .push(node.name.as_str().into());
+                let names = skipped.entry(why).or_default();
+                names.push(node.name.as_str().into());
             }
             why.is_none()
         });
         for (why, names) in skipped {
-            print(&format!(
-                "skipped, {why}: {}",
-                render::names(&names, names.len() as u64)
-            ));
+            let names = render::names(&names, names.len() as u64);
+            print(&format!("skipped, {why}: {names}"));
         }
         if nodes.is_empty() {
             print("no machine needs a change");
             return Ok(());
         }
         let names: Value = nodes.iter().map(|node| node.name.as_str()).collect();
-        print(&format!(
-            "steps: {}\nmachines: {}",
-            joined(&baseline["steps"]),
-            joined(&names)
-        ));
+        let (steps, names) = (joined(&baseline["steps"]), joined(&names));
+        print(&format!("steps: {steps}\nmachines: {names}"));
         if nodes.iter().any(|node| node.state == "available") {
             print(
                 "available nodes are provided again afterwards, with automated cleaning if it is on",
@@ -353,11 +333,7 @@ impl AdminClient {
             at_once: args.at_once,
             failures_max: args.failures,
         };
-        pace.run(
-            &nodes,
-            async |node| Box::pin(self.conform(node, &runbook, &steps)).await,
-            print,
-        )
-        .await
+        let conform = async |node: &Node| Box::pin(self.conform(node, &runbook, &steps)).await;
+        pace.run(&nodes, conform, print).await
     }
 }

@@ -22,13 +22,15 @@ const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// Timeout of one request: enough for a failover or a membership change.
 const LIMIT: Duration = Duration::from_secs(20);
 
+type Cause = Box<dyn Error + Send + Sync>;
+
 /// A failure of a client operation, with a message for the user.
 #[derive(Debug, thiserror::Error)]
 #[error("{what}")]
 pub struct ClientError {
     what: String,
     #[source]
-    source: Option<Box<dyn Error + Send + Sync>>,
+    source: Option<Cause>,
 }
 
 impl ClientError {
@@ -42,9 +44,9 @@ impl ClientError {
     }
 
     /// Returns a function for `map_err` that wraps a source error with the message `what`.
-    pub fn because<E: Into<Box<dyn Error + Send + Sync>>>(what: String) -> impl FnOnce(E) -> Self {
+    pub fn because<E: Into<Cause>>(what: impl Into<String>) -> impl FnOnce(E) -> Self {
         move |source| Self {
-            what,
+            what: what.into(),
             source: Some(source.into()),
         }
     }
@@ -127,7 +129,7 @@ impl Client {
         let request = self.request(&method, path, &body.unwrap_or_default());
         let exchange = async {
             let response = self.http.exchange(request).await?;
-            Ok::<_, Box<dyn Error + Send + Sync>>((response.status, response.json()?))
+            Ok::<_, Cause>((response.status, response.json()?))
         };
         // The error message omits the query of the URL, because the query can contain a signature.
         let place = path.split('?').next().unwrap_or_default();
@@ -165,7 +167,7 @@ impl Client {
                 }
             }
             let rest = serde_json::from_slice(&pending).unwrap_or_default();
-            Ok::<_, Box<dyn Error + Send + Sync>>((status.as_u16(), rest))
+            Ok::<_, Cause>((status.as_u16(), rest))
         };
         let what = format!("POST {}{path} got no complete response", self.base);
         exchange.await.map_err(ClientError::because(what))
@@ -208,7 +210,7 @@ impl Client {
             }
             out.sync_all().await?;
             fs::rename(&draft, file).await?;
-            Ok::<_, Box<dyn Error + Send + Sync>>(bytes)
+            Ok::<_, Cause>(bytes)
         };
         let what = format!("could not write the whole response to {}", file.display());
         save.await.map_err(ClientError::because(what))

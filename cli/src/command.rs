@@ -193,10 +193,9 @@ impl FleetCommand {
     ) -> LocalBoxFuture<'a, Result<(), ClientError>> {
         Box::pin(async move {
             let text = match self {
-                Self::Status(ReportArgs { admin, form }) if form.is_json() => {
-                    admin.operator()?.fleet_json().await?
+                Self::Status(ReportArgs { admin, form }) => {
+                    admin.operator()?.fleet(form.is_json()).await?
                 }
-                Self::Status(ReportArgs { admin, .. }) => admin.operator()?.fleet().await?,
                 Self::Node {
                     admin,
                     node,
@@ -214,10 +213,8 @@ impl FleetCommand {
                     select,
                     form,
                 } => {
-                    let operator = admin.operator()?;
-                    operator
-                        .nodes(&select.join(" "), form.is_json(), warn)
-                        .await?
+                    let (operator, select) = (admin.operator()?, select.join(" "));
+                    operator.nodes(&select, form.is_json(), warn).await?
                 }
                 Self::Console { admin, node, args } => {
                     return admin.operator()?.console(&node, args, print).await;
@@ -395,15 +392,13 @@ impl MembersCommand {
                     force,
                 } => admin.operator()?.remove(&conductor, force).await,
                 Self::Drain { admin, conductor } => {
-                    let operator = admin.operator()?;
-                    operator.drain(&conductor, "drain").await?;
+                    admin.operator()?.drain(&conductor, "drain").await?;
                     Ok(format!(
                         "draining {conductor}: its nodes move to other conductors"
                     ))
                 }
                 Self::Undrain { admin, conductor } => {
-                    let operator = admin.operator()?;
-                    operator.drain(&conductor, "undrain").await?;
+                    admin.operator()?.drain(&conductor, "undrain").await?;
                     Ok(format!("{conductor} is no longer drained"))
                 }
                 Self::TransferLeader { admin, conductor } => {

@@ -1,10 +1,10 @@
 //! `baton console`: the serial console of a machine in this terminal.
 
-use super::status::display_text;
+use super::status::{display_text, fields};
 use super::{AdminClient, ClientError, list};
 use baton_model::console::Filter;
 use clap::Args;
-use hyper::Method;
+
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
 use serde_json::{Value, json};
 use std::cell::RefCell;
@@ -109,26 +109,20 @@ impl AdminClient {
         let found = self.get(&format!("/admin/v1/nodes/{node}")).await?;
         let path = format!("/v1/nodes/{}/states/console", display_text(&found["uuid"]));
         if args.enable {
-            self.request(Method::PUT, &path, Some(json!({"enabled": true})))
-                .await?;
+            self.put(&path, json!({"enabled": true})).await?;
         }
         if let Some(search) = &args.search {
             let encoded: String = form_urlencoded::byte_serialize(search.as_bytes()).collect();
-            let found = self
-                .get(&format!("{path}/history?search={encoded}"))
-                .await?;
+            let path = format!("{path}/history?search={encoded}");
+            let found = self.get(&path).await?;
             for line in list(&found["lines"]) {
-                print(&format!(
-                    "{}  {}",
-                    display_text(&line["at"]),
-                    display_text(&line["text"])
-                ));
+                print(&fields(line, ["at", "text"]).join("  "));
             }
             return Ok(());
         }
         let first = self.get(&format!("{path}/output")).await?;
         let mut ended = signal(SignalKind::terminate()).map_err(ClientError::because(
-            "could not install the signal handlers".to_owned(),
+            "could not install the signal handlers",
         ))?;
         let raw = RawMode::enter();
         let key = if raw.is_some() {
@@ -187,18 +181,10 @@ impl AdminClient {
                 notice(problem.as_str().unwrap_or("connected"));
             }
             show(output["text"].as_str().unwrap_or_default())?;
-            let next = self
-                .get(&format!(
-                    "{path}/output?cursor={}",
-                    display_text(&output["cursor"])
-                ))
-                .await;
-            tokio::time::sleep(if next.is_ok() {
-                READ_INTERVAL
-            } else {
-                RETRY_DELAY
-            })
-            .await;
+            let cursor = display_text(&output["cursor"]);
+            let next = self.get(&format!("{path}/output?cursor={cursor}")).await;
+            let delay = next.as_ref().map_or(RETRY_DELAY, |_| READ_INTERVAL);
+            tokio::time::sleep(delay).await;
             last.replace(next.unwrap_or_else(
                 |error| json!({"cursor": output["cursor"], "problem": error.to_string()}),
             ));

@@ -102,10 +102,7 @@ impl AdminClient {
                 let base = format!("https://{address}");
                 let mut roots = RootCertStore::empty();
                 for file in signers {
-                    let found = authorities(file);
-                    let found =
-                        found.map_err(ClientError::because("could not set up TLS".to_owned()))?;
-                    roots.roots.extend(found.roots);
+                    roots.roots.extend(trusted_in(file)?.roots);
                 }
                 Client::trusting(base, roots, name.transpose()?)
             }
@@ -122,12 +119,12 @@ impl AdminClient {
         if let Some(token) = token {
             client.authenticate(token.expose());
         }
-        let silent = format!(
+        let unreachable_message = format!(
             "no conductor responds at the admin endpoint {address}; use --admin HOST:PORT for another one"
         );
         Ok(Self {
             client,
-            unreachable_message: silent,
+            unreachable_message,
             login_advice: NEEDS_LOGIN,
             lock_wait: Duration::ZERO,
         })
@@ -140,7 +137,7 @@ impl AdminClient {
         body: Option<Value>,
     ) -> Result<(u16, Value), ClientError> {
         let response = self.client.send(method, path, body).await;
-        response.map_err(ClientError::because(self.unreachable_message.clone()))
+        response.map_err(ClientError::because(&self.unreachable_message))
     }
 
     /// Returns the body of a successful response, or the text of an error response as the error.
@@ -176,16 +173,24 @@ impl AdminClient {
         }
     }
 
+    async fn put(&self, path: &str, body: Value) -> Result<Value, ClientError> {
+        self.request(Method::PUT, path, Some(body)).await
+    }
+
     async fn post(&self, path: &str, body: Value) -> Result<Value, ClientError> {
         self.request(Method::POST, path, Some(body)).await
     }
 
     /// Formats the status of the cluster and its members.
     async fn status(&self, json: bool) -> Result<String, ClientError> {
-        let mut cluster = self.request(Method::GET, "/admin/v1/cluster", None).await?;
-        let members = self.request(Method::GET, "/admin/v1/members", None).await?;
-        cluster["members"] = members["members"].clone();
-        for name in ["nodes_without_conductor", "unowned_nodes", "feature_level"] {
+        let mut cluster = self.get("/admin/v1/cluster").await?;
+        let members = self.get("/admin/v1/members").await?;
+        for name in [
+            "members",
+            "nodes_without_conductor",
+            "unowned_nodes",
+            "feature_level",
+        ] {
             cluster[name] = members[name].clone();
         }
         Ok(if json {
@@ -225,26 +230,17 @@ impl AdminClient {
         Err(ClientError::new(text))
     }
 
-    /// Fetches the fleet summary, the members and the problems that need attention. The requests
-    /// run concurrently, because each takes a noticeable time with 100,000 nodes.
-    async fn parts(&self) -> Result<[Value; 3], ClientError> {
-        let responses = try_join!(
+    /// Formats the fleet summary and the problems that need attention, as text or JSON. The
+    /// requests run concurrently, because each takes a noticeable time with 100,000 nodes.
+    async fn fleet(&self, json: bool) -> Result<String, ClientError> {
+        let (summary, members, attention) = try_join!(
             self.get("/admin/v1/summary"),
             self.get("/admin/v1/members"),
             self.get("/admin/v1/attention")
         )?;
-        Ok(responses.into())
-    }
-
-    /// Formats the fleet summary and the problems that need attention.
-    async fn fleet(&self) -> Result<String, ClientError> {
-        let [summary, members, attention] = self.parts().await?;
-        Ok(render::fleet(&summary, &members, &attention))
-    }
-
-    /// Like `fleet`, but as JSON.
-    async fn fleet_json(&self) -> Result<String, ClientError> {
-        let [summary, members, attention] = self.parts().await?;
+        if !json {
+            return Ok(render::fleet(&summary, &members, &attention));
+        }
         let members = &members["members"];
         let fleet = json!({"summary": summary, "members": members, "attention": attention});
         Ok(format!("{fleet:#}"))
@@ -252,25 +248,22 @@ impl AdminClient {
 
     /// Formats the fleet status and the running work, for `baton top`.
     async fn overview(&self) -> Result<String, ClientError> {
-        let (fleet, locks) = (self.fleet().await?, self.locks(false).await?);
+        let (fleet, locks) = (self.fleet(false).await?, self.locks(false).await?);
         Ok(format!("{fleet}\n\nrunning operations\n{locks}"))
     }
 
     /// Formats the state, running operation and recent events of a node, as text or JSON.
     async fn node(&self, node: &str, json: bool) -> Result<String, ClientError> {
         let found = self.get(&format!("/admin/v1/nodes/{node}")).await?;
-        Ok(if json {
-            format!("{found:#}")
-        } else {
-            let readings = self.sensors(node).await;
-            render::node(
-                &found,
-                &[
-                    ("sensors", sensors::lines(&readings)),
-                    ("events", sensors::events(&readings)),
-                ],
-            )
-        })
+        if json {
+            return Ok(format!("{found:#}"));
+        }
+        let readings = self.sensors(node).await;
+        let hardware = [
+            ("sensors", sensors::lines(&readings)),
+            ("events", sensors::events(&readings)),
+        ];
+        Ok(render::node(&found, &hardware))
     }
 
     /// Formats the list of node locks.
@@ -339,10 +332,8 @@ impl AdminClient {
             None => json!({}),
         };
         let response = self.post("/admin/v1/cluster/transfer-leader", body).await?;
-        Ok(format!(
-            "conductor {} is the leader now",
-            response["leader"]
-        ))
+        let leader = &response["leader"];
+        Ok(format!("conductor {leader} is the leader now"))
     }
 
     /// Writes the replicated state to a new file. With `stale`, uses the conductor's local copy,
@@ -371,6 +362,10 @@ fn reachable(listen: SocketAddr) -> SocketAddr {
     } else {
         listen
     }
+}
+
+fn trusted_in(file: &Path) -> Result<RootCertStore, ClientError> {
+    authorities(file).map_err(ClientError::because("could not set up TLS"))
 }
 
 #[cfg(test)]

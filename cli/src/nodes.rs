@@ -23,9 +23,7 @@ pub(super) fn read(fleet: &Value) -> Vec<Node> {
     let word = |strings: &str, key: &str, row: usize| {
         let index = usize::try_from(cell(key, row)).unwrap_or(usize::MAX);
         let word = fleet[strings].get(index).and_then(Value::as_str);
-        word.filter(|word| !word.is_empty())
-            .unwrap_or("-")
-            .to_owned()
+        String::from(word.filter(|word| !word.is_empty()).unwrap_or("-"))
     };
     let row_set = |key: &str| -> BTreeSet<usize> {
         let places = list(&fleet[key]).iter().filter_map(Value::as_u64);

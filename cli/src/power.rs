@@ -105,10 +105,8 @@ impl PowerArgs {
         }
         let names: Vec<String> = list(&preview["names"]).iter().map(display_text).collect();
         if names.is_empty() {
-            return Err(ClientError::new(format!(
-                "no node matches `{}`",
-                self.selector()
-            )));
+            let select = self.selector();
+            return Err(ClientError::new(format!("no node matches `{select}`")));
         }
         if self.dry_run {
             print(&names.join("\n"));

@@ -1,7 +1,7 @@
 //! `baton rack`: lists the racks, and assigns nodes to them.
 
 use super::args::{AdminArgs, ReportArgs};
-use super::status::{columns, display_text};
+use super::status::{columns, fields};
 use super::{ClientError, list};
 use clap::Subcommand;
 use serde_json::json;
@@ -46,7 +46,7 @@ impl RackCommand {
                 }
                 let mut rows = vec![COLUMNS.map(str::to_uppercase)];
                 let racks = list(&racks["racks"]).iter();
-                rows.extend(racks.map(|rack| COLUMNS.map(|key| display_text(&rack[key]))));
+                rows.extend(racks.map(|rack| fields(rack, COLUMNS)));
                 return Ok(columns(&rows));
             }
             Self::Set {
@@ -57,10 +57,8 @@ impl RackCommand {
             Self::Unset { admin, select } => (admin, None, select.join(" ")),
         };
         let body = json!({"select": select, "rack": rack});
-        let response = admin
-            .operator()?
-            .post("/admin/v1/racks/assign", body)
-            .await?;
+        let operator = admin.operator()?;
+        let response = operator.post("/admin/v1/racks/assign", body).await?;
         let nodes = &response["nodes"];
         match response["rack"].as_str() {
             _ if nodes == 0 => Err(ClientError::new(format!("no node matches `{select}`"))),

@@ -1,7 +1,7 @@
 //! Renders the responses of a conductor as text for the terminal.
 
 use super::list;
-use super::status::display_text;
+use super::status::{display_text, fields};
 use serde_json::Value;
 
 /// Maximum number of names in one line. The rest are only counted.
@@ -12,12 +12,8 @@ fn span(ms: &Value) -> String {
     let Some(seconds) = ms.as_u64().map(|ms| ms / 1000) else {
         return "an unknown time".to_owned();
     };
-    match (
-        seconds / 86_400,
-        seconds / 3600 % 24,
-        seconds / 60 % 60,
-        seconds % 60,
-    ) {
+    let (days, hours) = (seconds / 86_400, seconds / 3600 % 24);
+    match (days, hours, seconds / 60 % 60, seconds % 60) {
         (0, 0, 0, s) => format!("{s} s"),
         (0, 0, m, s) => format!("{m} min {s} s"),
         (0, h, m, _) => format!("{h} h {m} min"),
@@ -80,10 +76,7 @@ pub(super) fn fleet(summary: &Value, members: &Value, attention: &Value) -> Stri
 
 /// The operation that holds a lock: `node deployment (active, step deploy.write_image)`.
 fn operation(lock: &Value) -> String {
-    let (purpose, action) = (
-        display_text(&lock["purpose"]),
-        display_text(&lock["action"]),
-    );
+    let [purpose, action] = fields(lock, ["purpose", "action"]);
     match lock["step"].as_str() {
         Some(step) => format!("{purpose} ({action}, step {step})"),
         None => format!("{purpose} ({action})"),
@@ -93,11 +86,8 @@ fn operation(lock: &Value) -> String {
 /// Formats the state, running operation and recent events of a node.
 pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
     let live = &node["live"];
-    let mut lines = vec![format!(
-        "{} ({})",
-        display_text(&node["name"]),
-        display_text(&node["uuid"])
-    )];
+    let [name, uuid] = fields(node, ["name", "uuid"]);
+    let mut lines = vec![format!("{name} ({uuid})")];
     // Indent continuation lines, so that a line feed in a value cannot fake another field.
     let mut line = |name: &str, text: String| {
         let text = text.replace('\n', &format!("\n{:14}", ""));
@@ -114,10 +104,8 @@ pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
     if let (Some(expected), Some(why)) = (held["expected"].as_str(), held["explanation"].as_str()) {
         let fault = held["fault"].as_str();
         let fault = fault.map_or_else(String::new, |fault| format!(": {fault}"));
-        line(
-            "expected",
-            format!("{expected}; not corrected because {why}{fault}"),
-        );
+        let text = format!("{expected}; not corrected because {why}{fault}");
+        line("expected", text);
     }
     if let Some(request) = node["queued"].as_str() {
         line("queued", format!("{request}, until its turn in the rack"));
@@ -127,32 +115,22 @@ pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
         line("health", health.to_owned());
     }
     if node["maintenance"] == true {
-        line(
-            "maintenance",
-            format!("yes, fault: {}", display_text(&node["fault"])),
-        );
+        let fault = display_text(&node["fault"]);
+        line("maintenance", format!("yes, fault: {fault}"));
     }
     line("conductor", display_text(&node["conductor"]));
     let lock = &node["lock"];
     if lock.is_object() {
-        line(
-            "operation",
-            format!(
-                "{} for {}, request {}",
-                operation(lock),
-                span(&lock["age_ms"]),
-                display_text(&lock["request_id"])
-            ),
-        );
+        let (age, request) = (span(&lock["age_ms"]), display_text(&lock["request_id"]));
+        let text = format!("{} for {age}, request {request}", operation(lock));
+        line("operation", text);
     }
     if let Some(what) = live["waiting_for"].as_str() {
         line("waiting for", what.to_owned());
     }
-    match live["confirmed_age_ms"].as_u64() {
-        Some(_) => line(
-            "last read",
-            format!("{} ago", span(&live["confirmed_age_ms"])),
-        ),
+    let confirmed = &live["confirmed_age_ms"];
+    match confirmed.as_u64() {
+        Some(_) => line("last read", format!("{} ago", span(confirmed))),
         None => line("last read", "not yet by this conductor".to_owned()),
     }
     for (name, value) in [
@@ -168,7 +146,7 @@ pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
         let text = "with the previous password; the BMC refuses the one in driver_info";
         line("login", text.to_owned());
     }
-    for host in node["unreachable_from"].as_array().into_iter().flatten() {
+    for host in list(&node["unreachable_from"]) {
         let host = host.as_str().unwrap_or_default();
         line("route", format!("conductor {host} cannot reach the BMC"));
     }
@@ -186,11 +164,8 @@ pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
         }
     }
     for event in list(&live["timeline"]) {
-        lines.push(format!(
-            "  {}  {}",
-            display_text(&event["at"]),
-            display_text(&event["what"])
-        ));
+        let [at, what] = fields(event, ["at", "what"]);
+        lines.push(format!("  {at}  {what}"));
     }
     lines.join("\n")
 }
@@ -212,17 +187,10 @@ pub(super) fn locks(locks: &Value) -> String {
         } else {
             ""
         };
-        format!(
-            "{}  {} by {} for {}{late}{job}",
-            display_text(if lock["name"].is_null() {
-                &lock["node"]
-            } else {
-                &lock["name"]
-            }),
-            operation(lock),
-            display_text(&lock["holder"]),
-            span(&lock["age_ms"]),
-        )
+        let [name, uuid, holder] = fields(lock, ["name", "node", "holder"]);
+        let node = if lock["name"].is_null() { uuid } else { name };
+        let (operation, age) = (operation(lock), span(&lock["age_ms"]));
+        format!("{node}  {operation} by {holder} for {age}{late}{job}")
     };
     held.iter().map(row).collect::<Vec<_>>().join("\n")
 }

@@ -27,10 +27,7 @@ pub(super) async fn repeat(
         drop(write!(io::stdout(), "{CLEAR}"));
         print(&cut_to_screen(&for_terminal(&text)));
         tokio::time::sleep(EVERY).await;
-        text = match fetch().await {
-            Ok(text) => text,
-            Err(error) => with_causes(&error),
-        };
+        text = fetch().await.unwrap_or_else(|error| with_causes(&error));
     }
     print(&text);
     Ok(())

@@ -1,6 +1,6 @@
 //! Formats the sensors and the event log of a machine for `baton node`.
 
-use super::status::display_text;
+use super::status::{display_text, fields};
 use super::{AdminClient, POLL_INTERVAL, list};
 use serde_json::Value;
 use std::time::Duration;
@@ -47,11 +47,8 @@ pub(super) fn lines(response: &Value) -> Vec<String> {
     for sensor in all {
         if let Some(health) = sensor["health"].as_str().filter(|health| *health != "OK") {
             let value = amount(sensor, &sensor["unit"]).map(|text| format!(", {text}"));
-            lines.push(format!(
-                "{health}: {}{}",
-                display_text(&sensor["name"]),
-                value.unwrap_or_default()
-            ));
+            let name = display_text(&sensor["name"]);
+            lines.push(format!("{health}: {name}{}", value.unwrap_or_default()));
         }
     }
     lines.extend(response["problem"].as_str().map(str::to_owned));
@@ -64,15 +61,11 @@ pub(super) fn lines(response: &Value) -> Vec<String> {
 /// Formats the newest entries of the event log, and older ones that are critical.
 pub(super) fn events(response: &Value) -> Vec<String> {
     let log = &response["log"];
-    let mut lines = Vec::from_iter(
-        log["total"]
-            .as_u64()
-            .map(|total| format!("{total} in the event log of the BMC")),
-    );
+    let total = log["total"].as_u64();
+    let mut lines = Vec::from_iter(total.map(|n| format!("{n} in the event log of the BMC")));
     for (row, entry) in list(&log["entries"]).iter().enumerate() {
         if row < NEWEST_MAX || entry["severity"] == "Critical" {
-            let [at, severity, message] =
-                ["at", "severity", "message"].map(|key| display_text(&entry[key]));
+            let [at, severity, message] = fields(entry, ["at", "severity", "message"]);
             lines.push(format!("{at}  {severity}: {message}"));
         }
     }

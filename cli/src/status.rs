@@ -12,6 +12,7 @@ pub(super) fn table(status: &Value) -> String {
     let members = list(&status["members"]);
     let mut rows = vec![HEADERS.map(str::to_owned)];
     rows.extend(members.iter().map(|member| {
+        let heard_ms = member["heard_ms"].as_u64();
         [
             display_text(&member["id"]),
             display_text(&member["host"]),
@@ -21,10 +22,7 @@ pub(super) fn table(status: &Value) -> String {
             display_text(&member["role"]),
             display_text(&member["status"]),
             display_text(&member["behind"]),
-            match member["heard_ms"].as_u64() {
-                Some(ms) => format!("{ms} ms"),
-                None => "-".to_owned(),
-            },
+            heard_ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms} ms")),
             display_text(&member["nodes"]),
         ]
     }));
@@ -66,12 +64,10 @@ pub(super) fn table(status: &Value) -> String {
 
 /// Formats rows as aligned columns.
 pub(super) fn columns<const N: usize>(rows: &[[String; N]]) -> String {
-    let widths: Vec<usize> = (0..N)
-        .map(|column| {
-            let cells = rows.iter().filter_map(|row| row.get(column));
-            cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
-        })
-        .collect();
+    let widths: [usize; N] = std::array::from_fn(|column| {
+        let cells = rows.iter().filter_map(|row| row.get(column));
+        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
+    });
     let mut text = String::new();
     for row in rows {
         let cells = row.iter().zip(&widths);
@@ -90,6 +86,11 @@ pub(super) fn display_text(value: &Value) -> String {
         Value::String(text) => text.replace('\n', " "),
         other => other.to_string(),
     }
+}
+
+/// Formats these fields of an object with [`display_text`].
+pub(super) fn fields<const N: usize>(object: &Value, keys: [&str; N]) -> [String; N] {
+    keys.map(|key| display_text(&object[key]))
 }
 
 #[cfg(test)]

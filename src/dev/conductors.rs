@@ -187,10 +187,7 @@ impl Conductor {
 /// Reports conductors that exit. Returns only on an error.
 pub(super) async fn watch(program: &Path, cluster: &mut [Conductor]) -> Result<(), Failure> {
     loop {
-        for conductor in cluster
-            .iter_mut()
-            .filter(|conductor| !conductor.exit_reported)
-        {
+        for conductor in cluster.iter_mut().filter(|one| !one.exit_reported) {
             if let Some(status) = conductor.child.try_wait()? {
                 conductor.exit_reported = true;
                 print(&format!(

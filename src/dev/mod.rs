@@ -119,12 +119,8 @@ impl DevArgs {
         nova: &str,
         mut stop: StopSignal,
     ) -> Result<(), Failure> {
-        let data = DataDir::open(
-            self.data_dir
-                .as_ref()
-                .map(std::path::absolute)
-                .transpose()?,
-        )?;
+        let given = self.data_dir.as_ref().map(std::path::absolute);
+        let data = DataDir::open(given.transpose()?)?;
         print(&format!("data           {}", data.path.display()));
         let ca = data.path.join("bmc-ca.pem");
         let images = DevImages::write(&data.path)?;
@@ -284,10 +280,8 @@ impl DataDir {
             path: given.unwrap_or_else(|| std::env::temp_dir().join(name)),
         };
         std::fs::create_dir_all(&dir.path).map_err(|error| {
-            format!(
-                "could not make the directory {}: {error}",
-                dir.path.display()
-            )
+            let path = dir.path.display();
+            format!("could not make the directory {path}: {error}")
         })?;
         Ok(dir)
     }

@@ -75,17 +75,18 @@ impl Group {
         self.names.extend(other.names.into_iter().take(room));
     }
 
-    fn problem(mut self, what: String, select: Option<String>, help: &'static str) -> Problem {
+    /// Returns `None` for an empty group.
+    fn problem(mut self, what: &str, select: &str, help: &'static str) -> Option<Problem> {
         self.names.sort_unstable();
-        Problem {
-            what,
+        (self.count > 0).then(|| Problem {
+            what: what.to_owned(),
             count: self.count,
             since: self.since.and_then(time),
             names: self.names,
-            select,
+            select: Some(select.to_owned()),
             help,
             decisions: &[],
-        }
+        })
     }
 }
 
@@ -122,10 +123,10 @@ const fn colon(gist: &str) -> &'static str {
 fn by_cause(found: BTreeMap<(NodeProblem, String, Option<String>), Group>) -> Vec<Problem> {
     let entry = |group: Group, kind: NodeProblem, location: &str, gist: &str, filter: &str| {
         let what = format!("{}{location}{}{gist}", kind.description(), colon(gist));
-        Problem {
+        Some(Problem {
             decisions: kind.decisions(),
-            ..group.problem(what, Some(kind.select() + filter), kind.help())
-        }
+            ..group.problem(&what, &(kind.select() + filter), kind.help())?
+        })
     };
     let mut causes: BTreeMap<(NodeProblem, String), (Vec<String>, Group)> = BTreeMap::new();
     let mut problems = Vec::new();
@@ -134,7 +135,7 @@ fn by_cause(found: BTreeMap<(NodeProblem, String, Option<String>), Group>) -> Ve
         match rack.filter(|_| group.count >= RACK_MIN) {
             Some(rack) => {
                 let (location, filter) = (format!(" in {rack}"), format!(" rack={rack}"));
-                problems.push(entry(group, kind, &location, &gist, &filter));
+                problems.extend(entry(group, kind, &location, &gist, &filter));
                 racks.push(rack);
             }
             None => rest.join(group),
@@ -145,9 +146,7 @@ fn by_cause(found: BTreeMap<(NodeProblem, String, Option<String>), Group>) -> Ve
             1..=EXCLUDED_MAX => format!(" rack!={}", racks.join(",")),
             _ => String::new(),
         };
-        if rest.count > 0 {
-            problems.push(entry(rest, kind, "", &gist, &filter));
-        }
+        problems.extend(entry(rest, kind, "", &gist, &filter));
     }
     problems
 }
@@ -224,15 +223,10 @@ fn of_conductors(admin: &Admin) -> Vec<Problem> {
 /// Reports nodes whose power state has not been read for too long.
 async fn stale(admin: &Admin) -> Option<Problem> {
     let reports = admin.power.get(admin).await;
-    let pool_reports = reports
-        .iter()
-        .filter_map(|(_, result)| result.as_ref().ok());
-    let count = pool_reports
-        .clone()
-        .map(|report| report.freshness.stale)
-        .sum();
+    let known = reports.iter().filter_map(|(_, one)| one.as_ref().ok());
+    let count = known.clone().map(|report| report.freshness.stale).sum();
     let limit = admin.ports.power.stale_after();
-    let worst = pool_reports.flat_map(|report| &report.freshness.worst);
+    let worst = known.flat_map(|report| &report.freshness.worst);
     let late = worst.filter(|row| u128::from(row.age_ms) > limit.as_millis());
     let state = admin.ports.state.read();
     let names = late
@@ -304,26 +298,18 @@ pub(super) async fn list(State(admin): AdminState) -> Reply {
             found.entry(key).or_default().add(node, kind.since(node));
         }
     });
-    if unowned.count > 0 {
-        let what = "node without a conductor".to_owned();
-        let help = "Start a conductor in their conductor group.";
-        problems.push(unowned.problem(what, Some("conductor=none".to_owned()), help));
-    }
+    let help = "Start a conductor in their conductor group.";
+    problems.extend(unowned.problem("node without a conductor", "conductor=none", help));
     for (host, group) in unreachable {
         let what = format!("BMC not reachable from conductor {host}, but from another one");
         let help = "Check the routes and the firewall of this conductor. Others manage these nodes, unless they are pinned. They return some minutes after the repair.";
-        problems.push(group.problem(what, Some("route=broken".to_owned()), help));
+        problems.extend(group.problem(&what, "route=broken", help));
     }
-    if previous.count > 0 {
-        let what = "managed with the previous password of the BMC".to_owned();
-        let help = "The BMC refuses the password in driver_info. Change it on the BMC, or correct driver_info.";
-        problems.push(previous.problem(what, Some("login=previous".to_owned()), help));
-    }
-    if overdue.count > 0 {
-        let what = "lock beyond its time limit".to_owned();
-        let help = "`baton lock list` shows the operation; `baton lock break` ends it.";
-        problems.push(overdue.problem(what, Some("locked=yes".to_owned()), help));
-    }
+    let what = "managed with the previous password of the BMC";
+    let help = "The BMC refuses the password in driver_info. Change it on the BMC, or correct driver_info.";
+    problems.extend(previous.problem(what, "login=previous", help));
+    let help = "`baton lock list` shows the operation; `baton lock break` ends it.";
+    problems.extend(overdue.problem("lock beyond its time limit", "locked=yes", help));
     problems.extend(silent(&admin).await);
     problems.extend(stale(&admin).await);
     let dead = admin.ports.state.read();

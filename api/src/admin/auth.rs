@@ -2,7 +2,7 @@
 //! password of HTTP Basic, which browsers and Prometheus support.
 //!
 //! Without a configured token the endpoint listens on loopback only, and is open to every local
-//! process. With Keystone, only the API's operators may change anything ([`AdminAuth::action`]). A
+//! process. With Keystone, only the API's operators may change anything ([`AdminToken::action`]). A
 //! backup holds the passwords of all BMCs, so it always needs a token. Requests from web pages are
 //! rejected by their `Host` header.
 
@@ -32,23 +32,16 @@ pub enum AdminToken {
 pub(super) const NEEDS_TOKEN: &str = "This requires a token. Run `baton` on the host of this conductor, with its configuration \
                                       and as the same user, or set `[admin] token`.";
 
-/// Checks the credentials of requests against the admin token.
-pub(super) struct AdminAuth(AdminToken);
-
-impl AdminAuth {
-    pub(super) const fn new(token: AdminToken) -> Self {
-        Self(token)
-    }
-
+impl AdminToken {
     /// Admits a request, or returns the error response.
     pub(super) fn check(&self, request: &Parts) -> Result<(), AdminError> {
-        match &self.0 {
-            AdminToken::Configured(_) if self.has_token(&request.headers) => Ok(()),
-            AdminToken::Configured(_) => Err(unauthorized(
+        match self {
+            Self::Configured(_) if self.has_token(&request.headers) => Ok(()),
+            Self::Configured(_) => Err(unauthorized(
                 "Send the value of `[admin] token`, as `Authorization: Bearer` or as the password of any user.",
             )),
-            AdminToken::Generated(_) if is_local(request) => Ok(()),
-            AdminToken::Generated(_) => Err(AdminError::new(
+            Self::Generated(_) if is_local(request) => Ok(()),
+            Self::Generated(_) => Err(AdminError::new(
                 StatusCode::FORBIDDEN,
                 "Without `[admin] token`, use an IP address or `localhost` in the URL. Other host names are refused, \
                  because web pages could use them.",
@@ -57,7 +50,7 @@ impl AdminAuth {
     }
 
     /// Returns the policy action that the caller must be allowed for all nodes, after a login as at
-    /// the API. `None` if [`AdminAuth::check`] or the API decides, or if the request only reads
+    /// the API. `None` if [`AdminToken::check`] or the API decides, or if the request only reads
     /// baton's own data. `is_open` means that the API needs no authentication.
     pub(super) fn action(
         &self,
@@ -74,8 +67,7 @@ impl AdminAuth {
             && !request.headers.contains_key("x-auth-token")
             && !path.ends_with("/redfish")
             && !is_bulk;
-        let has_token =
-            matches!(self.0, AdminToken::Configured(_)) || self.has_token(&request.headers);
+        let has_token = matches!(self, Self::Configured(_)) || self.has_token(&request.headers);
         if !needs_login || is_public || has_token || !is_local(request) || path.starts_with("/v1") {
             None
         } else if is_read || is_bulk {
@@ -85,7 +77,7 @@ impl AdminAuth {
         }
     }
 
-    /// Like [`AdminAuth::check`], for responses that contain secrets: the token is always required.
+    /// Like [`AdminToken::check`], for responses that contain secrets: the token is always required.
     pub(super) fn check_secret(&self, headers: &HeaderMap) -> Result<(), AdminError> {
         if self.has_token(headers) {
             return Ok(());
@@ -95,7 +87,7 @@ impl AdminAuth {
 
     /// Whether the token is in these headers.
     pub(super) fn has_token(&self, headers: &HeaderMap) -> bool {
-        let (AdminToken::Configured(token) | AdminToken::Generated(token)) = &self.0;
+        let (Self::Configured(token) | Self::Generated(token)) = self;
         headers
             .get(header::AUTHORIZATION)
             .and_then(|value| token_from_header(value.as_bytes()))
@@ -148,7 +140,7 @@ mod tests {
 
     #[test]
     fn only_the_token_opens_the_gate() {
-        let gate = AdminAuth::new(AdminToken::Configured(Secret::new("s3cret".to_owned())));
+        let gate = AdminToken::Configured(Secret::new("s3cret".to_owned()));
         let allowed = |value: &str| {
             gate.check(&request_with(header::AUTHORIZATION, value))
                 .is_ok()
@@ -178,7 +170,7 @@ mod tests {
 
     #[test]
     fn without_a_configured_token_only_a_local_name_is_let_in() {
-        let gate = AdminAuth::new(AdminToken::Generated(Secret::new("d4awn".to_owned())));
+        let gate = AdminToken::Generated(Secret::new("d4awn".to_owned()));
         for (host, allowed) in [
             ("127.0.0.1:6386", true),
             ("[::1]:6386", true),

@@ -105,10 +105,8 @@ impl Counts {
             *counts.owned.entry(state.owner(node)).or_default() += 1;
             let power = node.power_state.map_or("unknown", |power| power.as_str());
             *counts.power.entry(power).or_default() += 1;
-            *counts
-                .provision
-                .entry(node.provision_state.as_str())
-                .or_default() += 1;
+            let provision = node.provision_state.as_str();
+            *counts.provision.entry(provision).or_default() += 1;
             if let Some(fault) = node.fault {
                 *counts.faults.entry(fault.as_str()).or_default() += 1;
             }
@@ -133,11 +131,8 @@ pub(super) async fn summary(State(admin): AdminState) -> Reply {
     let now = admin.ports.env.clock.wall();
     let state = admin.ports.state.read();
     let outbox = state.outbox_len();
-    let oldest = state
-        .outbox()
-        .map(|event| event.at)
-        .min()
-        .map(|at| now.0.saturating_sub(at.0));
+    let oldest = state.outbox().map(|event| event.at).min();
+    let oldest = oldest.map(|at| now.0.saturating_sub(at.0));
     drop(state);
     let without_conductor = counts.owned.get(&None).copied().unwrap_or(0);
     Reply::of(&json!({

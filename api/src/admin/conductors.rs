@@ -9,7 +9,7 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use baton_model::command::{Command, DrainOrder, Refusal, Reply as Applied, Session};
 use baton_model::ids::ConductorId;
-use baton_model::state::ConductorStatus;
+
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -47,29 +47,16 @@ pub(super) async fn leases(State(admin): AdminState) -> Reply {
     Reply::of(&json!({"me": me, "leases": leases}))
 }
 
-/// Returns the id, current session and status of the conductor with this host name.
-pub(super) fn find(
-    admin: &Admin,
-    host: &str,
-) -> Result<(ConductorId, Session, ConductorStatus), AdminError> {
+/// Returns the id of the conductor with this host name.
+pub(super) fn find(admin: &Admin, host: &str) -> Result<ConductorId, AdminError> {
     let state = admin.ports.state.read();
-    let Some((id, conductor)) = state.conductor_named(host) else {
-        let known: Vec<&str> = state
-            .conductors()
-            .values()
-            .map(|conductor| &*conductor.host)
-            .collect();
-        let text = format!(
-            "Unknown conductor {host}. Known conductors: {}.",
-            known.join(", ")
-        );
+    let Some((id, _)) = state.conductor_named(host) else {
+        let known = state.conductors().values().map(|one| &*one.host);
+        let known = Vec::from_iter(known).join(", ");
+        let text = format!("Unknown conductor {host}. Known conductors: {known}.");
         return Err(AdminError::not_found(text));
     };
-    let session = Session {
-        conductor: id,
-        incarnation: conductor.incarnation,
-    };
-    Ok((id, session, conductor.status))
+    Ok(id)
 }
 
 /// `GET /admin/v1/drains`: the host names that an operator has drained, also of conductors that are

@@ -133,8 +133,7 @@ fn each_selected(
         return Err(AdminError::of_select(text));
     }
     if let Some(text) = expected.missing() {
-        let text = format!("select: {text}");
-        return Err(AdminError::not_found(text));
+        return Err(AdminError::not_found(format!("select: {text}")));
     }
     Ok((total, selector.warning()))
 }
@@ -170,13 +169,11 @@ pub(super) async fn list(
             fleet.protected.push(fleet.name.len());
         }
         fleet.name.push(name(node));
-        fleet
-            .state
-            .push(states.index_of(node.provision_state.as_str()));
+        let provision = node.provision_state.as_str();
+        fleet.state.push(states.index_of(provision));
         let conductor = state.owner(node).map(|conductor| state.host_of(conductor));
-        fleet
-            .conductor
-            .push(conductors.index_of(conductor.as_deref().unwrap_or_default()));
+        let conductor = conductor.as_deref().unwrap_or_default();
+        fleet.conductor.push(conductors.index_of(conductor));
         fleet.group.push(groups.index_of(&node.conductor_group));
         fleet.rack.push(racks.index_of(&node.rack()));
         fleet.power.push(match node.power_state {

@@ -13,12 +13,7 @@ use std::time::Duration;
 
 /// Registers the host metrics.
 pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
-    let Config {
-        cluster,
-        api,
-        admin,
-        ..
-    } = config;
+    let (cluster, api, admin) = (&config.cluster, &config.api, &config.admin);
     // The cluster reads its certificates only at startup; the listeners reload theirs.
     let files = cluster.cert_file.iter().chain(&cluster.ca_file);
     let of_cluster = files.filter_map(|file| expiry(file)).min();

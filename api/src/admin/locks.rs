@@ -112,18 +112,14 @@ pub(super) async fn list(State(admin): AdminState) -> Reply {
     let state = admin.ports.state.read();
     let mut held: Vec<_> = state
         .nodes()
-        .filter_map(|node| {
-            node.intent
-                .as_ref()
-                .map(|intent| (intent.since, node, intent))
-        })
+        .filter_map(|node| Some((node, node.intent.as_ref()?)))
         .collect();
     let total = held.len();
-    held.sort_by_key(|(since, node, _)| (*since, node.id));
+    held.sort_by_key(|(node, intent)| (intent.since, node.id));
     let locks: Vec<Value> = held
         .into_iter()
         .take(LOCKS_MAX)
-        .map(|(_, node, intent)| lock(&state, node, intent, now))
+        .map(|(node, intent)| lock(&state, node, intent, now))
         .collect();
     drop(state);
     Reply::of(&json!({"total": total, "locks": locks}))
@@ -200,12 +196,8 @@ pub(super) async fn break_current(
         let Some((command, warning)) = decided else {
             return Ok(None);
         };
-        match admin
-            .ports
-            .proposer
-            .propose(Command::LockBreak(command))
-            .await?
-        {
+        let command = Command::LockBreak(command);
+        match admin.ports.proposer.propose(command).await? {
             Applied::Done { epoch, .. } => return Ok(Some((epoch, warning))),
             Applied::Refused(Refusal::Moved { .. }) => {}
             Applied::Refused(other) => return Err(ApiError::refused(node, other).into()),

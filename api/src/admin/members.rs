@@ -75,9 +75,8 @@ pub(super) async fn transfer(State(admin): AdminState, body: Bytes) -> AdminResu
 /// it has left.
 pub(super) async fn leave(State(admin): AdminState) -> AdminResult {
     admin.ports.departure.leave()?;
-    Ok(Reply::of(
-        &json!({"leaving": admin.ports.cluster.report().me}),
-    ))
+    let me = admin.ports.cluster.report().me;
+    Ok(Reply::of(&json!({"leaving": me})))
 }
 
 /// Query parameters: whether a possibly stale backup is acceptable.

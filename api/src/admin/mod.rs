@@ -122,7 +122,7 @@ struct Admin {
     watchers: Arc<Semaphore>,
     bulk_actions: Arc<Semaphore>,
     login_tests: Semaphore,
-    gate: Arc<auth::AdminAuth>,
+    gate: Arc<AdminToken>,
 }
 
 /// The extractor through which a handler gets [`Admin`].
@@ -131,18 +131,13 @@ type AdminState = State<Arc<Admin>>;
 impl Admin {
     /// Finds a node by UUID or name, or else the single node that `ident` matches as a selector.
     fn node(&self, ident: &str) -> Result<Arc<NodeRecord>, AdminError> {
-        let named = {
-            let state = self.ports.state.read();
-            let found = parse_uuid(ident).map_or_else(
-                || state.node_by_name(ident),
-                |uuid| state.node(NodeId(uuid)),
-            );
-            found.cloned()
+        let named = match parse_uuid(ident) {
+            Some(uuid) => self.ports.state.read().node(NodeId(uuid)).cloned(),
+            None => self.ports.state.read().node_by_name(ident).cloned(),
         };
-        named.or_else(|| self.single_match(ident)).ok_or_else(|| {
-            let text = format!("Node {ident} could not be found.");
-            AdminError::not_found(text)
-        })
+        named
+            .or_else(|| self.single_match(ident))
+            .ok_or_else(|| AdminError::not_found(format!("Node {ident} could not be found.")))
     }
 
     /// Returns the only node that `word` selects. Patterns are rejected, even if they currently
@@ -185,7 +180,7 @@ impl Admin {
 #[derive(Clone)]
 pub struct AdminApi {
     router: Router,
-    gate: Arc<auth::AdminAuth>,
+    gate: Arc<AdminToken>,
 }
 
 impl AdminApi {
@@ -193,7 +188,7 @@ impl AdminApi {
     /// process.
     #[must_use]
     pub fn new(ports: ApiPorts, token: AdminToken, registry: Arc<Mutex<Registry>>) -> Self {
-        let gate = Arc::new(auth::AdminAuth::new(token));
+        let gate = Arc::new(token);
         cluster_metrics::register(
             &mut registry.lock().unwrap_or_else(PoisonError::into_inner),
             &ports,
@@ -214,10 +209,8 @@ impl AdminApi {
             .merge(routes::router())
             .fallback(async || AdminError::not_found("Unknown path."))
             .method_not_allowed_fallback(async || {
-                AdminError::new(
-                    StatusCode::METHOD_NOT_ALLOWED,
-                    "This path does not support this method.",
-                )
+                let text = "This path does not support this method.";
+                AdminError::new(StatusCode::METHOD_NOT_ALLOWED, text)
             })
             .with_state(admin);
         Self { router, gate }
@@ -259,12 +252,9 @@ impl AdminApi {
             return AdminError::new(StatusCode::PAYLOAD_TOO_LARGE, text).into_response();
         };
         let body = body.to_bytes();
+        let identity = parts.extensions.get().cloned();
         let audited = AuditedCall {
-            identity: parts
-                .extensions
-                .get()
-                .cloned()
-                .unwrap_or(Identity::Admin(None)),
+            identity: identity.unwrap_or(Identity::Admin(None)),
             body: body.clone(),
         };
         let request = Request::from_parts(parts, Body::from(body));
@@ -282,11 +272,8 @@ async fn metrics(State(admin): AdminState) -> Response {
         .lock()
         .unwrap_or_else(PoisonError::into_inner);
     if prometheus_client::encoding::text::encode(&mut text, &registry).is_err() {
-        return AdminError::new(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            "The metrics could not be written.",
-        )
-        .into_response();
+        let text = "The metrics could not be written.";
+        return AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, text).into_response();
     }
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     ([(header::CONTENT_TYPE, kind)], text).into_response()

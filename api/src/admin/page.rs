@@ -3,7 +3,7 @@
 
 use super::error::AdminError;
 use axum::extract::Path;
-use axum::http::{HeaderValue, header};
+use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 
 /// Builds a table of file name, content type and content.
@@ -46,13 +46,10 @@ pub(super) fn file(name: &str) -> Response {
         return AdminError::not_found("Unknown path.").into_response();
     };
     let headers = [
-        (header::CONTENT_TYPE, HeaderValue::from_static(kind)),
-        (
-            header::CONTENT_SECURITY_POLICY,
-            HeaderValue::from_static(POLICY),
-        ),
+        (header::CONTENT_TYPE, *kind),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
         // After an upgrade, a cached old dashboard must not call the new conductor.
-        (header::CACHE_CONTROL, HeaderValue::from_static("no-cache")),
+        (header::CACHE_CONTROL, "no-cache"),
     ];
     (headers, *text).into_response()
 }

@@ -28,19 +28,16 @@ struct PinRequest {
 /// `GET /admin/v1/pins`.
 pub(super) async fn list(State(admin): AdminState) -> Reply {
     let state = admin.ports.state.read();
-    let pinned = state
-        .nodes()
-        .filter_map(|node| node.pin.as_ref().map(|pin| (node, pin)));
     let mut total = 0;
     let mut pins: Vec<Value> = Vec::new();
-    for (node, pin) in pinned {
+    for node in state.nodes().filter(|node| node.pin.is_some()) {
         total += 1;
         if pins.len() < PINS_MAX {
             let (current, why) = manager(&state, node);
             pins.push(json!({
                 "node": node.id,
                 "name": node.name,
-                "conductor": pin,
+                "conductor": node.pin,
                 "current_conductor": current,
                 "current_conductor_why": why,
                 "owner": current,
@@ -60,7 +57,7 @@ pub(super) async fn set(
 ) -> AdminResult {
     let request: PinRequest = AdminError::parse(&body, r#"{"conductor": "<host>"}"#)?;
     let node = admin.node(&ident)?;
-    let (conductor, ..) = conductors::find(&admin, &request.conductor)?;
+    let conductor = conductors::find(&admin, &request.conductor)?;
     let group = admin
         .ports
         .state
@@ -93,10 +90,8 @@ async fn edit(admin: &Admin, node: NodeId, pin: Option<Box<str>>) -> AdminResult
     match admin.ports.proposer.propose(command).await? {
         Applied::Done { .. } => {
             let state = admin.ports.state.read();
-            let record = state.node(node);
-            let (conductor, why) = record
-                .map(|record| manager(&state, record))
-                .unwrap_or_default();
+            let found = state.node(node).map(|record| manager(&state, record));
+            let (conductor, why) = found.unwrap_or_default();
             let document = json!({
                 "node": node,
                 "pin": pin,

@@ -36,24 +36,21 @@ pub(super) async fn preview(
     ];
     for (hosts, status) in changes {
         for host in hosts.iter().flat_map(|hosts| hosts.split(',')) {
-            let (id, ..) = conductors::find(&admin, host.trim())?;
+            let id = conductors::find(&admin, host.trim())?;
             if let Some(record) = supposed.get_mut(&id) {
                 record.status = status;
             }
         }
     }
     if supposed.is_empty() {
-        let text = "No conductor has joined yet.";
-        return Err(AdminError::conflict(text));
+        return Err(AdminError::conflict("No conductor has joined yet."));
     }
     let (mut nodes, mut busy) = (0_u64, 0_u64);
     let mut moves = BTreeMap::<(Option<ConductorId>, Option<ConductorId>), u64>::new();
     let mut shares = BTreeMap::<Option<ConductorId>, (u64, u64)>::new();
     each_node(&admin.ports.state, |state, node| {
-        let (from, to) = (
-            state.owner(node),
-            owner_of(&supposed, node).map(|(owner, _)| owner),
-        );
+        let from = state.owner(node);
+        let to = owner_of(&supposed, node).map(|(owner, _)| owner);
         nodes += 1;
         shares.entry(from).or_default().0 += 1;
         shares.entry(to).or_default().1 += 1;

@@ -93,11 +93,8 @@ impl Scrape<'_> {
     ) -> fmt::Result {
         let mut family = self.0.encode_descriptor(name, help, None, kind)?;
         for (values, number) in rows {
-            let labels = Vec::from_iter(
-                labels
-                    .into_iter()
-                    .zip(values.iter().map(AsRef::<str>::as_ref)),
-            );
+            let values = values.iter().map(AsRef::<str>::as_ref);
+            let labels = Vec::from_iter(labels.into_iter().zip(values));
             let metric = family.encode_family(&labels)?;
             match kind {
                 MetricType::Counter => ConstCounter::new(number).encode(metric)?,

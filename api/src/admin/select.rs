@@ -141,10 +141,7 @@ impl FilterKey {
         match self {
             Self::State => node.provision_state.as_str().replace(' ', "-"),
             Self::Power => power_word(node.power_state).to_owned(),
-            Self::Fault => node.fault.map_or_else(
-                || "none".to_owned(),
-                |fault| fault.as_str().replace(' ', "-"),
-            ),
+            Self::Fault => node.fault.map_or("none", Fault::as_str).replace(' ', "-"),
             Self::Health => node
                 .health()
                 .map_or("unknown", Health::as_str)
@@ -373,21 +370,18 @@ impl NodeFilter {
         let (key, is_negated) = key
             .strip_suffix('!')
             .map_or((key, false), |key| (key, true));
-        let is_former = key == DEPRECATED_KEY;
-        let key = if is_former { "conductor" } else { key };
+        let is_deprecated = key == DEPRECATED_KEY;
+        let key = if is_deprecated { "conductor" } else { key };
         let known = KEYS.iter().find(|(name, _)| *name == key);
         let (_, of) = *known.ok_or_else(|| {
-            let names: Vec<&str> = KEYS.iter().map(|(name, _)| *name).collect();
-            format!(
-                "unknown filter '{key}'; use a name, age>10m, or one of {}",
-                names.join(", ")
-            )
+            let names = KEYS.map(|(name, _)| name).join(", ");
+            format!("unknown filter '{key}'; use a name, age>10m, or one of {names}")
         })?;
         let value = value.to_lowercase();
         let (mut wanted, mut ranges) = (Vec::new(), Vec::new());
         // Values of the deprecated key `owner` are also compared with projects, to detect
         // ambiguity. Projects have no host ranges, so none are parsed for that key.
-        if of.has_ranges() && !is_former {
+        if of.has_ranges() && !is_deprecated {
             for one in split_list(&value) {
                 ranges.extend(HostRange::parse(one)?);
                 wanted.push(one.to_owned());
@@ -403,7 +397,7 @@ impl NodeFilter {
             let values = values.join(", ");
             return Err(format!("invalid {key} '{wrong}'; use one of {values}"));
         }
-        if is_former && is_negated && wanted.iter().any(|wanted| wanted == "none") {
+        if is_deprecated && is_negated && wanted.iter().any(|wanted| wanted == "none") {
             // `owner!=none` matches nearly every node if `owner` means the conductor, but perhaps
             // no node if it means the project.
             return Err(AMBIGUOUS_OWNER.to_owned());
@@ -413,7 +407,7 @@ impl NodeFilter {
             wanted,
             ranges,
             is_negated,
-            is_deprecated: is_former,
+            is_deprecated,
         })
     }
 

@@ -10,7 +10,7 @@ use super::fleet::attention_level;
 use crate::cluster::changes::WatchUpdate;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use baton_model::ids::NodeId;
 use baton_model::state::ClusterState;
@@ -55,14 +55,11 @@ pub(super) async fn watch(State(admin): AdminState) -> Response {
             Some((Ok(chunk), (admin, updates, permit, None)))
         },
     );
-    let mut response = Response::new(Body::from_stream(stream));
-    let headers = response.headers_mut();
-    headers.insert(
-        header::CONTENT_TYPE,
-        HeaderValue::from_static("text/event-stream"),
-    );
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    response
+    let headers = [
+        (header::CONTENT_TYPE, "text/event-stream"),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    (headers, Body::from_stream(stream)).into_response()
 }
 
 fn event(state: &ClusterState, id: NodeId) -> Bytes {

@@ -81,12 +81,8 @@ pub(super) async fn examine(
 /// Reads the boot device from the BMC, which tests the network path, the login and a request.
 async fn bmc(operator: &AdminClient, path: &str, node: &Value) -> CheckResult {
     let info = &node["driver_info"];
-    let address = ["ipmi_address", "redfish_address"].map(|key| info[key].as_str());
-    let address = address
-        .into_iter()
-        .flatten()
-        .next()
-        .unwrap_or("without an address");
+    let [ipmi, redfish] = ["ipmi_address", "redfish_address"].map(|key| info[key].as_str());
+    let address = ipmi.or(redfish).unwrap_or("without an address");
     let request_path = format!("{path}/management/boot_device");
     let response = operator.get(&request_path).await;
     let uuid = display_text(&node["uuid"]);

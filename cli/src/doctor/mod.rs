@@ -146,13 +146,9 @@ async fn examine(config: &Config, check_policy: CheckPolicy) -> Vec<CheckResult>
 
 fn certificates_of(config: &Config) -> Vec<CheckResult> {
     let (cluster, api, admin) = (&config.cluster, &config.api, &config.admin);
+    let ca = &cluster.ca_file;
     let pairs = [
-        (
-            "cluster",
-            &cluster.cert_file,
-            &cluster.key_file,
-            &cluster.ca_file,
-        ),
+        ("cluster", &cluster.cert_file, &cluster.key_file, ca),
         ("api", &api.cert_file, &api.key_file, &None),
         ("admin", &admin.cert_file, &admin.key_file, &None),
     ];
@@ -180,10 +176,8 @@ fn certificate(cert: &Path, key: &Path, ca: Option<&Path>, host: &str) -> Result
         .with_no_client_auth()
         .with_single_cert(chain.clone(), private)
         .map_err(|error| {
-            format!(
-                "it cannot be used with the key in {}: {error}",
-                key.display()
-            )
+            let key = key.display();
+            format!("it cannot be used with the key in {key}: {error}")
         })?;
     let verifier = verifier(&chain, ca)?;
     let name = ServerName::try_from(host)
@@ -246,13 +240,8 @@ fn files(config: &Config, check_policy: CheckPolicy) -> Vec<CheckResult> {
     let default = &config.default;
     let users = (default.auth_strategy == AuthStrategy::HttpBasic)
         .then_some(&default.http_basic_auth_user_file);
-    for (what, file) in [
-        (
-            "encryption keys",
-            config.cluster.encryption_key_file.as_ref(),
-        ),
-        ("API users", users),
-    ] {
+    let keys = config.cluster.encryption_key_file.as_ref();
+    for (what, file) in [("encryption keys", keys), ("API users", users)] {
         if let Some(file) = file {
             let name = file.display();
             found.push(match std::fs::read(file) {
@@ -404,12 +393,9 @@ fn conductors(config: &Config) -> Vec<(String, String)> {
         .advertise
         .clone()
         .unwrap_or_else(|| cluster.listen.to_string());
-    let members = cluster
-        .join
-        .iter()
-        .filter(|address| **address != own)
-        .cloned();
-    others.extend(members.map(|address| ("a member of the cluster".to_owned(), address)));
+    for address in cluster.join.iter().filter(|address| **address != own) {
+        others.push(("a member of the cluster".to_owned(), address.clone()));
+    }
     others
 }
 
@@ -427,16 +413,9 @@ fn services(config: &Config) -> Vec<(&'static str, String)> {
 
 fn address_in(url: &str) -> Option<String> {
     let url: Uri = url.parse().ok()?;
-    let usual = if url.scheme_str() == Some("https") {
-        443
-    } else {
-        80
-    };
-    Some(format!(
-        "{}:{}",
-        url.host()?,
-        url.port_u16().unwrap_or(usual)
-    ))
+    let is_https = url.scheme_str() == Some("https");
+    let port = url.port_u16().unwrap_or(if is_https { 443 } else { 80 });
+    Some(format!("{}:{port}", url.host()?))
 }
 
 /// Checks that `address` accepts a TCP connection. Unless `must_run` is set, a refused connection

@@ -82,11 +82,8 @@ pub(crate) async fn record(
     let count = found.len();
     for (path, mut resource) in found {
         redactor.redact(&mut resource);
-        write(
-            &folder.join(resource_folder(&redactor.text(&path))),
-            &resource,
-        )
-        .map_err(cannot())?;
+        let folder = folder.join(resource_folder(&redactor.text(&path)));
+        write(&folder, &resource).map_err(cannot())?;
     }
     Ok(format!(
         "recorded {count} resources in {}, with the serial numbers, addresses, names and passwords that baton recognizes redacted; review \

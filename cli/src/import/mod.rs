@@ -11,9 +11,9 @@ mod records;
 
 use super::doctor::fetch;
 use super::screen::confirm;
-use super::{AdminClient, ClientError, error_text, list};
+use super::{AdminClient, ClientError, error_text, list, trusted_in};
 use crate::client::Client;
-use baton_config::tls::authorities;
+
 use baton_model::secret::Secret;
 use draft::Draft;
 use futures_util::{StreamExt as _, stream};
@@ -142,12 +142,7 @@ impl AdminClient {
             return Err(ClientError::new(text));
         }
         let mut client = match &ironic.os_cacert {
-            Some(file) => {
-                let roots = authorities(file);
-                let roots =
-                    roots.map_err(ClientError::because("could not set up TLS".to_owned()))?;
-                Client::trusting(base.to_owned(), roots, None)
-            }
+            Some(file) => Client::trusting(base.to_owned(), trusted_in(file)?, None),
             None => Client::new(base.to_owned()),
         };
         if let Some(token) = &ironic.os_token {
@@ -181,8 +176,7 @@ impl AdminClient {
     /// Requests the provision action `verb`, and waits until the node is in `state`.
     async fn provision(&self, node: &str, verb: &str, state: &str) -> Result<(), ClientError> {
         let path = format!("/v1/nodes/{node}/states/provision");
-        self.request(Method::PUT, &path, Some(json!({"target": verb})))
-            .await?;
+        self.put(&path, json!({"target": verb})).await?;
         let shown = self.wait_until_idle(node).await?;
         if shown["provision_state"] == state {
             return Ok(());
@@ -195,9 +189,7 @@ impl AdminClient {
     /// other failure is an error.
     async fn has(&self, collection: &str, ident: &str) -> Result<bool, ClientError> {
         let path = format!("/v1/{collection}/{ident}");
-        let result = self.client.send(Method::GET, &path, None).await;
-        let (status, body) =
-            result.map_err(ClientError::because(self.unreachable_message.clone()))?;
+        let (status, body) = self.send(Method::GET, &path, None).await?;
         match (status, error_text(&body)) {
             (200, _) => Ok(true),
             (404, Some(_)) => Ok(false),
@@ -210,11 +202,7 @@ impl AdminClient {
     /// Puts a node into maintenance, or ends the maintenance if `body` is `None`.
     async fn maintain(&self, node: &str, body: Option<Value>) -> Result<(), ClientError> {
         let path = format!("/v1/nodes/{node}/maintenance");
-        let method = if body.is_some() {
-            Method::PUT
-        } else {
-            Method::DELETE
-        };
+        let method = body.as_ref().map_or(Method::DELETE, |_| Method::PUT);
         self.request(method, &path, body).await.map(drop)
     }
 }
@@ -281,12 +269,12 @@ impl Move<'_> {
         }
         // The BMC login above was tested from one conductor only, so the other conductors could
         // lack the CA file.
-        let file = info["redfish_verify_ca"]
-            .as_str()
-            .filter(|text| text.starts_with('/'));
-        draft
-            .notes
-            .extend(file.map(|file| format!("{file} must be on each conductor")));
+        if let Some(file) = info["redfish_verify_ca"].as_str()
+            && file.starts_with('/')
+        {
+            let note = format!("{file} must be on each conductor");
+            draft.notes.push(note);
+        }
         Ok(draft)
     }
 
@@ -295,10 +283,8 @@ impl Move<'_> {
         let nodes = self.nodes(wanted).await?;
         let missing = self.missing_networks().await?;
         let lost = nodes.iter().filter(|node| {
-            missing
-                .iter()
-                .any(|name| node["network_interface"] == *name)
-                && node["maintenance_reason"] != REASON
+            let uses = |name: &&str| node["network_interface"] == *name;
+            missing.iter().any(uses) && node["maintenance_reason"] != REASON
         });
         let lost = lost.count();
         let question = format!(
@@ -360,24 +346,16 @@ impl Move<'_> {
             .buffer_unordered(self.at_once.max(1));
         let mut results = std::pin::pin!(results);
         while let Some((name, result)) = results.next().await {
-            match result {
-                Ok(message) => {
-                    succeeded += 1;
-                    (self.print)(&format!("{name}: {message}"));
-                }
-                Err(error) => {
-                    failed += 1;
-                    (self.print)(&format!("{name}: {error}"));
-                }
-            }
+            succeeded += usize::from(result.is_ok());
+            failed += usize::from(result.is_err());
+            let (Ok(message) | Err(message)) = result;
+            (self.print)(&format!("{name}: {message}"));
             let ended = succeeded + failed;
             if reported_at.elapsed() >= PROGRESS_EVERY && ended < all {
                 reported_at = Instant::now();
                 let left = begun.elapsed().as_secs() * (all - ended) as u64 / ended as u64;
-                (self.warn)(&format!(
-                    "{ended} of {all} nodes; about {} min left",
-                    left.div_ceil(60)
-                ));
+                let minutes = left.div_ceil(60);
+                (self.warn)(&format!("{ended} of {all} nodes; about {minutes} min left"));
             }
         }
         (self.print)(&format!("{succeeded} of {all} nodes {}", done[0]));
@@ -524,11 +502,8 @@ impl Move<'_> {
         // In maintenance, baton's record of the power state may be stale, so the request might
         // switch the machine.
         if here["maintenance"] == false {
-            let (path, body) = (
-                format!("/v1/nodes/{uuid}/states/power"),
-                json!({"target": state}),
-            );
-            self.ironic.request(Method::PUT, &path, Some(body)).await?;
+            let path = format!("/v1/nodes/{uuid}/states/power");
+            self.ironic.put(&path, json!({"target": state})).await?;
             if self.ironic.wait_until_idle(uuid).await?["power_state"] == *state {
                 return Ok(());
             }

@@ -3,7 +3,7 @@
 
 use super::{Move, name, picked};
 use crate::{ClientError, list};
-use hyper::Method;
+
 use serde_json::{Value, json};
 
 /// The collections whose records belong to a node, each with the user-settable fields.
@@ -112,11 +112,8 @@ impl Move<'_> {
                     continue;
                 }
                 let draft = picked(record, keys);
-                let made = self
-                    .baton
-                    .post(&format!("/v1/{collection}"), draft.into())
-                    .await;
-                if let Err(error) = made {
+                let path = format!("/v1/{collection}");
+                if let Err(error) = self.baton.post(&path, draft.into()).await {
                     copied -= 1;
                     (self.warn)(&format!("{word} {}: not copied: {error}", name(record)));
                 }
@@ -153,13 +150,12 @@ impl Move<'_> {
             }
         }
         for vif in vifs {
-            self.baton
-                .post(&format!("/v1/nodes/{uuid}/vifs"), vif)
-                .await?;
+            let path = format!("/v1/nodes/{uuid}/vifs");
+            self.baton.post(&path, vif).await?;
         }
         let traits = json!({"traits": node["traits"]});
         let path = format!("/v1/nodes/{uuid}/traits");
-        self.baton.request(Method::PUT, &path, Some(traits)).await?;
+        self.baton.put(&path, traits).await?;
         Ok(())
     }
 
@@ -168,10 +164,8 @@ impl Move<'_> {
         let Some(allocation) = node["allocation_uuid"].as_str() else {
             return Ok(());
         };
-        let found = self
-            .ironic
-            .get(&format!("/v1/allocations/{allocation}"))
-            .await?;
+        let path = format!("/v1/allocations/{allocation}");
+        let found = self.ironic.get(&path).await?;
         let mut draft = picked(&found, &["uuid", "name", "extra", "owner"]);
         draft.insert("node".to_owned(), node["uuid"].clone());
         self.baton.post("/v1/allocations", draft.into()).await?;

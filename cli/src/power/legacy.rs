@@ -5,7 +5,7 @@
 use super::super::batch::BatchLimits;
 use super::super::nodes::Node;
 use super::{AdminClient, ClientError, PowerAction, PowerArgs, preview_of};
-use hyper::Method;
+
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -18,8 +18,7 @@ impl AdminClient {
         let path = format!("/v1/nodes/{name}/states");
         let request = action.request();
         let body = json!({"target": request.as_str()});
-        self.request(Method::PUT, &format!("{path}/power"), Some(body))
-            .await?;
+        self.put(&format!("{path}/power"), body).await?;
         let is_done = |states: &Value| states["target_power_state"].is_null();
         let states = self.poll_until(&path, LIMIT, is_done).await?;
         if states["power_state"] == request.target().as_str() {

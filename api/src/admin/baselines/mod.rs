@@ -69,11 +69,8 @@ async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max
     let problem = read.as_ref().err().copied();
     let (mut wanted, passwords) = read.unwrap_or_default();
     // Same logic as `runbook::suits`, which would parse the runbook again for each node.
-    let traits = body["traits"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str);
+    let traits = body["traits"].as_array().into_iter().flatten();
+    let traits = traits.filter_map(Value::as_str);
     let traits: Vec<&str> = traits.chain(runbook.name.as_deref()).collect();
     let [mut matching, mut differing, mut unknown] = <[Group; 3]>::default();
     let mut values: Vec<BTreeMap<Option<String>, Group>> =

@@ -9,8 +9,9 @@ use axum::http::StatusCode;
 use baton_model::hardware::{BiosInterface, FirmwareInterface};
 use baton_model::machine::{Call, CallResponse, Findings};
 use baton_model::node::record::NodeRecord;
-use baton_model::object::Kind;
+use baton_model::object::{Kind, Object};
 use baton_model::port::node::{NodeRequest, NodeResponse};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// With `POLL_INTERVAL`, the handler waits up to 10 s for the values to be recorded. Recording
@@ -34,14 +35,9 @@ fn is_recorded(admin: &Admin, node: &NodeRecord, found: &Findings) -> bool {
         let Some(found) = found.as_ref().filter(|_| is_stored) else {
             return true;
         };
-        let kept = admin
-            .ports
-            .state
-            .read()
-            .objects()
-            .get(kind, node.id.0)
-            .cloned();
-        let kept = kept.map(|kept| kept.body.to_map()).unwrap_or_default();
+        let kept = recorded(admin, node, kind)
+            .map(|kept| kept.body.to_map())
+            .unwrap_or_default();
         found
             .to_map()
             .iter()
@@ -62,17 +58,10 @@ pub(in crate::admin) async fn now(
         return Err(AdminError::conflict(text));
     }
     let request = NodeRequest::Ask(Call::ReadFirmware);
-    let pending = admin.request(node.id, request);
-    if let NodeResponse::Machine(response) = pending.await?
+    if let NodeResponse::Machine(response) = admin.request(node.id, request).await?
         && let CallResponse::Firmware(found) = *response
     {
-        let had_settings = admin
-            .ports
-            .state
-            .read()
-            .objects()
-            .get(Kind::Bios, node.id.0)
-            .is_some();
+        let had_settings = recorded(&admin, &node, Kind::Bios).is_some();
         if had_settings && found.bios.is_none() && node.interfaces.bios == BiosInterface::Redfish {
             let text = "The BMC shows no BIOS settings now, so the recorded ones may be stale.";
             return Err(AdminError::new(StatusCode::BAD_GATEWAY, text));
@@ -86,4 +75,9 @@ pub(in crate::admin) async fn now(
     }
     let text = "The response of the BMC is not recorded yet; try again.";
     Err(AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text))
+}
+
+fn recorded(admin: &Admin, node: &NodeRecord, kind: Kind) -> Option<Arc<Object>> {
+    let state = admin.ports.state.read();
+    state.objects().get(kind, node.id.0).cloned()
 }

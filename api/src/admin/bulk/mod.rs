@@ -18,8 +18,8 @@ use crate::http::reply::Reply;
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::{Path, Query, State};
-use axum::http::{HeaderValue, Method, StatusCode, header};
-use axum::response::Response;
+use axum::http::{Method, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
 use baton_model::ids::NodeId;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::record::NodeRecord;
@@ -250,10 +250,8 @@ pub(super) async fn run(
     let unavailable = |text| AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text);
     let Extension(api) = api.ok_or_else(|| unavailable("This endpoint has no Bare Metal API."))?;
     let plan = Plan::new(&admin, action, &request.select)?;
-    if request
-        .digest
-        .as_ref()
-        .is_some_and(|digest| *digest != plan.digest())
+    if let Some(digest) = &request.digest
+        && *digest != plan.digest()
     {
         let text = "The selector matches other nodes than in the preview; nothing was changed.";
         return Err(AdminError::conflict(text));
@@ -280,8 +278,6 @@ pub(super) async fn run(
         };
         Some((Ok::<_, Infallible>(Bytes::from(line)), lines))
     });
-    let mut response = Response::new(Body::from_stream(stream));
-    let kind = HeaderValue::from_static("application/x-ndjson");
-    response.headers_mut().insert(header::CONTENT_TYPE, kind);
-    Ok(response)
+    let headers = [(header::CONTENT_TYPE, "application/x-ndjson")];
+    Ok((headers, Body::from_stream(stream)).into_response())
 }
