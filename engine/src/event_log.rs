@@ -125,11 +125,8 @@ impl EventLog {
         let mut counts = [0; Health::ALL.len()];
         (self.garbled, self.report.problem) = (0, None);
         let Some((total, watch)) = read.changed else {
-            if self
-                .watch
-                .take_if(|watch| *watch == LogSource::Start)
-                .is_some()
-            {
+            if self.watch == Some(LogSource::Start) {
+                self.watch = None;
                 self.report.problem = Some("the BMC has no event log that baton knows".into());
             }
             return counts;

@@ -82,6 +82,15 @@ impl Context<'_> {
         }
     }
 
+    /// The change that records a power state.
+    pub(super) const fn power(&self, state: Option<PowerState>, cause: PowerCause) -> NodeChange {
+        NodeChange::Power {
+            state,
+            cause,
+            notify: self.settings.notify,
+        }
+    }
+
     /// Whether the safeguards are active that limit how many machines power sync switches. They
     /// must be configured, and the cluster's feature level must be high enough to store a *hold*: a
     /// correction of the power state that waits for an operator's decision.

@@ -1,13 +1,12 @@
 //! Heartbeats of the deploy agent.
 
-use super::{NodeCore, Phase, WorkEvent};
+use super::{NodeCore, Work, WorkEvent};
 use crate::interface::{CallerId, Context, Effect};
 use baton_model::command::NodeChange;
 use baton_model::json::Json;
 use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::ramdisk::{Heartbeat, NO_TOKEN, Ramdisk};
-use baton_model::port::node::NodeResponse;
 
 impl NodeCore {
     /// Handles a heartbeat, which the agent sends periodically and after it has finished a command.
@@ -19,12 +18,10 @@ impl NodeCore {
         heartbeat: &Heartbeat,
         out: &mut Vec<Effect>,
     ) {
-        let refusal = self.heartbeat(context, heartbeat, out).err();
-        let response = match refusal {
-            None => Ok(NodeResponse::Accepted),
-            Some(refused) => Err(refused.into()),
-        };
-        out.push(Effect::Respond { caller, response });
+        match self.heartbeat(context, heartbeat, out) {
+            Ok(()) => out.push(Effect::accept(caller)),
+            Err(refused) => out.push(Effect::refuse(caller, refused)),
+        }
     }
 
     fn heartbeat(
@@ -38,23 +35,17 @@ impl NodeCore {
             .is_changed_by(heartbeat)
             .map_err(|text| Refused::new(400, text))?;
         self.contact.last_heartbeat = Some(context.now);
-        let work = match std::mem::take(&mut self.phase) {
-            Phase::Working(work)
-                if self.record.has_provision_lock() && work.accepts_agent(&self.record) =>
-            {
-                work
-            }
-            other => {
-                self.phase = other;
-                // No work can take the heartbeat now. A heartbeat with new data is refused, and the
-                // agent sends it again in a few seconds. A heartbeat without new data can be
-                // accepted and ignored.
-                return if has_new_data {
-                    Err(Refused::locked(self.record.id, context.host))
-                } else {
-                    Ok(())
-                };
-            }
+        let node = &self.record;
+        let accepts = |work: &Work| node.has_provision_lock() && work.accepts_agent(node);
+        let Some(work) = self.phase.take_work_if(accepts) else {
+            // No work can take the heartbeat now. A heartbeat with new data is refused, and the
+            // agent sends it again in a few seconds. A heartbeat without new data can be
+            // accepted and ignored.
+            return if has_new_data {
+                Err(Refused::locked(node.id, context.host))
+            } else {
+                Ok(())
+            };
         };
         let event = if has_new_data {
             let message = format!("heartbeat of the deploy agent from {}", heartbeat.url);
@@ -63,11 +54,7 @@ impl NodeCore {
             Ramdisk::record_heartbeat(&mut info, heartbeat);
             WorkEvent::AgentHeartbeat(vec![
                 NodeChange::InternalInfo(Json::from_map(&info)),
-                NodeChange::Power {
-                    state: Some(PowerState::On),
-                    cause: PowerCause::Step,
-                    notify: context.settings.notify,
-                },
+                context.power(Some(PowerState::On), PowerCause::Step),
             ])
         } else {
             WorkEvent::PollNow

@@ -7,7 +7,7 @@
 //! conductor sets up the machine's networks and volumes again, several times. Each such *repair*
 //! undoes the effect of any late request before it.
 
-use super::{AfterCommit, NodeCore, Phase, WorkEvent};
+use super::{AfterCommit, NodeCore, Work, WorkEvent};
 use crate::interface::{Context, Effect};
 use crate::work::CleanUp;
 use baton_model::command::NodeChange;
@@ -137,11 +137,8 @@ impl NodeCore {
     /// Called for each progress message about the machine (`NodeRequest::Seen`), because such a
     /// message can mean that the switch port has been configured.
     pub(super) fn poll_networks(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
-        match std::mem::take(&mut self.phase) {
-            Phase::Working(work) if work.is_connecting() => {
-                self.drive_work(context, work, WorkEvent::PollNow, out)
-            }
-            other => self.phase = other,
+        if let Some(work) = self.phase.take_work_if(Work::is_connecting) {
+            self.drive_work(context, work, WorkEvent::PollNow, out);
         }
     }
 }

@@ -5,7 +5,7 @@
 //! that is held back until an operator decides. An *outage* is a time in which the BMC did not
 //! respond.
 
-use super::{AfterCommit, NodeCore};
+use super::NodeCore;
 use crate::interface::{Context, Effect};
 use baton_model::command::NodeChange;
 use baton_model::corrections::{self, Correction, Limit};
@@ -33,13 +33,10 @@ impl NodeCore {
             return self.switch(context, &change, out);
         }
         let is_outage = std::mem::take(&mut self.was_unreachable) && expected == PowerState::On;
-        let change = self
-            .start_after_outage(context, is_outage)
-            .unwrap_or_else(|| {
-                self.correction(context, expected, context.settings.safeguards.limit)
-            });
-        let expect = Some(self.record.revision);
-        self.propose(expect, vec![change], AfterCommit::Idle, out);
+        let limit = context.settings.safeguards.limit;
+        let start = self.start_after_outage(context, is_outage);
+        let change = start.unwrap_or_else(|| self.correction(context, expected, limit));
+        self.propose_if_unchanged(vec![change], out);
     }
 
     /// Applies `power_on_after_outage`: returns the start of a machine that an outage has switched

@@ -1,6 +1,6 @@
 //! Runs the rounds that read the sensors and the event log, and derives the node's `health`.
 
-use super::NodeCore;
+use super::{NodeCore, millis};
 use crate::event_log::EventLog;
 use crate::interface::{CallError, Context, Effect};
 use crate::sensors::Readings;
@@ -136,10 +136,7 @@ impl NodeCore {
                 }
             }
             // Spread the first rounds of a fleet over one interval.
-            None => {
-                let millis = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
-                now + Duration::from_millis(context.randomness[0] % millis.max(1))
-            }
+            None => now + Duration::from_millis(context.randomness[0] % millis(interval).max(1)),
         });
         may_call.then(|| sensing.call())?
     }
@@ -279,11 +276,11 @@ impl SensorState {
         if !self.is_reading() {
             counts.complete = self.readings.is_whole().into();
             counts.incomplete = 1 - counts.complete;
-            let is_to_send =
+            let should_publish =
                 std::mem::take(&mut self.is_periodic) && self.readings.digest().is_some();
             out.push(Effect::SensorsRead {
                 counts,
-                should_publish: is_to_send,
+                should_publish,
             });
         }
     }

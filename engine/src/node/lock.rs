@@ -70,13 +70,9 @@ impl NodeCore {
     /// proposed, or else a single direct transition.
     pub(super) fn log_transitions(&self, from: ProvisionState, out: &mut Vec<Effect>) {
         let to = self.record.provision_state;
-        let ours = if let Phase::Proposing {
-            transitions: moves, ..
-        } = &self.phase
-        {
-            path(from, moves)
-        } else {
-            Vec::new()
+        let ours = match &self.phase {
+            Phase::Proposing { transitions, .. } => path(from, transitions),
+            _ => Vec::new(),
         };
         let leads_there = |verb: &Verb| from.after(*verb) == Some(to);
         let transitions = match ours.last() {
@@ -84,11 +80,9 @@ impl NodeCore {
             _ if from == to => Vec::new(),
             _ => vec![(from, Verb::ALL.into_iter().find(leads_there), to)],
         };
-        out.extend(
-            transitions
-                .into_iter()
-                .map(|(from, event, to)| Effect::Log(LogEvent::Moved { from, event, to })),
-        );
+        for (from, event, to) in transitions {
+            out.push(Effect::Log(LogEvent::Moved { from, event, to }));
+        }
     }
 }
 

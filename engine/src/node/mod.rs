@@ -92,7 +92,7 @@ enum Phase {
     },
     /// Reading the power state before the lock is taken for this request, at most until `deadline`.
     InitialRead {
-        request: QueuedRequest,
+        waiting: QueuedRequest,
         deadline: Mono,
     },
     /// A read has returned `seen`, which differs from the record. The confirming read is due at
@@ -107,6 +107,19 @@ enum Phase {
     },
     /// Running the work of the open intent.
     Working(Box<Work>),
+}
+
+impl Phase {
+    /// Takes the running work if `applies` holds for it, which leaves the node idle.
+    fn take_work_if(&mut self, applies: impl FnOnce(&Work) -> bool) -> Option<Box<Work>> {
+        match std::mem::take(self) {
+            Self::Working(work) if applies(&work) => Some(work),
+            other => {
+                *self = other;
+                None
+            }
+        }
+    }
 }
 
 /// The purpose of a power state read.
@@ -336,28 +349,25 @@ impl NodeCore {
     }
 
     fn waiting_for(&self, now: Mono) -> Option<Box<str>> {
-        match &self.phase {
+        let text = match &self.phase {
             Phase::Idle => {
                 let rack = self.record.queued.as_ref()?.rack.as_ref()?;
-                Some(format!("its turn among the starts in rack {rack}").into())
+                return Some(format!("its turn among the starts in rack {rack}").into());
             }
             Phase::Reading {
                 purpose: ReadPurpose::Recovery,
                 ..
-            } => Some("the BMC to respond again (power fault recovery)".into()),
-            Phase::Reading { .. } => {
-                Some("the response of the BMC to a periodic power state read".into())
-            }
+            } => "the BMC to respond again (power fault recovery)",
+            Phase::Reading { .. } => "the response of the BMC to a periodic power state read",
             Phase::InitialRead { .. } => {
-                Some("the response of the BMC to the first power state read of a request".into())
+                "the response of the BMC to the first power state read of a request"
             }
-            Phase::Confirming { .. } => Some(
-                "a second power state read, because the first one differs from the \
-                recorded state"
-                    .into(),
-            ),
-            Phase::Proposing { .. } => Some("the commit of a change".into()),
-            Phase::Working(work) => Some(work.waiting_for(now)),
-        }
+            Phase::Confirming { .. } => {
+                "a second power state read, because the first one differs from the recorded state"
+            }
+            Phase::Proposing { .. } => "the commit of a change",
+            Phase::Working(work) => return Some(work.waiting_for(now)),
+        };
+        Some(text.into())
     }
 }

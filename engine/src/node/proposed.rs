@@ -50,6 +50,11 @@ impl NodeCore {
         };
     }
 
+    /// Proposes changes that apply only to the revision of the record they were derived from.
+    pub(super) fn propose_if_unchanged(&mut self, changes: Vec<NodeChange>, out: &mut Vec<Effect>) {
+        self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
+    }
+
     pub(super) fn on_proposed(
         &mut self,
         context: Context<'_>,
@@ -69,7 +74,6 @@ impl NodeCore {
                 return;
             }
         };
-        self.phase = Phase::Idle;
         match result {
             Ok(Reply::Done { .. }) => self.on_applied(context, then, out),
             Ok(Reply::Refused(refusal)) => self.on_refused(context, then, refusal, out),
@@ -93,9 +97,7 @@ impl NodeCore {
                 }
                 self.begin_work(context, false, None, out);
             }
-            AfterCommit::Respond { caller } => {
-                out.push(Effect::accept(caller));
-            }
+            AfterCommit::Respond { caller } => out.push(Effect::accept(caller)),
             AfterCommit::Resume => {
                 self.contact.reset_fencing();
                 self.begin_work(context, true, None, out);
@@ -131,9 +133,7 @@ impl NodeCore {
             let error = match refusal {
                 Refusal::Rule(refused) => NodeError::Refused(refused),
                 Refusal::NoSuchNode => NodeError::Refused(Refused::no_such_node(self.record.id)),
-                Refusal::Locked { host } => {
-                    NodeError::Refused(Refused::locked(self.record.id, &host))
-                }
+                Refusal::Locked { host } => Refused::locked(self.record.id, &host).into(),
                 Refusal::Moved { .. } => {
                     NodeError::unavailable("the node was modified concurrently")
                 }
@@ -169,9 +169,7 @@ impl NodeCore {
             AfterCommit::Start { .. }
             | AfterCommit::Respond { .. }
             | AfterCommit::Idle
-            | AfterCommit::Resume => {
-                self.back_off(context);
-            }
+            | AfterCommit::Resume => self.back_off(context),
         }
     }
 }

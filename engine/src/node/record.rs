@@ -2,7 +2,7 @@
 
 use super::login::LoginStatus;
 use super::waiting::is_sign_of_life;
-use super::{NodeCore, Phase, sync};
+use super::{NodeCore, Phase, Work, sync};
 use crate::interface::{Context, Effect};
 use baton_model::node::record::NodeRecord;
 use std::sync::Arc;
@@ -73,11 +73,9 @@ impl NodeCore {
             };
         }
         let held = self.record.intent.as_ref().map(|intent| intent.id);
-        match std::mem::take(&mut self.phase) {
-            Phase::Working(work) if held != Some(work.intent) || self.record.epoch != old.epoch => {
-                self.drop_work(&work, out);
-            }
-            other => self.phase = other,
+        let is_lost = |work: &Work| held != Some(work.intent) || self.record.epoch != old.epoch;
+        if let Some(work) = self.phase.take_work_if(is_lost) {
+            self.drop_work(&work, out);
         }
     }
 }

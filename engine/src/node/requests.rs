@@ -61,11 +61,8 @@ impl NodeCore {
     ) {
         match request {
             NodeRequest::Inspect => {
-                let live = NodeResponse::Live(self.live(context.now));
-                out.push(Effect::Respond {
-                    caller,
-                    response: Ok(live),
-                });
+                let response = Ok(NodeResponse::Live(self.live(context.now)));
+                out.push(Effect::Respond { caller, response });
             }
             NodeRequest::SyncNow => {
                 if matches!(self.phase, Phase::Idle) {
@@ -75,15 +72,11 @@ impl NodeCore {
             }
             // The actor manages the console and handles these requests before they reach the core.
             NodeRequest::Console(_) => {
-                let response = Err(Refused::no_console(self.record.id).into());
-                out.push(Effect::Respond { caller, response });
+                out.push(Effect::refuse(caller, Refused::no_console(self.record.id)));
             }
             // A probe asks another conductor whether it reaches the BMC. It is meant for conductors
             // that have no actor for the node.
-            NodeRequest::Probe(_) => {
-                let response = Err(NodeError::NotOwner(None));
-                out.push(Effect::Respond { caller, response });
-            }
+            NodeRequest::Probe(_) => out.push(Effect::refuse(caller, NodeError::NotOwner(None))),
             NodeRequest::Ask(call) => self.query_for_caller(context, caller, call, out),
             NodeRequest::Heartbeat(heartbeat) => {
                 self.on_heartbeat(context, caller, &heartbeat, out)
@@ -91,8 +84,7 @@ impl NodeCore {
             NodeRequest::Seen(observation) => {
                 self.timeline.observe(context.wall, observation);
                 self.poll_networks(context, out);
-                let response = Ok(NodeResponse::Accepted);
-                out.push(Effect::Respond { caller, response });
+                out.push(Effect::accept(caller));
             }
             NodeRequest::Power { .. }
             | NodeRequest::PacedPower(_)
@@ -101,21 +93,15 @@ impl NodeCore {
             | NodeRequest::Connect(_) => {
                 if self.record.requests.contains(&id) {
                     // This is a retry after a lost response. The work has already been started.
-                    let response = Ok(NodeResponse::Accepted);
-                    out.push(Effect::Respond { caller, response });
+                    out.push(Effect::accept(caller));
                 } else if !context.is_owner {
                     // The new owner can handle the request only when the lock is free, so suspend
                     // any waiting work to release the lock. The exception is an abort that is
                     // deferred because the running step cannot be aborted: a new owner that runs
                     // the previous release of baton would not resume that step.
+                    let is_abort = matches!(request, NodeRequest::Provision { verb, .. } if verb == Verb::Abort);
                     let is_resumed = context.level >= unfinished::LEVEL
-                        || !matches!(
-                            request,
-                            NodeRequest::Provision {
-                                verb: Verb::Abort,
-                                ..
-                            }
-                        )
+                        || !is_abort
                         || steps::defer_abort(&self.record).is_none();
                     if suspends(&request, context.level)
                         && is_resumed
@@ -123,14 +109,15 @@ impl NodeCore {
                     {
                         self.suspend(context, out);
                     }
-                    let response = Err(NodeError::NotOwner(None));
-                    out.push(Effect::Respond { caller, response });
+                    out.push(Effect::refuse(caller, NodeError::NotOwner(None)));
                 } else if let Err(refused) = self.check(context, &request) {
                     out.push(Effect::refuse(caller, refused));
                 } else if self.queue.len() >= QUEUE_MAX {
                     out.push(self.lock_refused(&request));
-                    let response = Err(Refused::locked(self.record.id, context.host).into());
-                    out.push(Effect::Respond { caller, response });
+                    out.push(Effect::refuse(
+                        caller,
+                        Refused::locked(self.record.id, context.host),
+                    ));
                 } else {
                     if let Some(purpose) = purpose_of(&self.record, &request) {
                         out.push(Effect::Log(LogEvent::LockRequested { purpose }));
@@ -187,21 +174,16 @@ impl NodeCore {
         self.queue = waiting;
         for waiting in expired {
             out.push(self.lock_refused(&waiting.request));
-            let response = Err(Refused::locked(self.record.id, context.host).into());
-            out.push(Effect::Respond {
-                caller: waiting.caller,
-                response,
-            });
+            let refused = Refused::locked(self.record.id, context.host);
+            out.push(Effect::refuse(waiting.caller, refused));
         }
     }
 
     /// Responds with `NotOwner` to all queued requests, so that they are retried at the new owner.
     pub(super) fn dismiss_waiting(&mut self, out: &mut Vec<Effect>) {
-        out.extend(
-            self.queue
-                .drain(..)
-                .map(|waiting| Effect::refuse(waiting.caller, NodeError::NotOwner(None))),
-        );
+        for waiting in self.queue.drain(..) {
+            out.push(Effect::refuse(waiting.caller, NodeError::NotOwner(None)));
+        }
     }
 
     /// Starts the first valid queued request. Returns `false` if there is none.
@@ -220,10 +202,7 @@ impl NodeCore {
                 let ticket = self.contact.call(Call::ReadPower, Priority::User, out);
                 self.contact.detach_read(ticket);
                 let deadline = context.now + INITIAL_READ_TIMEOUT;
-                self.phase = Phase::InitialRead {
-                    request: waiting,
-                    deadline,
-                };
+                self.phase = Phase::InitialRead { waiting, deadline };
                 return true;
             }
             self.start_request(context, waiting, out);
@@ -236,10 +215,7 @@ impl NodeCore {
 
     /// Opens the intent after the initial read has returned or timed out.
     pub(super) fn end_initial_read(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
-        let Phase::InitialRead {
-            request: waiting, ..
-        } = std::mem::take(&mut self.phase)
-        else {
+        let Phase::InitialRead { waiting, .. } = std::mem::take(&mut self.phase) else {
             return;
         };
         if self.record.intent.is_some() {
@@ -287,16 +263,11 @@ impl NodeCore {
         waiting: QueuedRequest,
         out: &mut Vec<Effect>,
     ) {
-        let QueuedRequest {
-            caller,
-            id,
-            request,
-            retries_login,
-            since,
-            ..
-        } = waiting;
-        self.lock_requested_at = since;
-        if retries_login && self.record.login_refused.is_some() && self.has_login_to_spare(context)
+        let (caller, id, request) = (waiting.caller, waiting.id, waiting.request);
+        self.lock_requested_at = waiting.since;
+        if waiting.retries_login
+            && self.record.login_refused.is_some()
+            && self.has_login_to_spare(context)
         {
             self.login = LoginStatus::RetryAllowed;
         }
@@ -316,11 +287,7 @@ impl NodeCore {
             expect = Some(self.record.revision);
             match transitions_of(&self.record, verb, context) {
                 Ok(moves) => changes.extend(moves),
-                Err(refused) => {
-                    let response = Err(refused.into());
-                    out.push(Effect::Respond { caller, response });
-                    return;
-                }
+                Err(refused) => return out.push(Effect::refuse(caller, refused)),
             }
         }
         self.propose(expect, changes, then, out);

@@ -30,12 +30,12 @@ impl NodeCore {
         // before an intent was opened, or it was a scheduled read that gave way to a request. Its
         // response still provides the power state and the BMC session.
         let is_detached = self.contact.finish_detached_read(ticket);
-        let purpose = match &self.phase {
+        let purpose = match self.phase {
             Phase::Reading {
-                ticket: expected,
-                purpose: why,
+                ticket: sent,
+                purpose,
                 ..
-            } if *expected == ticket => Some(*why),
+            } if sent == ticket => Some(purpose),
             _ => None,
         };
         let is_work = matches!(&self.phase, Phase::Working(work) if work.awaits(ticket));
@@ -53,11 +53,8 @@ impl NodeCore {
                 self.confirmed = Some((context.now, context.wall));
             }
             self.wake_work(context, ticket, WorkEvent::Response(result), out);
-        } else if let Phase::InitialRead {
-            deadline: until, ..
-        } = &mut self.phase
-        {
-            *until = context.now;
+        } else if let Phase::InitialRead { deadline, .. } = &mut self.phase {
+            *deadline = context.now;
         }
     }
 

@@ -248,11 +248,8 @@ impl NodeCore {
         if std::mem::take(&mut self.rotation.wants_read) {
             self.due = context.now;
         }
-        if self.due > context.now
-            && self
-                .password_check_due()
-                .is_some_and(|at| at <= context.now)
-        {
+        let check_due = self.password_check_due();
+        if self.due > context.now && check_due.is_some_and(|at| at <= context.now) {
             self.contact.forget();
             self.rotation.check = Some(self.contact.call(Call::LogIn, Priority::Sync, out));
         }

@@ -33,14 +33,9 @@ impl NodeCore {
         event: WorkEvent,
         out: &mut Vec<Effect>,
     ) {
-        match std::mem::take(&mut self.phase) {
-            Phase::Working(work) if work.awaits(ticket) => {
-                self.drive_work(context, work, event, out)
-            }
-            other => {
-                self.phase = other;
-                out.push(Effect::Log(LogEvent::LateResponse { ticket }));
-            }
+        match self.phase.take_work_if(|work| work.awaits(ticket)) {
+            Some(work) => self.drive_work(context, work, event, out),
+            None => out.push(Effect::Log(LogEvent::LateResponse { ticket })),
         }
     }
 
@@ -82,8 +77,7 @@ impl NodeCore {
             let error = NodeError::unavailable("the lock was taken away before the work had ended");
             out.push(Effect::refuse(caller, error));
         }
-        self.phase = Phase::Idle;
         // The power state may be unknown now.
-        self.due = Mono(0);
+        self.idle_until(Mono(0));
     }
 }

@@ -2,7 +2,6 @@
 
 use super::{NodeCore, Phase, READ_LOST_AFTER, ReadPurpose, millis, sync};
 use crate::interface::{Context, Effect};
-use crate::pool::Priority;
 use crate::work::{RETRY_AFTER, WorkEvent};
 use baton_model::env::Mono;
 use baton_model::node::record::NodeRecord;
@@ -53,21 +52,17 @@ impl NodeCore {
                 let purpose = ReadPurpose::Confirm(*seen);
                 let is_free = self.record.intent.is_none() && self.queue.is_empty();
                 if is_free && self.purpose_applies(context, purpose) {
-                    self.read(context, purpose, Priority::Sync, out);
+                    self.read(context, purpose, out);
                     return;
                 }
                 self.phase = Phase::Idle;
             }
             Phase::Confirming { .. } if !self.queue.is_empty() => self.phase = Phase::Idle,
-            Phase::InitialRead {
-                deadline: until, ..
-            } if *until <= context.now => {
+            Phase::InitialRead { deadline, .. } if *deadline <= context.now => {
                 self.end_initial_read(context, out);
                 return;
             }
-            Phase::Reading { sent_at: asked, .. }
-                if context.now.since(*asked) >= READ_LOST_AFTER =>
-            {
+            Phase::Reading { sent_at, .. } if context.now.since(*sent_at) >= READ_LOST_AFTER => {
                 self.phase = Phase::Idle;
             }
             Phase::InitialRead { .. }

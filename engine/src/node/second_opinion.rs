@@ -246,11 +246,10 @@ impl NodeCore {
                 });
                 outage.has_round |= left > 0;
                 (outage.failures, outage.probes) = (0, outage.probes.wrapping_add(1));
-                let since = now;
                 outage.state = OutageState::Probing {
                     ticket,
                     left,
-                    since,
+                    since: now,
                 };
             }
             OutageState::Probing { since, .. } | OutageState::Confirming { since, .. }
@@ -305,23 +304,17 @@ impl NodeCore {
     /// the work; otherwise the move waits.
     fn move_away(&mut self, context: Context<'_>, to: &str, out: &mut Vec<Effect>) {
         let mut changes = Vec::new();
-        match std::mem::take(&mut self.phase) {
-            Phase::Working(work)
-                if can_be_handed_over(&self.record)
-                    && work.can_be_interrupted()
-                    && !self.is_pinned_here(context) =>
-            {
-                changes.push(NodeChange::ReleaseIntent(work.intent));
-                self.drop_work(&work, out);
-                // Without a backoff, this core would claim the lock that it has just released.
-                self.back_off(context);
-            }
-            other => {
-                self.phase = other;
-                if !self.is_free(context) {
-                    return;
-                }
-            }
+        let may_move = can_be_handed_over(&self.record) && !self.is_pinned_here(context);
+        if let Some(work) = self
+            .phase
+            .take_work_if(|work| may_move && work.can_be_interrupted())
+        {
+            changes.push(NodeChange::ReleaseIntent(work.intent));
+            self.drop_work(&work, out);
+            // Without a backoff, this core would claim the lock that it has just released.
+            self.back_off(context);
+        } else if !self.is_free(context) {
+            return;
         }
         let detour = self.detour().after_move(context.host, to, context.wall);
         changes.push(NodeChange::Detour(Box::new(detour)));

@@ -225,10 +225,7 @@ impl NodeCore {
                     None => reads.vendor_due = context.now + VENDOR_RETRY,
                     // Something more important has started meanwhile.
                     Some(_) if !is_idle || !context.is_owner => reads.vendor_due = Mono(0),
-                    Some(change) => {
-                        let expect = Some(self.record.revision);
-                        self.propose(expect, vec![change], AfterCommit::Idle, out);
-                    }
+                    Some(change) => self.propose_if_unchanged(vec![change], out),
                 }
                 return;
             }

@@ -2,7 +2,7 @@
 //! that fault. Source: Ironic `conductor/manager.py:do_sync_power_state` and
 //! `_power_failure_recovery`.
 
-use super::{AfterCommit, CONFIRM_AFTER, NodeCore, Phase, ReadPurpose};
+use super::{CONFIRM_AFTER, NodeCore, Phase, ReadPurpose};
 use crate::interface::{CallError, Context, Effect, LogEvent};
 use crate::pool::Priority;
 use crate::work::early_end::{Cause, end_early};
@@ -48,16 +48,14 @@ impl NodeCore {
         } else {
             Watch::Nobody
         };
-        (watch, self.confirmed.map(|(at, _)| at))
+        (watch, self.confirmed_at())
     }
 
     /// Starts the scheduled read for power sync or recovery, if the node needs one.
     pub(super) fn scheduled_read(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let purpose = if needs_recovery(&self.record) {
-            context
-                .settings
-                .recovery_interval
-                .map(|_| (ReadPurpose::Recovery, Priority::Recovery))
+            let interval = context.settings.recovery_interval;
+            interval.map(|_| ReadPurpose::Recovery)
         } else if self.record.wants_power_sync() {
             let purpose = if context.is_only_observed(&self.record) {
                 ReadPurpose::Observe
@@ -66,13 +64,13 @@ impl NodeCore {
             };
             let is_wanted = context.settings.sync_interval.is_some()
                 || self.record.is_held_for(HoldReason::Restore);
-            is_wanted.then_some((purpose, Priority::Sync))
+            is_wanted.then_some(purpose)
         } else {
             None
         };
         match (purpose, PowerDriver::of(&self.record)) {
-            (Some((purpose, priority)), PowerDriver::Ipmi | PowerDriver::Redfish) => {
-                self.read(context, purpose, priority, out);
+            (Some(purpose), PowerDriver::Ipmi | PowerDriver::Redfish) => {
+                self.read(context, purpose, out);
             }
             // A fake node has no machine, so its record is always correct.
             (Some(_), PowerDriver::Fake) => {
@@ -87,9 +85,12 @@ impl NodeCore {
         &mut self,
         context: Context<'_>,
         purpose: ReadPurpose,
-        priority: Priority,
         out: &mut Vec<Effect>,
     ) {
+        let priority = match purpose {
+            ReadPurpose::Recovery => Priority::Recovery,
+            ReadPurpose::Sync | ReadPurpose::Confirm(_) | ReadPurpose::Observe => Priority::Sync,
+        };
         let ticket = self.contact.call(Call::ReadPower, priority, out);
         self.phase = Phase::Reading {
             ticket,
@@ -128,12 +129,8 @@ impl NodeCore {
                     Some(actual),
                 ) => self.compare(context, purpose, actual, out),
                 (_, None) if reading == PowerReading::Unknown => {
-                    self.read_failed(
-                        context,
-                        purpose,
-                        "the BMC responds but reports no power state",
-                        out,
-                    );
+                    let error = "the BMC responds but reports no power state";
+                    self.read_failed(context, purpose, error, out);
                 }
                 // The power state is in transition, which neither confirms nor contradicts the
                 // record.
@@ -179,21 +176,20 @@ impl NodeCore {
     ) {
         match self.record.power_state {
             Some(recorded) if recorded == actual => self.on_state_matches(context, out),
-            Some(recorded) => {
-                if purpose == ReadPurpose::Confirm(actual) {
-                    self.on_state_differs(context, actual, recorded, out);
-                } else {
-                    let at = context.now + CONFIRM_AFTER;
-                    self.phase = Phase::Confirming { seen: actual, at };
-                }
+            Some(recorded) if purpose == ReadPurpose::Confirm(actual) => {
+                self.on_state_differs(context, actual, recorded, out);
+            }
+            Some(_) => {
+                let at = context.now + CONFIRM_AFTER;
+                self.phase = Phase::Confirming { seen: actual, at };
             }
             None => {
                 self.confirmed = Some((context.now, context.wall));
                 self.failures = 0;
                 out.push(Effect::Log(LogEvent::FirstState { actual }));
-                let mut changes = vec![self.power_change(context, Some(actual), PowerCause::Sync)];
+                let mut changes = vec![context.power(Some(actual), PowerCause::Sync)];
                 changes.extend(self.after_outage(context, actual));
-                self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
+                self.propose_if_unchanged(changes, out);
             }
         }
     }
@@ -219,7 +215,7 @@ impl NodeCore {
             self.due = self.next_due(context);
             self.look_up_vendor(context, out);
         } else {
-            self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
+            self.propose_if_unchanged(changes, out);
         }
     }
 
@@ -242,7 +238,6 @@ impl NodeCore {
             self.enter_power_fault(context, Some(actual), None, out);
             return;
         }
-        let revision = Some(self.record.revision);
         let can_force = context.settings.force
             && !self.record.disable_power_off
             && recorded != PowerState::Error
@@ -255,9 +250,9 @@ impl NodeCore {
         } else {
             out.push(Effect::Log(LogEvent::Recorded { actual, recorded }));
             self.failures = 0;
-            let mut changes = vec![self.power_change(context, Some(actual), PowerCause::Sync)];
+            let mut changes = vec![context.power(Some(actual), PowerCause::Sync)];
             changes.extend(self.after_short_outage(context));
-            self.propose(revision, changes, AfterCommit::Idle, out);
+            self.propose_if_unchanged(changes, out);
         }
     }
 
@@ -278,8 +273,7 @@ impl NodeCore {
     ) {
         if purpose == ReadPurpose::Recovery {
             if self.login_refusal_change().is_some() {
-                let expect = Some(self.record.revision);
-                self.propose(expect, Vec::new(), AfterCommit::Idle, out);
+                self.propose_if_unchanged(Vec::new(), out);
             } else {
                 self.due = self.next_due(context);
             }
@@ -333,7 +327,7 @@ impl NodeCore {
             reason: reason.clone(),
         }));
         let mut changes = vec![
-            self.power_change(context, actual, PowerCause::Sync),
+            context.power(actual, PowerCause::Sync),
             NodeChange::LastError(Some(reason.clone())),
             NodeChange::EnterMaintenance {
                 fault: Fault::Power,
@@ -341,18 +335,18 @@ impl NodeCore {
             },
         ];
         changes.extend(self.remember_running(context));
-        self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
+        self.propose_if_unchanged(changes, out);
     }
 
     fn recovered(&mut self, context: Context<'_>, actual: PowerState, out: &mut Vec<Effect>) {
         self.confirmed = Some((context.now, context.wall));
         out.push(Effect::Log(LogEvent::Recovered { actual }));
         let mut changes = vec![
-            self.power_change(context, Some(actual), PowerCause::Recovery),
+            context.power(Some(actual), PowerCause::Recovery),
             NodeChange::LeaveMaintenance(Fault::Power),
         ];
         changes.extend(self.after_outage(context, actual));
-        self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
+        self.propose_if_unchanged(changes, out);
     }
 
     /// Ends an operation that the record shows as running although the node has no lock (`intent`).
@@ -372,31 +366,14 @@ impl NodeCore {
         }
         if matches!(state.at_takeover(), Takeover::Resume | Takeover::Fail) {
             let text = work::cannot_resume_message(&self.record, context.host, "");
-            changes.extend(end_early(
-                &self.record,
-                Cause::Takeover,
-                &text,
-                context.environment(),
-            ));
+            let environment = context.environment();
+            changes.extend(end_early(&self.record, Cause::Takeover, &text, environment));
         }
         if changes.is_empty() {
             return false;
         }
-        self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
+        self.propose_if_unchanged(changes, out);
         true
-    }
-
-    pub(super) fn power_change(
-        &self,
-        context: Context<'_>,
-        state: Option<PowerState>,
-        cause: PowerCause,
-    ) -> NodeChange {
-        NodeChange::Power {
-            state,
-            cause,
-            notify: context.settings.notify,
-        }
     }
 
     /// Makes the core idle and starts nothing for `RETRY_AFTER`, for example after a failed

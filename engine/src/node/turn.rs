@@ -75,12 +75,12 @@ impl NodeCore {
             return true;
         }
         let queued = queued.clone();
-        let (expect, expected) = (Some(self.record.revision), queued.request.target());
+        let expected = queued.request.target();
         let is_correction = queued.caller.is_none();
         let has_fault = is_correction && self.blocking_fault(context, expected).is_some();
         if context.turn == Some(QueueStatus::Held) || has_fault {
             let change = self.correction(context, expected, None);
-            self.propose(expect, vec![change], AfterCommit::Idle, out);
+            self.propose_if_unchanged(vec![change], out);
             return true;
         }
         let waits_for_parent = context.parent.is_some_and(|parent| parent.is_starting);
@@ -88,7 +88,7 @@ impl NodeCore {
             // Power sync does not start a child until its parent is on.
             let requeue = vec![NodeChange::Queue(Some(queued))];
             self.first_since = None;
-            self.propose(expect, requeue, AfterCommit::Idle, out);
+            self.propose_if_unchanged(requeue, out);
             return true;
         }
         if let Some(caller) = queued.caller {
@@ -110,7 +110,7 @@ impl NodeCore {
     pub(super) fn cancel_turn(&mut self, cause: &str, out: &mut Vec<Effect>) {
         let error = self.record.queued.as_ref().map(|one| one.failure(cause));
         let changes = vec![NodeChange::Queue(None), NodeChange::LastError(error)];
-        self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
+        self.propose_if_unchanged(changes, out);
     }
 
     /// Takes the lock for a power change whose caller does not wait.
@@ -125,7 +125,7 @@ impl NodeCore {
         let purpose = kind.purpose();
         out.push(Effect::Log(LogEvent::LockRequested { purpose }));
         self.lock_requested_at = context.now;
-        let changes = self.open_intent(context, kind, &*work::of_queued(change), None);
+        let changes = self.open_intent(context, kind, &work::of_queued(change), None);
         let then = AfterCommit::Start {
             caller: None,
             is_awaited: !is_correction,

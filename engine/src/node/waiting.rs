@@ -6,7 +6,7 @@
 //! of limits and messages: Ironic `conductor/manager.py:_check_deploy_timeouts` and similar
 //! functions.
 
-use super::{AfterCommit, NodeCore};
+use super::NodeCore;
 use crate::interface::{Context, Effect};
 use crate::work::early_end::{Cause, end_early};
 use baton_model::env::Mono;
@@ -81,15 +81,13 @@ impl NodeCore {
         context: Context<'_>,
         out: &mut Vec<Effect>,
     ) -> bool {
-        let Some((_, text)) = self
-            .wait_deadline(context.settings)
-            .filter(|(at, _)| *at <= context.now)
-        else {
+        let deadline = self.wait_deadline(context.settings);
+        let Some((_, text)) = deadline.filter(|(at, _)| *at <= context.now) else {
             return false;
         };
         let text = text + &step_suffix(&self.record);
         let changes = end_early(&self.record, Cause::Timeout, &text, context.environment());
-        self.propose(Some(self.record.revision), changes, AfterCommit::Idle, out);
+        self.propose_if_unchanged(changes, out);
         true
     }
 }

@@ -1,9 +1,8 @@
 //! Adoption, `adopting` to `active`: the power and the disks of the machine are not changed.
 
-use super::{LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
+use super::{LockEntry, Next, NodeView, WorkKind, agent, by};
 use baton_model::hardware::{DeployInterface, Slot, Validation, fake, validate};
 use baton_model::machine::{CallResponse, Network};
-use baton_model::node::edit::Refused;
 use baton_model::node::power::PowerCause;
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk;
@@ -13,10 +12,6 @@ use baton_model::node::record::NodeRecord;
 pub(super) struct Adopt;
 
 impl WorkKind for Adopt {
-    fn check(&self, _: &NodeRecord, _: Rules) -> Result<(), Refused> {
-        Ok(())
-    }
-
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
         LockEntry::provision(agent::revoke(view))
     }

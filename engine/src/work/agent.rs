@@ -82,13 +82,9 @@ pub(super) fn set_shutdown_pending(view: NodeView<'_>, ramdisk: bool) -> Option<
 /// Returns the changes that revoke a ramdisk from earlier work, unless its agent is still alive and
 /// fast track can reuse it.
 pub(super) fn revoke_if_stale(view: NodeView<'_>) -> Vec<NodeChange> {
+    let fast_track = view.context.settings.fast_track.zip(view.last_heartbeat);
     let is_alive = view.node.power_state == Some(PowerState::On)
-        && view
-            .context
-            .settings
-            .fast_track
-            .zip(view.last_heartbeat)
-            .is_some_and(|(max, called)| view.context.now.since(called) < max);
+        && fast_track.is_some_and(|(max, called)| view.context.now.since(called) < max);
     if is_alive { Vec::new() } else { revoke(view) }
 }
 
@@ -129,11 +125,8 @@ fn is_unmanaged(view: NodeView<'_>) -> bool {
     {
         return false;
     }
-    let has_port = view
-        .context
-        .objects
-        .iter()
-        .any(|one| one.kind == Kind::Port);
+    let objects = view.context.objects;
+    let has_port = objects.iter().any(|one| one.kind == Kind::Port);
     let is_bad = matches!(
         validate(node, Slot::Boot, settings.provided),
         Validation::Bad(_)
@@ -265,11 +258,8 @@ fn boot_actions(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Action>, St
         }
     };
     check_level(view)?;
-    let network = connect(view, Network::Ramdisk);
-    let settings = network
-        .into_iter()
-        .chain(firmware_settings(node, false))
-        .collect();
+    let mut settings = Vec::from_iter(connect(view, Network::Ramdisk));
+    settings.extend(firmware_settings(node, false));
     Ok(restart(view, settings, medium, way.device(), false))
 }
 
@@ -346,21 +336,16 @@ pub(super) fn boot_live(view: NodeView<'_>) -> Option<Vec<Action>> {
         let url = info.get("boot_iso").and_then(Value::as_str);
         let url = url.filter(|_| node.interfaces.deploy == DeployInterface::Ramdisk)?;
         let way = BootMethod::of(node).filter(|way| *way == BootMethod::Http);
-        (
-            way.unwrap_or(BootMethod::Media).device(),
-            Some(url.to_owned()),
-        )
+        let device = way.unwrap_or(BootMethod::Media).device();
+        (device, Some(url.to_owned()))
     };
-    let network = connect(view, Network::Instance);
-    let settings = network
-        .into_iter()
-        .chain(firmware_settings(node, true))
-        .collect();
+    let mut settings = Vec::from_iter(connect(view, Network::Instance));
+    settings.extend(firmware_settings(node, true));
     Some(restart(view, settings, medium, device, true))
 }
 
 /// Returns the actions that send a power command and wait for `state`.
-fn switch(view: NodeView<'_>, action: PowerAction, state: PowerState) -> Vec<Action> {
+pub(super) fn switch(view: NodeView<'_>, action: PowerAction, state: PowerState) -> Vec<Action> {
     let limit = view.context.settings.change_timeout;
     vec![Action::power(action), Action::AwaitPower { state, limit }]
 }
@@ -455,9 +440,14 @@ pub(super) fn eject(node: &NodeRecord) -> Option<Action> {
 }
 
 /// Returns the actions that start the instance from its disk, ISO image or volume.
-pub(super) fn start_instance(view: NodeView<'_>) -> Vec<Action> {
+fn start_instance(view: NodeView<'_>) -> Vec<Action> {
     let from_disk = || boot_disk(view.node).into_iter().chain(start(view));
     boot_live(view).unwrap_or_else(|| from_disk().collect())
+}
+
+/// Ends the ramdisk and starts the instance on its own networks.
+pub(super) fn return_to_instance(view: NodeView<'_>) -> Vec<Action> {
+    [end(view, Some(Network::Instance)), start_instance(view)].concat()
 }
 
 /// Returns the actions that make the disk the persistent boot device. Most machines boot from the

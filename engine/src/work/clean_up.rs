@@ -6,11 +6,10 @@
 //! repair the BMC. The clean-up of networks and volumes is retried until it succeeds.
 
 use super::early_end::POWER_UNKNOWN;
-use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
+use super::{Action, LockEntry, Next, NodeView, WorkKind, agent, by};
 use baton_model::command::NodeChange;
-use baton_model::machine::{Call, CallResponse, Network};
+use baton_model::machine::{Call, CallResponse};
 use baton_model::node::cleanup;
-use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
@@ -45,11 +44,7 @@ fn machine_actions(view: NodeView<'_>) -> Vec<Action> {
     let leaves_on = node.provision_state == ProvisionState::InspectFailed
         && view.context.settings.inspection.leaves_on;
     let mut actions = match node.unfinished.power {
-        Some(PowerCleanup::StartInstance) => {
-            let mut actions = agent::end(view, Some(Network::Instance));
-            actions.extend(agent::start_instance(view));
-            actions
-        }
+        Some(PowerCleanup::StartInstance) => agent::return_to_instance(view),
         Some(PowerCleanup::Stop) if !leaves_on => agent::shut_down(view, None),
         Some(PowerCleanup::Stop) | None => Vec::from_iter(agent::eject(node)),
     };
@@ -58,16 +53,8 @@ fn machine_actions(view: NodeView<'_>) -> Vec<Action> {
 }
 
 impl WorkKind for CleanUp {
-    fn check(&self, _: &NodeRecord, _: Rules) -> Result<(), Refused> {
-        Ok(())
-    }
-
     fn lock_entry(&self, _: NodeView<'_>) -> LockEntry {
-        LockEntry {
-            limit: LIMIT,
-            changes: Vec::new(),
-            first: None,
-        }
+        LockEntry::new(LIMIT, Vec::new())
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {

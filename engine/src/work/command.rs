@@ -21,8 +21,9 @@ const NMI: BmcCommand = BmcCommand::Power(PowerAction::Nmi);
 fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
     let driver = PowerDriver::of(node);
     let vendor = &node.interfaces.vendor;
-    let (is_supported, operation) = match command {
-        &NMI => (driver.has_bmc(), "inject_nmi"),
+    let is_supported = match command {
+        &NMI if driver.has_bmc() => true,
+        &NMI => return Err(boot::unsupported(node, "inject_nmi")),
         BmcCommand::SetBootDevice(order) => {
             boot::check_device(node, order.device)?;
             return boot::manager(node, "set_boot_device").map(drop);
@@ -31,29 +32,20 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
         BmcCommand::SetSecureBoot(_) => return check_boot_settings(node, "set_secure_boot"),
         BmcCommand::SetIndicator(_) => {
             let offers = node.interfaces.management == ManagementInterface::Redfish;
-            (
-                offers && driver == PowerDriver::Redfish,
-                command.operation(),
-            )
+            offers && driver == PowerDriver::Redfish
         }
         BmcCommand::SendRaw(_) | BmcCommand::ResetBmc { .. } => {
             let offers = *vendor == VendorInterface::Ipmitool;
-            (offers && driver == PowerDriver::Ipmi, command.operation())
+            offers && driver == PowerDriver::Ipmi
         }
         BmcCommand::EjectMedia(_) | BmcCommand::InsertMedia(_) => {
             let offers = *vendor == VendorInterface::Redfish
                 || node.interfaces.management == ManagementInterface::Redfish;
-            (
-                offers && driver == PowerDriver::Redfish,
-                command.operation(),
-            )
+            offers && driver == PowerDriver::Redfish
         }
         BmcCommand::Subscribe(_) | BmcCommand::Unsubscribe(_) => {
             let offers = *vendor == VendorInterface::Redfish;
-            (
-                offers && driver == PowerDriver::Redfish,
-                command.operation(),
-            )
+            offers && driver == PowerDriver::Redfish
         }
         // Only power requests and steps send these commands.
         BmcCommand::Power(_)
@@ -61,12 +53,12 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
         | BmcCommand::ApplyBios(_)
         | BmcCommand::ResetBios
         | BmcCommand::ClearLog
-        | BmcCommand::Job(_) => (false, command.operation()),
+        | BmcCommand::Job(_) => false,
     };
     if is_supported {
         Ok(())
     } else {
-        Err(boot::unsupported(node, operation))
+        Err(boot::unsupported(node, command.operation()))
     }
 }
 
@@ -98,10 +90,7 @@ impl WorkKind for OneCommand {
         LockEntry {
             // The last attempt may use the full time limit of the command.
             limit: view.context.settings.change_timeout + self.0.limit(),
-            changes: reports_in_last_error
-                .then_some(NodeChange::LastError(None))
-                .into_iter()
-                .collect(),
+            changes: Vec::from_iter(reports_in_last_error.then_some(NodeChange::LastError(None))),
             first: Some(self.0.clone()),
         }
     }

@@ -24,11 +24,7 @@ impl WorkKind for Connect {
     }
 
     fn lock_entry(&self, _: NodeView<'_>) -> LockEntry {
-        LockEntry {
-            limit: Action::RESPONSE_TIMEOUT,
-            changes: Vec::new(),
-            first: None,
-        }
+        LockEntry::new(Action::RESPONSE_TIMEOUT, Vec::new())
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {

@@ -6,6 +6,7 @@
 //! sends nothing to the machine. What has to be done to the machine is stored in the same Raft log
 //! entry that ends the work, and `work/clean_up.rs` does it later.
 
+use super::check_maintenance;
 use super::steps::{defer_abort, has_begun};
 use crate::interface::Environment;
 use baton_model::command::{BreakLock, NodeChange, by};
@@ -177,13 +178,7 @@ pub(crate) fn abort(
     if node.provision_state != ProvisionState::ServiceFailed {
         return Ok(defer_abort(node).map_or_else(|| aborted(node, environment), |mark| vec![mark]));
     }
-    if node.maintenance {
-        let text = format!(
-            "The aborting operation can't be performed on node {} because it's in maintenance mode.",
-            node.id
-        );
-        return Err(Refused::new(400, text));
-    }
+    check_maintenance(node, "aborting")?;
     if !ramdisk::is_left(node) || environment.level < unfinished::LEVEL {
         let token = steps::forget_ramdisk(node);
         return Ok(token.into_iter().chain([by(Verb::Abort)]).collect());
@@ -238,12 +233,8 @@ pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Opti
         _ if level < unfinished::LEVEL => return Some(command),
         IntentKind::Provision { .. } => {
             let error = command.error(&state.host_of(intent.holder), &intent.kind);
-            end_early(
-                node,
-                Cause::BrokenLock,
-                &error,
-                Environment { level, provided },
-            )
+            let environment = Environment { level, provided };
+            end_early(node, Cause::BrokenLock, &error, environment)
         }
         IntentKind::Connect(reason) => {
             left.late_requests |= provided.connects(node);

@@ -91,10 +91,8 @@ impl FlowWork {
             let list = steps::automated(node, &[], &settings.clean_priorities);
             Next::Save(Progress::of(node, Flow::Clean).begin(list))
         } else if steps::uses_agent(node) {
-            match self
-                .prepare_agent(view, RamdiskRole::Boot)
-                .unwrap_or(Next::Continue)
-            {
+            let next = self.prepare_agent(view, RamdiskRole::Boot);
+            match next.unwrap_or(Next::Continue) {
                 Next::Fail(reason) => {
                     let reason = reason.trim_end_matches('.');
                     Next::Fail(format!(
@@ -185,7 +183,6 @@ impl FlowWork {
     /// Returns the changes that end the flow.
     fn finish(&self, view: NodeView<'_>, mut changes: Vec<NodeChange>) -> Next {
         let node = view.node;
-        let is_cleaning = self.flow == Flow::Clean;
         match Ramdisk::of(node) {
             Some(ramdisk) if self.leaves_agent(view) => {
                 let mut info = node.driver_internal_info.to_map();
@@ -194,12 +191,10 @@ impl FlowWork {
             }
             _ => changes.extend(forget_ramdisk(node)),
         }
-        changes.push(by(if is_cleaning && is_manual(node) {
-            Verb::Manage
-        } else if is_cleaning {
-            Self::final_verb(node)
-        } else {
-            Verb::Done
+        changes.push(by(match self.flow {
+            Flow::Clean if is_manual(node) => Verb::Manage,
+            Flow::Clean => Self::final_verb(node),
+            Flow::Deploy | Flow::Service => Verb::Done,
         }));
         Next::Done(changes)
     }
@@ -210,10 +205,8 @@ impl FlowWork {
         let ramdisk = Ramdisk::of(view.node);
         // Prepare the image first, so that the machine is not switched off if the image is missing.
         if ramdisk.is_none() && self.flow == Flow::Deploy && role == RamdiskRole::Boot {
-            return Some(Next::Run(vec![agent::poll_call(
-                view,
-                ProvisionCall::PrepareImage,
-            )]));
+            let prepare = agent::poll_call(view, ProvisionCall::PrepareImage);
+            return Some(Next::Run(vec![prepare]));
         }
         agent::ensure_running(view).or_else(|| {
             // Automated cleaning builds its list from the response, so it always makes this call.
@@ -229,9 +222,7 @@ impl FlowWork {
         if self.flow == Flow::Clean {
             return agent::shut_down(view, Some(Network::Nothing));
         }
-        let mut all = agent::end(view, Some(Network::Instance));
-        all.extend(agent::start_instance(view));
-        all
+        agent::return_to_instance(view)
     }
 
     /// Merges the steps that the agent has listed into the flow. Fails if a required step is
@@ -288,12 +279,8 @@ impl WorkKind for FlowWork {
             }
             _ => {}
         }
-        steps::check(
-            node,
-            *verb,
-            &arguments.to_map(),
-            rules.wait_step_max.unwrap_or(u32::MAX),
-        )
+        let wait_step_max = rules.wait_step_max.unwrap_or(u32::MAX);
+        steps::check(node, *verb, &arguments.to_map(), wait_step_max)
     }
 
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
@@ -317,10 +304,9 @@ impl WorkKind for FlowWork {
                 Verb::Clean => Some((LimitedWork::Cleaning, limits.concurrent_clean)),
                 _ => None,
             };
-            changes.splice(
-                ..0,
-                limited.map(|(work, max)| NodeChange::CheckLimit { work, max }),
-            );
+            if let Some((work, max)) = limited {
+                changes.insert(0, NodeChange::CheckLimit { work, max });
+            }
             changes.extend(steps::request_changes(&node, *verb, &arguments));
             level = steps::required_level(&node, *verb, &arguments);
             changes.extend(NodeChange::require_level(level));
@@ -417,10 +403,6 @@ impl WorkKind for FlowWork {
     fn keeps_lock(&self, view: NodeView<'_>) -> bool {
         self.running(view)
             .is_some_and(|(step, _, run)| step.keeps_lock(run))
-    }
-
-    fn on_agent_timeout(&self, view: NodeView<'_>, last_activity: &str) -> Next {
-        agent::on_boot_timeout(view, last_activity)
     }
 
     fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {

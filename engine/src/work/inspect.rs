@@ -63,13 +63,9 @@ impl WorkKind for Inspect {
                 agent::begin_boot(view, 0)
             }
             InspectInterface::Agent => agent::ensure_running(view).unwrap_or_else(|| {
-                let inventory = agent::poll_agent(view, AgentCall::ReadInventory);
-                Next::Run(
-                    [inventory]
-                        .into_iter()
-                        .chain(actions_after_inventory(view))
-                        .collect(),
-                )
+                let mut actions = vec![agent::poll_agent(view, AgentCall::ReadInventory)];
+                actions.extend(actions_after_inventory(view));
+                Next::Run(actions)
             }),
             _ => self.end(view, None),
         }

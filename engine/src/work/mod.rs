@@ -65,7 +65,9 @@ const BMC_OUTAGE_MAX: Duration = Duration::from_secs(600);
 pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     /// Checks whether the node can do this work, and returns Ironic's error if not. Called when a
     /// request arrives, and again when it is about to take the lock.
-    fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused>;
+    fn check(&self, _: &NodeRecord, _: Rules) -> Result<(), Refused> {
+        Ok(())
+    }
 
     /// Returns the contents of the Raft entry that takes the lock.
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry;
@@ -116,8 +118,8 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
 
     /// Decides how to continue when the deploy agent has not sent a heartbeat in time.
     /// `last_activity` describes the last observation of the machine.
-    fn on_agent_timeout(&self, _: NodeView<'_>, last_activity: &str) -> Next {
-        Next::Fail(last_activity.to_owned())
+    fn on_agent_timeout(&self, view: NodeView<'_>, last_activity: &str) -> Next {
+        agent::on_boot_timeout(view, last_activity)
     }
 
     /// Formats an error for `last_error`. `is_read_error` is set if a read of the machine has
@@ -231,12 +233,8 @@ pub(super) fn of_request(
 }
 
 /// Returns the work for a queued power change.
-pub(super) fn of_queued(change: &Queued) -> Arc<dyn WorkKind> {
-    Arc::new(power::Power::new(
-        change.request,
-        change.timeout_s,
-        change.caller,
-    ))
+pub(super) fn of_queued(change: &Queued) -> impl WorkKind {
+    power::Power::new(change.request, change.timeout_s, change.caller)
 }
 
 /// The inputs of request validation besides the node record. A caller can leave unknown values at
@@ -273,8 +271,13 @@ impl LockEntry {
     /// Creates the entry for work that a provision verb starts.
     fn provision(mut changes: Vec<NodeChange>) -> Self {
         changes.push(NodeChange::LastError(None));
+        Self::new(Self::PROVISION_LIMIT, changes)
+    }
+
+    /// An entry that announces no command.
+    const fn new(limit: Duration, changes: Vec<NodeChange>) -> Self {
         Self {
-            limit: Self::PROVISION_LIMIT,
+            limit,
             changes,
             first: None,
         }
@@ -317,11 +320,7 @@ impl<'a> NodeView<'a> {
 
     /// Returns the change that records the power state.
     pub(super) fn power(&self, state: Option<PowerState>, cause: PowerCause) -> NodeChange {
-        NodeChange::Power {
-            state,
-            cause,
-            notify: self.context.settings.notify,
-        }
+        self.context.power(state, cause)
     }
 }
 

@@ -3,7 +3,8 @@
 
 use super::Action;
 use baton_model::hardware::PowerDriver;
-use baton_model::machine::{BmcCommand, BootOrder, PowerAction};
+use baton_model::machine::PowerAction::{Off, On, Reset, SoftOff, SoftReset};
+use baton_model::machine::{BmcCommand, BootOrder};
 use baton_model::node::boot;
 use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerRequest, PowerState};
@@ -24,7 +25,6 @@ pub(super) fn plan(
     seen: Option<PowerState>,
     settings: &NodeSettings,
 ) -> Result<Vec<Action>, Refused> {
-    use PowerAction::{Off, On, Reset, SoftOff, SoftReset};
     let hard = timeout.unwrap_or(settings.change_timeout);
     let soft = timeout.unwrap_or(settings.soft_timeout);
     let wait = |state, limit| Action::AwaitPower { state, limit };
@@ -86,9 +86,7 @@ fn restoring_boot_device(node: &NodeRecord, actions: Vec<Action>) -> Vec<Action>
     let starts = |action: &Action| {
         matches!(
             action,
-            Action::Send(BmcCommand::Power(
-                PowerAction::On | PowerAction::Reset | PowerAction::SoftReset
-            ))
+            Action::Send(BmcCommand::Power(On | Reset | SoftReset))
         )
     };
     let mut all = Vec::with_capacity(actions.len() + 1);

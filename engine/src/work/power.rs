@@ -88,12 +88,10 @@ impl Power {
     fn actions(self, view: NodeView<'_>, seen: Option<PowerState>) -> Next {
         let settings = view.context.settings;
         match plan::plan(view.node, self.request, self.timeout, seen, settings) {
-            Ok(actions) => Next::Run(
-                self.switch_relatives(view)
-                    .into_iter()
-                    .chain(actions)
-                    .collect(),
-            ),
+            Ok(actions) => {
+                let relatives = self.switch_relatives(view);
+                Next::Run(relatives.into_iter().chain(actions).collect())
+            }
             Err(refused) => Next::Fail(refused.text.into()),
         }
     }
@@ -184,13 +182,9 @@ impl Power {
         // A power-on is the second half of a reboot, so the machine was off before it.
         let is_certain = write.accepted || write.command == BmcCommand::Power(PowerAction::On);
         match seen {
-            Some(PowerState::Off) => Next::Run(vec![
-                Action::power(PowerAction::On),
-                Action::AwaitPower {
-                    state: PowerState::On,
-                    limit: view.context.settings.change_timeout,
-                },
-            ]),
+            Some(PowerState::Off) => {
+                Next::Run(agent::switch(view, PowerAction::On, PowerState::On))
+            }
             Some(PowerState::On) if is_certain => self.done(view, seen),
             _ => Next::Fail(format!(
                 "the conductor failed or the BMC did not respond after `{}` was recorded in {}. The machine is {}, but it is not known \

@@ -45,10 +45,9 @@ fn check(node: &NodeRecord, rules: Rules, operation: &str) -> Result<(), Refused
 /// Returns the changes that remove the ramdisk state, and store `password` or remove the stored
 /// one.
 fn forget(node: &NodeRecord, password: Option<&Value>) -> Vec<NodeChange> {
-    forget_ramdisk(node)
-        .into_iter()
-        .chain([with_password(node, password)])
-        .collect()
+    let mut changes = Vec::from_iter(forget_ramdisk(node));
+    changes.push(with_password(node, password));
+    changes
 }
 
 /// Whether the agent has yet to confirm the password.
@@ -89,14 +88,10 @@ impl WorkKind for Rescue {
                 let login =
                     has_password(view.node).then(|| agent::poll_agent(view, AgentCall::Rescue));
                 // The user logs in from the network of the instance.
-                let network = agent::connect(view, Network::Instance);
-                Next::Run(
-                    login
-                        .into_iter()
-                        .chain(agent::eject(view.node))
-                        .chain(network)
-                        .collect(),
-                )
+                let mut actions = Vec::from_iter(login);
+                actions.extend(agent::eject(view.node));
+                actions.extend(agent::connect(view, Network::Instance));
+                Next::Run(actions)
             })
         }
     }
@@ -117,10 +112,6 @@ impl WorkKind for Rescue {
         changes.extend(forget(view.node, None));
         changes.push(by(Verb::Done));
         Next::Done(changes)
-    }
-
-    fn on_agent_timeout(&self, view: NodeView<'_>, last_activity: &str) -> Next {
-        agent::on_boot_timeout(view, last_activity)
     }
 
     fn failure_message(&self, _: &NodeRecord, error: &str, _: bool) -> String {
@@ -144,9 +135,7 @@ impl WorkKind for Unrescue {
         } else if view.node.interfaces.rescue == RescueInterface::Fake {
             Next::Done(vec![by(Verb::Done)])
         } else {
-            let mut actions = agent::end(view, Some(Network::Instance));
-            actions.extend(agent::start_instance(view));
-            Next::Run(actions)
+            Next::Run(agent::return_to_instance(view))
         }
     }
 

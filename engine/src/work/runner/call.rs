@@ -112,6 +112,11 @@ impl Poll {
 }
 
 impl Work {
+    fn keeps_lock(&self, ctx: &WorkContext<'_>) -> bool {
+        let kind = self.kind.as_ref();
+        kind.is_some_and(|kind| kind.keeps_lock(ctx.view(self.taken_over)))
+    }
+
     /// Whether the work waits for the machine to be connected to its networks and volumes.
     pub(crate) const fn is_connecting(&self) -> bool {
         matches!(
@@ -183,7 +188,7 @@ impl Work {
                 self.close_after_final_read(result.ok(), changes, ctx)
             }
             WorkState::Calling {
-                retries_errors: patient,
+                retries_errors,
                 poll,
                 ..
             } => match result {
@@ -193,27 +198,17 @@ impl Work {
                     Transition::Wait
                 }
                 Err(error)
-                    if *patient
-                        && (!needs_operator(&error)
-                            || self.kind.as_ref().is_some_and(|kind| {
-                                kind.keeps_lock(ctx.view(self.taken_over))
-                            })) =>
+                    if *retries_errors && (!needs_operator(&error) || self.keeps_lock(ctx)) =>
                 {
                     self.schedule_next_call(error.to_string().into(), ctx)
                 }
-                Err(error) => {
-                    let pause = error
-                        .is_transient()
-                        .then(|| self.retry_delay(&error, ctx))
-                        .flatten();
-                    match (pause, &mut self.state) {
-                        (Some(pause), WorkState::Calling { poll, .. }) => {
-                            *poll = poll.restarted(now, pause);
-                            Transition::Wait
-                        }
-                        _ => self.fail(&error.to_string(), true, ctx),
+                Err(error) => match (self.delay_if_transient(&error, ctx), &mut self.state) {
+                    (Some(pause), WorkState::Calling { poll, .. }) => {
+                        *poll = poll.restarted(now, pause);
+                        Transition::Wait
                     }
-                }
+                    _ => self.fail(&error.to_string(), true, ctx),
+                },
             },
             _ => Transition::Wait,
         }
@@ -327,10 +322,7 @@ impl Work {
                 call: Call::ReadTask(_) | Call::ReadStorage,
                 ..
             }
-        ) || self
-            .kind
-            .as_ref()
-            .is_some_and(|kind| kind.keeps_lock(ctx.view(self.taken_over)))
+        ) || self.keeps_lock(ctx)
         {
             JOB_POLL_MIN
         } else {

@@ -73,7 +73,12 @@ impl Work {
             // before the work. And the failure can put the node into maintenance, where power sync
             // does not read it.
             if cleanup::may_have_switched(node) {
-                return self.start_final_read(changes, ctx);
+                self.state = WorkState::FinalPowerRead {
+                    ticket: ctx.call(Call::ReadPower),
+                    deadline: ctx.now() + Action::RESPONSE_TIMEOUT,
+                    changes,
+                };
+                return Transition::Wait;
             }
             return self.close(changes, ctx);
         }
@@ -90,22 +95,6 @@ impl Work {
         self.close(changes, ctx)
     }
 
-    /// Starts a last read of the power state, before `changes` end the work.
-    fn start_final_read(
-        &mut self,
-        changes: Vec<NodeChange>,
-        ctx: &mut WorkContext<'_>,
-    ) -> Transition {
-        let ticket = ctx.call(Call::ReadPower);
-        let deadline = ctx.now() + Action::RESPONSE_TIMEOUT;
-        self.state = WorkState::FinalPowerRead {
-            ticket,
-            deadline,
-            changes,
-        };
-        Transition::Wait
-    }
-
     /// Ends failed work, and stores the power state from the last read, or an unknown state if that
     /// read has failed.
     pub(super) fn close_after_final_read(
@@ -118,8 +107,7 @@ impl Work {
             Some(CallResponse::Power(read)) => PowerState::from_reading(read.power),
             _ => None,
         };
-        let view = ctx.view(self.taken_over);
-        changes.push(view.power(state, PowerCause::Step));
+        changes.push(ctx.context.power(state, PowerCause::Step));
         self.close(changes, ctx)
     }
 }

@@ -35,27 +35,17 @@ pub(super) enum Fencing {
 impl Fencing {
     pub(super) const fn deadline(self) -> Mono {
         match self {
-            Self::InFlight {
-                deadline: until, ..
-            }
-            | Self::Retry {
-                deadline: until, ..
-            }
-            | Self::Waiting { deadline: until } => until,
+            Self::InFlight { deadline, .. }
+            | Self::Retry { deadline, .. }
+            | Self::Waiting { deadline } => deadline,
         }
     }
 
     /// Returns when the timer must fire next.
     pub(super) fn wake_at(self) -> Mono {
         match self {
-            Self::Retry {
-                at,
-                deadline: until,
-            } => at.min(until),
-            Self::InFlight {
-                deadline: until, ..
-            }
-            | Self::Waiting { deadline: until } => until,
+            Self::Retry { at, deadline } => at.min(deadline),
+            Self::InFlight { deadline, .. } | Self::Waiting { deadline } => deadline,
         }
     }
 }
@@ -106,28 +96,19 @@ impl Work {
         result: Result<(), CallError>,
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
-        let session = ctx
-            .node
-            .unfenced
-            .as_ref()
-            .map(|former| former.session.clone());
-        let Some(session) = session else {
+        let Some(previous) = &ctx.node.unfenced else {
             return self.after_fence(ctx);
         };
-        let class = match result {
-            Ok(()) => {
-                ctx.log(LogEvent::Fenced { session });
-                return self.after_fence(ctx);
-            }
-            Err(error) => {
-                let class = error.bmc().map(BmcError::class);
-                if class.is_some() {
-                    let error = error.to_string().into();
-                    ctx.log(LogEvent::NotFenced { session, error });
-                }
-                class
-            }
+        let session = previous.session.clone();
+        let Err(error) = result else {
+            ctx.log(LogEvent::Fenced { session });
+            return self.after_fence(ctx);
         };
+        let class = error.bmc().map(BmcError::class);
+        if class.is_some() {
+            let error = error.to_string().into();
+            ctx.log(LogEvent::NotFenced { session, error });
+        }
         self.state = WorkState::Fencing(match class {
             Some(ErrorClass::NeedsOperator | ErrorClass::Declined) => Fencing::Waiting { deadline },
             Some(ErrorClass::Transient) | None => Fencing::Retry {

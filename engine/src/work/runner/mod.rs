@@ -412,9 +412,7 @@ impl Work {
             | WorkState::Paused(at)
             | WorkState::Saving { at, .. } => *at,
             // The work has already failed, so its overall deadline no longer applies.
-            WorkState::FinalPowerRead {
-                deadline: until, ..
-            } => return (*until).max(now),
+            WorkState::FinalPowerRead { deadline, .. } => return (*deadline).max(now),
             // The work has ended, so its overall deadline no longer applies.
             WorkState::Closing { at, .. } => return (*at).max(now),
             WorkState::OpeningSession { .. }
@@ -435,12 +433,10 @@ impl Work {
             };
         }
         if let WorkState::FinalPowerRead {
-            deadline: until,
-            changes,
-            ..
+            deadline, changes, ..
         } = &self.state
         {
-            return if *until <= now {
+            return if *deadline <= now {
                 let changes = changes.clone();
                 self.close_after_final_read(None, changes, ctx)
             } else {
@@ -481,9 +477,7 @@ impl Work {
                 self.make_call(ctx)
             }
             WorkState::Sending { at, .. } if *at <= now => self.send(ctx),
-            WorkState::AwaitingAgent {
-                deadline: until, ..
-            } if *until <= now => {
+            WorkState::AwaitingAgent { deadline, .. } if *deadline <= now => {
                 let last_activity = ctx.timeline.last(ctx.context.wall);
                 let next = self.kind.clone().map_or(Next::Continue, |kind| {
                     kind.on_agent_timeout(ctx.view(self.taken_over), &last_activity)
@@ -563,13 +557,11 @@ impl Work {
         let now = ctx.now();
         self.retry = None;
         match self.actions.pop_front() {
-            Some(action @ (Action::Send(_) | Action::TrySend(_))) => {
-                let is_optional = matches!(action, Action::TrySend(_));
-                if let Action::Send(command) | Action::TrySend(command) = action {
-                    let pending = PendingCommand::new(command, is_optional);
-                    self.state = WorkState::Sending { at: now, pending };
-                }
-                return self.send(ctx);
+            Some(Action::Send(command)) => {
+                return self.send_now(PendingCommand::new(command, false), ctx);
+            }
+            Some(Action::TrySend(command)) => {
+                return self.send_now(PendingCommand::new(command, true), ctx);
             }
             Some(Action::Call {
                 call,

@@ -52,4 +52,13 @@ impl Work {
         let pause = (now.since(retry.since) / 10).clamp(RETRY_AFTER, PAUSE_MAX);
         (now < retry.deadline).then_some(pause)
     }
+
+    /// Like [`Self::retry_delay`], but `None` for an error that a retry does not help with.
+    pub(super) fn delay_if_transient(
+        &mut self,
+        error: &CallError,
+        ctx: &WorkContext<'_>,
+    ) -> Option<Duration> {
+        error.is_transient().then(|| self.retry_delay(error, ctx))?
+    }
 }

@@ -43,6 +43,16 @@ impl PendingCommand {
 }
 
 impl Work {
+    pub(super) fn send_now(
+        &mut self,
+        pending: PendingCommand,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        let at = ctx.now();
+        self.state = WorkState::Sending { at, pending };
+        self.send(ctx)
+    }
+
     /// Sends the pending command if four conditions hold: the command passes the safety check, this
     /// conductor's lease is valid, a BMC session is open, and the command and the session are in
     /// the Raft log. Otherwise works towards the missing condition, or fails the work.
@@ -74,8 +84,7 @@ impl Work {
         let is_announced = ctx.node.unfenced.is_none()
             && intent.is_some_and(|intent| intent.write.as_ref() == Some(&write));
         if !is_announced {
-            let mut changes: Vec<NodeChange> =
-                ctx.contact.fenced_change(ctx.node).into_iter().collect();
+            let mut changes = Vec::from_iter(ctx.contact.fenced_change(ctx.node));
             // Store the boot device so that it is set again before each start. But do not store it
             // while a ramdisk is being booted, or the ramdisk's device would be set again when the
             // instance starts.
@@ -139,11 +148,7 @@ impl Work {
         if matches!(error, CallError::QueueFull(_)) {
             return self.send_later(RETRY_AFTER, ctx);
         }
-        let pause = error
-            .is_transient()
-            .then(|| self.retry_delay(&error, ctx))
-            .flatten();
-        match pause {
+        match self.delay_if_transient(&error, ctx) {
             Some(pause) => self.send_later(pause, ctx),
             None => self.fail(&error.to_string(), true, ctx),
         }
@@ -156,19 +161,15 @@ impl Work {
         result: Result<(), CallError>,
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
-        let error = match result {
-            Ok(()) if pending.command.is_repeatable() || self.actions.is_empty() => {
-                self.session_attempts = 0;
+        let Err(error) = result else {
+            self.session_attempts = 0;
+            if pending.command.is_repeatable() || self.actions.is_empty() {
                 return self.advance(ctx);
             }
             // Save the acceptance, so that a conductor that takes over knows that the command was
             // executed.
-            Ok(()) => {
-                self.session_attempts = 0;
-                self.state = WorkState::SavingAcceptance;
-                return Transition::Save(vec![NodeChange::WriteAccepted(self.intent)]);
-            }
-            Err(error) => error,
+            self.state = WorkState::SavingAcceptance;
+            return Transition::Save(vec![NodeChange::WriteAccepted(self.intent)]);
         };
         match &error {
             CallError::QueueFull(_) => self.send_later(RETRY_AFTER, ctx),
@@ -220,9 +221,7 @@ impl Work {
                     emulates_persistence: true,
                     ..PendingCommand::new(command, pending.is_optional)
                 };
-                let at = ctx.now();
-                self.state = WorkState::Sending { at, pending };
-                self.send(ctx)
+                self.send_now(pending, ctx)
             }
             Remedy::Recheck => {
                 // The result is as uncertain as after a takeover, so continue in the same way.
