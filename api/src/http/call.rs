@@ -110,10 +110,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
         let broken = || ApiError::internal("Internal server error.");
-        let arrival = parts
-            .extensions
-            .remove::<RequestInfo>()
-            .ok_or_else(broken)?;
+        let arrival: RequestInfo = parts.extensions.remove().ok_or_else(broken)?;
         let row = parts
             .extensions
             .get::<MatchedPath>()

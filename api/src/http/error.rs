@@ -81,6 +81,19 @@ impl ApiError {
         Self::internal("Internal error: unexpected reply from the node's conductor.")
     }
 
+    pub(crate) fn missing(parameter: &str) -> Self {
+        Self::bad(format!("Missing mandatory parameter: {parameter}"))
+    }
+
+    pub(crate) fn invalid_fields(names: &str) -> Self {
+        Self::bad(format!("Field(s) \"{names}\" are not valid"))
+    }
+
+    fn shaped(mut self, shape: Shape) -> Self {
+        self.shape = shape;
+        self
+    }
+
     /// 409.
     pub(crate) fn conflict(text: impl Into<Cow<'static, str>>) -> Self {
         Self::new(StatusCode::CONFLICT, text)
@@ -101,49 +114,31 @@ impl ApiError {
 
     /// The 404 of Ironic's web framework when no route matches.
     pub(crate) fn no_route() -> Self {
-        Self {
-            shape: Shape::Framework,
-            ..Self::not_found("The resource could not be found.")
-        }
+        Self::not_found("The resource could not be found.").shaped(Shape::Framework)
     }
 
     /// The 405 of Ironic's web framework when the route has no such method.
     pub(crate) fn no_method() -> Self {
-        Self {
-            shape: Shape::Framework,
-            ..Self::new(
-                StatusCode::METHOD_NOT_ALLOWED,
-                "The server could not comply with the request since the method is not allowed for this resource.",
-            )
-        }
+        let text = "The server could not comply with the request since the method is not allowed \
+                    for this resource.";
+        Self::new(StatusCode::METHOD_NOT_ALLOWED, text).shaped(Shape::Framework)
     }
 
     /// The 406 of Ironic's web framework: the client does not accept JSON.
     pub(crate) fn no_media_type() -> Self {
-        Self {
-            shape: Shape::Framework,
-            ..Self::new(
-                StatusCode::NOT_ACCEPTABLE,
-                "The resource could not be generated that was acceptable to your browser: only application/json is \
-                 available.",
-            )
-        }
+        let text = "The resource could not be generated that was acceptable to your browser: only \
+                    application/json is available.";
+        Self::new(StatusCode::NOT_ACCEPTABLE, text).shaped(Shape::Framework)
     }
 
     /// An error of the request guards, such as size limits, which run before the application.
     pub(crate) fn guard(status: StatusCode, text: impl Into<Cow<'static, str>>) -> Self {
-        Self {
-            shape: Shape::Bare,
-            ..Self::new(status, text)
-        }
+        Self::new(status, text).shaped(Shape::Bare)
     }
 
     /// An error of basic authentication.
     pub(crate) fn basic_auth(status: StatusCode, text: impl Into<Cow<'static, str>>) -> Self {
-        Self {
-            shape: Shape::Basic,
-            ..Self::new(status, text)
-        }
+        Self::new(status, text).shaped(Shape::Basic)
     }
 
     /// Adds a `WWW-Authenticate` challenge.
@@ -221,15 +216,13 @@ impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let mut response = Reply::json(self.body()).into_response();
         *response.status_mut() = self.status;
-        response.headers_mut().remove(header::ETAG);
+        let headers = response.headers_mut();
+        headers.remove(header::ETAG);
         if let Some(seconds) = self.retry_after_s {
-            response
-                .headers_mut()
-                .insert(header::RETRY_AFTER, HeaderValue::from(seconds));
+            headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
         let challenge = self.challenge.as_deref().map(HeaderValue::from_str);
         if let Some(Ok(challenge)) = challenge {
-            let headers = response.headers_mut();
             headers.insert(header::WWW_AUTHENTICATE, challenge);
         }
         response

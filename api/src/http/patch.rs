@@ -9,7 +9,7 @@ use super::error::ApiError;
 use super::query::{JSON_DEPTH_MAX, parse_json};
 use baton_model::driver::python;
 use baton_model::mask::{Audience, MASK, mask};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
 /// Most operations of one patch. `nova` sends about 25; openstacksdk one for each changed key.
@@ -50,16 +50,9 @@ impl Patch {
     /// Reads a patch.
     pub(crate) fn parse(body: &[u8]) -> Result<Self, ApiError> {
         let schema = |text: String| ApiError::bad(format!("Schema error for patch: {text}"));
-        let items = match parse_json(body)? {
-            Value::Array(items) => items,
-            other @ (Value::Null
-            | Value::Bool(_)
-            | Value::Number(_)
-            | Value::String(_)
-            | Value::Object(_)) => {
-                let shown = shown(&other);
-                return Err(schema(format!("{shown} is not of type 'array'")));
-            }
+        let body = parse_json(body)?;
+        let Value::Array(items) = body else {
+            return Err(schema(format!("{} is not of type 'array'", shown(&body))));
         };
         if items.len() > OPERATIONS_MAX {
             return Err(schema(format!("more than {OPERATIONS_MAX} operations")));
@@ -110,23 +103,12 @@ impl Patch {
 
     /// Renders the patch for error messages: in Python's notation, with secrets masked, truncated.
     fn shown(&self) -> String {
-        let items = self
-            .0
-            .iter()
-            .map(|operation| {
-                let (op, value) = match &operation.op {
-                    Op::Add(value) => ("add", Some(value)),
-                    Op::Replace(value) => ("replace", Some(value)),
-                    Op::Remove => ("remove", None),
-                };
-                let mut item = Map::new();
-                item.insert("op".to_owned(), Value::from(op));
-                item.insert("path".to_owned(), Value::from(operation.path.clone()));
-                item.extend(value.map(|value| ("value".to_owned(), value.clone())));
-                Value::Object(item)
-            })
-            .collect();
-        shown(&Value::Array(items))
+        let item = |Operation { op, path, .. }: &Operation| match op {
+            Op::Add(value) => json!({"op": "add", "path": path, "value": value}),
+            Op::Replace(value) => json!({"op": "replace", "path": path, "value": value}),
+            Op::Remove => json!({"op": "remove", "path": path}),
+        };
+        shown(&self.0.iter().map(item).collect())
     }
 }
 
@@ -171,10 +153,7 @@ fn parse_operation(item: Value) -> Result<Operation, String> {
     let tokens = path
         .strip_prefix('/')
         .filter(|rest| !rest.is_empty())
-        .ok_or_else(|| format!("'{path}' is not a JSON pointer"))?
-        .split('/')
-        .map(decode)
-        .collect::<Option<Vec<_>>>()
+        .and_then(|rest| rest.split('/').map(decode).collect::<Option<Vec<_>>>())
         .ok_or_else(|| format!("'{path}' is not a JSON pointer"))?;
     if tokens.len() > usize::try_from(JSON_DEPTH_MAX).unwrap_or(usize::MAX) {
         return Err(format!("a path is deeper than {JSON_DEPTH_MAX} levels"));
@@ -213,16 +192,14 @@ fn apply(operation: &Operation, document: &mut Map<String, Value>) -> Result<(),
         target = match target {
             Value::Object(map) => map.get_mut(token),
             Value::Array(items) => index(token).and_then(|at| items.get_mut(at)),
-            Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
+            _ => None,
         }
         .ok_or_else(|| format!("member '{token}' not found"))?;
     }
     match target {
         Value::Object(map) => in_object(&operation.op, map, last),
         Value::Array(items) => in_array(&operation.op, items, last),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-            Err(format!("'{}' has no members", operation.path))
-        }
+        _ => Err(format!("'{}' has no members", operation.path)),
     }
 }
 

@@ -18,12 +18,8 @@ impl Query {
     /// Decodes `a=b&c=d`. Invalid UTF-8 becomes replacement characters, which no valid value
     /// contains.
     pub(crate) fn parse(text: Option<&str>) -> Self {
-        let text = text.unwrap_or_default();
-        Self(
-            form_urlencoded::parse(text.as_bytes())
-                .into_owned()
-                .collect(),
-        )
+        let pairs = form_urlencoded::parse(text.unwrap_or_default().as_bytes());
+        Self(pairs.into_owned().collect())
     }
 
     /// The first value of a key.
@@ -55,12 +51,7 @@ impl Query {
 
     /// Refuses keys that are not in `known`.
     pub(crate) fn only(&self, known: &[&str]) -> Result<(), ApiError> {
-        let unknown = self
-            .0
-            .iter()
-            .map(|(key, _)| key.as_str())
-            .filter(|key| !known.contains(key));
-        refuse_unexpected(unknown)
+        refuse_unexpected(self.0.iter().map(|(key, _)| key), known)
     }
 
     /// The pairs except these keys, for a `next` link.
@@ -78,26 +69,12 @@ pub(crate) struct Arguments(Map<String, Value>);
 impl Arguments {
     /// Collects `known` arguments; anything else is refused.
     pub(crate) fn collect(query: &Query, body: &[u8], known: &[&str]) -> Result<Self, ApiError> {
-        let mut map = if body.iter().all(u8::is_ascii_whitespace) {
-            Map::new()
-        } else {
-            match parse_json(body)? {
-                Value::Object(map) => map,
-                Value::Null => Map::new(),
-                Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) => {
-                    return Err(ApiError::bad("The request body must be a JSON object."));
-                }
-            }
-        };
+        let mut map = parse_object(body)?;
         for (key, value) in &query.0 {
             map.entry(key.as_str())
                 .or_insert_with(|| Value::String(value.clone()));
         }
-        refuse_unexpected(
-            map.keys()
-                .map(String::as_str)
-                .filter(|key| !known.contains(key)),
-        )?;
+        refuse_unexpected(map.keys(), known)?;
         Ok(Self(map))
     }
 
@@ -118,8 +95,7 @@ impl Arguments {
 
     /// Returns a required string argument.
     pub(crate) fn text(&self, key: &'static str) -> Result<&str, ApiError> {
-        self.opt_text(key)?
-            .ok_or_else(|| ApiError::bad(format!("Missing mandatory parameter: {key}")))
+        self.opt_text(key)?.ok_or_else(|| ApiError::missing(key))
     }
 
     /// Returns an optional string argument.
@@ -127,13 +103,7 @@ impl Arguments {
         match self.get(key) {
             None => Ok(None),
             Some(Value::String(text)) => Ok(Some(text)),
-            Some(
-                Value::Null
-                | Value::Bool(_)
-                | Value::Number(_)
-                | Value::Array(_)
-                | Value::Object(_),
-            ) => Err(ApiError::bad(format!("Expected string for {key}."))),
+            Some(_) => Err(ApiError::bad(format!("Expected string for {key}."))),
         }
     }
 
@@ -146,22 +116,23 @@ impl Arguments {
 
     /// Returns a required boolean argument.
     pub(crate) fn needed_flag(&self, key: &'static str) -> Result<bool, ApiError> {
-        self.flag(key)?
-            .ok_or_else(|| ApiError::bad(format!("Missing mandatory parameter: {key}")))
+        self.flag(key)?.ok_or_else(|| ApiError::missing(key))
     }
 }
 
-fn refuse_unexpected<'a>(keys: impl Iterator<Item = &'a str>) -> Result<(), ApiError> {
-    let mut unknown: Vec<&str> = keys.collect();
+fn refuse_unexpected<'a>(
+    keys: impl Iterator<Item = &'a String>,
+    known: &[&str],
+) -> Result<(), ApiError> {
+    let mut unknown: Vec<&str> = keys.map(String::as_str).collect();
+    unknown.retain(|key| !known.contains(key));
     if unknown.is_empty() {
         return Ok(());
     }
     unknown.sort_unstable();
     unknown.dedup();
-    Err(ApiError::bad(format!(
-        "Unexpected arguments: {}",
-        unknown.join(", ")
-    )))
+    let unknown = unknown.join(", ");
+    Err(ApiError::bad(format!("Unexpected arguments: {unknown}")))
 }
 
 /// Parses a body, unless it is too deep or has too many values.
@@ -172,6 +143,18 @@ pub(crate) fn parse_json(body: &[u8]) -> Result<Value, ApiError> {
     }
     serde_json::from_slice(body)
         .map_err(|error| ApiError::bad(format!("The request body is not valid JSON: {error}")))
+}
+
+/// Parses a body that is a JSON object. An empty body and `null` count as an empty object.
+pub(crate) fn parse_object(body: &[u8]) -> Result<Map<String, Value>, ApiError> {
+    if body.iter().all(u8::is_ascii_whitespace) {
+        return Ok(Map::new());
+    }
+    match parse_json(body)? {
+        Value::Object(map) => Ok(map),
+        Value::Null => Ok(Map::new()),
+        _ => Err(ApiError::bad("The request body must be a JSON object.")),
+    }
 }
 
 /// The error for a body that is too deep, or has more than `values_max` values.
@@ -194,9 +177,7 @@ pub(crate) fn parse_flag(name: &str, text: &str) -> Result<bool, ApiError> {
 pub(crate) fn flag_of(name: &str, value: &Value) -> Result<bool, String> {
     let found = match value {
         Value::Bool(flag) => Some(*flag),
-        Value::Null | Value::Number(_) | Value::String(_) | Value::Array(_) | Value::Object(_) => {
-            python::bool_from_str(&python::display(value))
-        }
+        _ => python::bool_from_str(&python::display(value)),
     };
     found.ok_or_else(|| {
         let shown: String = python::display(value).chars().take(SHOWN_MAX).collect();

@@ -1,7 +1,7 @@
 //! Successful replies: a status, perhaps a `Location`, perhaps a JSON body.
 
 use axum::body::Body;
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use std::hash::{DefaultHasher, Hasher as _};
@@ -59,25 +59,20 @@ impl Reply {
 
 impl IntoResponse for Reply {
     fn into_response(self) -> Response {
-        let mut response = match self.body {
-            Some(body) => {
-                let tag = etag(self.status, &body);
-                let mut response = Response::new(Body::from(body));
-                response.headers_mut().insert(
-                    header::CONTENT_TYPE,
-                    HeaderValue::from_static("application/json"),
-                );
-                if let Some(tag) = tag {
-                    response.headers_mut().insert(header::ETAG, tag);
-                }
-                response
+        let mut headers = HeaderMap::new();
+        if let Some(body) = &self.body {
+            let json = HeaderValue::from_static("application/json");
+            headers.insert(header::CONTENT_TYPE, json);
+            if let Some(tag) = etag(self.status, body) {
+                headers.insert(header::ETAG, tag);
             }
-            None => Response::new(Body::empty()),
-        };
-        *response.status_mut() = self.status;
-        if let Some(location) = self.location {
-            response.headers_mut().insert(header::LOCATION, location);
         }
+        if let Some(location) = self.location {
+            headers.insert(header::LOCATION, location);
+        }
+        let mut response = Response::new(self.body.map_or_else(Body::empty, Body::from));
+        *response.status_mut() = self.status;
+        *response.headers_mut() = headers;
         response
     }
 }

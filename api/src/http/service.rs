@@ -248,10 +248,8 @@ impl Inner {
 
     async fn route(&self, parts: Parts) -> Response {
         let request = Request::from_parts(parts, Body::empty());
-        match self.router.clone().oneshot(request).await {
-            Ok(response) => response,
-            Err(never) => match never {},
-        }
+        let Ok(response) = self.router.clone().oneshot(request).await;
+        response
     }
 
     /// Scheme and authority of links: the configured one, or what the client used to get here.

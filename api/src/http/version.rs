@@ -52,10 +52,7 @@ impl Version {
     pub(crate) fn header(self) -> HeaderValue {
         static VALUES: LazyLock<Vec<HeaderValue>> = LazyLock::new(|| {
             (0..=MAX)
-                .map(|minor| {
-                    HeaderValue::from_str(&format!("1.{minor}"))
-                        .unwrap_or(HeaderValue::from_static("1.1"))
-                })
+                .flat_map(|minor| HeaderValue::from_str(&format!("1.{minor}")))
                 .collect()
         });
         VALUES

@@ -152,7 +152,7 @@ pub(crate) async fn update<T: Editable>(
     call: &Call,
     resource: &'static Resource<T>,
 ) -> Result<Reply, ApiError> {
-    call.query.only(resource.parameters)?;
+    call.query.only(T::PATCH_PARAMETERS)?;
     let patch = Patch::parse(&call.body)?;
     for operation in patch.operations() {
         match resource.field(operation.root()).filter(|field| field.patch) {

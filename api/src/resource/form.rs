@@ -64,11 +64,9 @@ impl Form {
             Self::Text(_) => Ok(value.clone()),
             Self::Name => fits(is_free_name(text()?), "a valid name"),
             Self::Trait => fits(is_trait(text()?), "a valid trait"),
-            Self::Traits => list(name, value, |item| {
-                let is_trait = item.as_str().is_some_and(is_trait);
-                is_trait
-                    .then_some(())
-                    .ok_or_else(|| format!("{} is not a valid trait", show(item)))
+            Self::Traits => list(name, value, |item| match item.as_str() {
+                Some(text) if is_trait(text) => Ok(()),
+                _ => Err(format!("{} is not a valid trait", show(item))),
             }),
             Self::Texts => list(name, value, |item| self::text(name, item).map(drop)),
             Self::Flag => flag_of(name, value).map(Value::Bool),

@@ -68,6 +68,9 @@ pub(crate) trait Item: Sized + Send + Sync + 'static {
 
 /// An item that clients create, patch and delete.
 pub(crate) trait Editable: Item {
+    /// The query parameters that a PATCH accepts.
+    const PATCH_PARAMETERS: &'static [&'static str] = &[];
+
     /// Returns the draft of a new item, with defaults.
     fn blank(cluster: &Cluster, source: &Self::Source) -> Self::Draft;
 

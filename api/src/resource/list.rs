@@ -74,8 +74,8 @@ pub(crate) async fn list<T: Item>(
     let marker = {
         let state = cluster.state();
         filters.read(&state, call, resource.filters)?;
-        page.marker
-            .as_deref()
+        call.query
+            .get("marker")
             .map(|marker| marked(&state, call, resource, marker))
             .transpose()?
     };
@@ -83,12 +83,7 @@ pub(crate) async fn list<T: Item>(
         let state = cluster.state();
         items.retain(|item| call.access.sees(|| T::ownership(&state, item.record())));
         drop(state);
-        return Ok(Reply::json(selection.list(
-            call,
-            resource.key,
-            &items,
-            None,
-        )));
+        return Ok(Reply::json(selection.list(call, &items, None)));
     }
     let items = if sort.is_none() && !page.descending {
         let after = marker.as_ref().map(Item::serial);
@@ -97,8 +92,7 @@ pub(crate) async fn list<T: Item>(
         let all = matching(cluster, call, &filters, None, usize::MAX);
         sorted(call, all, sort, &page, marker.as_ref())
     };
-    let list = selection.list(call, resource.key, &items, Some(&page));
-    Ok(Reply::json(list))
+    Ok(Reply::json(selection.list(call, &items, Some(&page))))
 }
 
 /// The field to sort by; none is creation order.

@@ -17,8 +17,6 @@ const BYTES_MAX: usize = 16 << 20;
 pub(crate) struct Page {
     /// At most this many items.
     pub(crate) limit: usize,
-    /// The page starts after the item with this identifier.
-    pub(crate) marker: Option<String>,
     /// Whether the sort order is descending.
     pub(crate) descending: bool,
 }
@@ -48,11 +46,7 @@ impl Page {
                 )));
             }
         };
-        Ok(Self {
-            limit,
-            marker: call.query.get("marker").map(str::to_owned),
-            descending,
-        })
+        Ok(Self { limit, descending })
     }
 
     /// Whether the page is full with this many items and bytes. As in Ironic, a full page links to

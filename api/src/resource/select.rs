@@ -63,10 +63,7 @@ impl<T: Item> Selection<T> {
         if !unknown.is_empty() {
             unknown.sort_unstable();
             unknown.dedup();
-            let unknown = unknown.join(", ");
-            return Err(ApiError::bad(format!(
-                "Field(s) \"{unknown}\" are not valid"
-            )));
+            return Err(ApiError::invalid_fields(&unknown.join(", ")));
         }
         if too_new {
             return Err(ApiError::not_acceptable());
@@ -122,7 +119,8 @@ impl<T: Item> Selection<T> {
     }
 
     /// A list. A page that is full, by its number of items or its size, links to the next one.
-    pub(crate) fn list(&self, call: &Call, key: &str, items: &[T], page: Option<&Page>) -> Vec<u8> {
+    pub(crate) fn list(&self, call: &Call, items: &[T], page: Option<&Page>) -> Vec<u8> {
+        let key = self.path.rsplit('/').next().unwrap_or_default();
         let mut next = None;
         let mut out = Out::with_capacity(items.len() * ITEM_BYTES + 64);
         out.raw("{\"").raw(key).raw("\":[");

@@ -62,9 +62,8 @@ pub(crate) struct ItemEdit<'a> {
 /// Something that clients list, show, and perhaps create, patch and delete.
 pub(crate) struct Resource<T: Item> {
     /// The collection's path below `/v1`, without a slash in front.
+    /// The last segment is also the key of the items in a list response.
     pub(crate) path: &'static str,
-    /// The key of the list in its document.
-    pub(crate) key: &'static str,
     /// The resource's name in messages such as `Schema error for …`.
     pub(crate) word: &'static str,
     /// The records that its list scans.
@@ -77,8 +76,6 @@ pub(crate) struct Resource<T: Item> {
     pub(crate) detail: Detail,
     /// The filters of its list.
     pub(crate) filters: &'static [Filter<T>],
-    /// Query parameters of its PATCH.
-    pub(crate) parameters: &'static [&'static str],
     /// Validates rules that span several fields, and may also fill in values.
     pub(crate) check: fn(&mut ItemEdit<'_>) -> Result<(), ApiError>,
     /// Its policies.

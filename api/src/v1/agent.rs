@@ -62,6 +62,10 @@ fn resource_not_found() -> ApiError {
     ApiError::not_found("Resource could not be found.")
 }
 
+fn token_to_give(node: &NodeRecord) -> Option<String> {
+    Ramdisk::of(node)?.token_to_give(node).map(str::to_owned)
+}
+
 /// `GET /v1/lookup`: returns the node of the agent's machine. Only the first lookup gets the agent
 /// token.
 pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Result<Reply, ApiError> {
@@ -81,22 +85,16 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
     }
     cluster.fresh().await?;
     let node = find(&cluster, uuid, &macs).ok_or_else(resource_not_found)?;
-    let token = Ramdisk::of(&node)
-        .and_then(|ramdisk| ramdisk.token_to_give(&node).map(str::to_owned))
-        .filter(|_| call.version.has(TOKENS) && origin.may_be_agent(&cluster));
+    let token =
+        token_to_give(&node).filter(|_| call.version.has(TOKENS) && origin.may_be_agent(&cluster));
     if token.is_some() {
         // Committing this ensures that a second lookup gets no token, on any conductor.
         let id = node.id;
         cluster
             .change(format!("node {id}"), || {
-                let node = cluster
-                    .state()
-                    .node(id)
-                    .cloned()
-                    .ok_or_else(resource_not_found)?;
-                let ramdisk = Ramdisk::of(&node).ok_or_else(resource_not_found)?;
-                ramdisk
-                    .token_to_give(&node)
+                let node = cluster.state().node(id).cloned();
+                let node = node
+                    .filter(|node| token_to_give(node).is_some())
                     .ok_or_else(resource_not_found)?;
                 Ok(edited(&node, vec![NodeEdit::TokenGiven]))
             })

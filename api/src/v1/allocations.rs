@@ -28,7 +28,6 @@ use std::sync::Arc;
 pub(crate) static ALLOCATIONS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::Allocation).named_since(1),
     path: "allocations",
-    key: "allocations",
     word: "allocation",
     fields: &[
         UUID,
@@ -64,7 +63,6 @@ pub(crate) static ALLOCATIONS: Resource<ObjectItem> = Resource {
         by("state", 1),
         by("owner", 60),
     ],
-    parameters: &[],
     check,
     actions: actions!("allocation", "list_all"),
 };
@@ -215,10 +213,8 @@ fn search(
         });
     } else {
         let state = cluster.state();
-        for id in &criteria.candidates {
-            if let Some(node) = state.node(*id) {
-                consider(node);
-            }
+        for node in criteria.candidates.iter().filter_map(|id| state.node(*id)) {
+            consider(node);
         }
     }
     let entropy = &cluster.env.entropy;

@@ -15,7 +15,6 @@ use baton_model::object::Kind;
 pub(crate) static CHASSIS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::Chassis),
     path: "chassis",
-    key: "chassis",
     word: "chassis",
     fields: &[
         UUID,
@@ -33,7 +32,6 @@ pub(crate) static CHASSIS: Resource<ObjectItem> = Resource {
     summary: &["uuid", "description"],
     detail: Detail::Gated,
     filters: &[],
-    parameters: &[],
     check: no_check,
     actions: actions!("chassis", "get"),
 };

@@ -17,7 +17,6 @@ type Row = Field<Conductor>;
 
 pub(crate) static CONDUCTORS: Resource<Conductor> = Resource {
     path: "conductors",
-    key: "conductors",
     word: "conductor",
     source: (),
     fields: &[
@@ -42,7 +41,6 @@ pub(crate) static CONDUCTORS: Resource<Conductor> = Resource {
     summary: &["hostname", "conductor_group", "alive"],
     detail: Detail::Always,
     filters: &[],
-    parameters: &[],
     check: no_check,
     actions: actions!("conductor", "get"),
 };

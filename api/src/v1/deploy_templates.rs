@@ -13,7 +13,6 @@ use serde_json::Value;
 pub(crate) static TEMPLATES: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::DeployTemplate).named_since(1),
     path: "deploy_templates",
-    key: "deploy_templates",
     word: "deploy_template",
     fields: &[
         UUID,
@@ -30,16 +29,13 @@ pub(crate) static TEMPLATES: Resource<ObjectItem> = Resource {
     summary: &["uuid", "name"],
     detail: Detail::Always,
     filters: &[],
-    parameters: &[],
     check: no_check,
     actions: actions!("deploy_template", "get"),
 };
 
 fn may_update(_: &ObjectItem, access: &Access) -> bool {
     let action = "baremetal:deploy_template:update";
-    access
-        .check_also(action, ResourceOwnership::unowned)
-        .is_ok()
+    access.allows(action, ResourceOwnership::unowned)
 }
 
 fn steps(_: &Call, name: &str, value: &Value) -> Result<Value, String> {

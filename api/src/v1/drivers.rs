@@ -1,5 +1,6 @@
 //! `/v1/drivers`: the hardware types that live conductors serve.
 
+use super::nodes::passthru::method_name;
 use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -35,10 +36,8 @@ fn served(cluster: &Cluster) -> BTreeMap<Box<str>, Vec<Box<str>>> {
     for conductor in state.conductors().values() {
         if conductor.status != ConductorStatus::Down {
             for name in &conductor.drivers {
-                drivers
-                    .entry(name.clone())
-                    .or_default()
-                    .push(conductor.host.clone());
+                let hosts = drivers.entry(name.clone()).or_default();
+                hosts.push(conductor.host.clone());
             }
         }
     }
@@ -55,7 +54,7 @@ fn write(
     name: &str,
     hosts: &[Box<str>],
     detail: bool,
-) -> Map<String, Value> {
+) -> Result<Map<String, Value>, ApiError> {
     let links = |tail: &str| call.links(&format!("drivers/{name}{tail}"));
     let mut document = Map::new();
     document.insert("name".to_owned(), json!(name));
@@ -79,7 +78,7 @@ fn write(
             }
         }
     }
-    document
+    select(call, document)
 }
 
 /// Keeps the fields that `fields=` names, and the links.
@@ -94,9 +93,7 @@ fn select(call: &Call, mut document: Map<String, Value>) -> Result<Map<String, V
     }
     call.require_version(77)?;
     if let Some(unknown) = wanted.iter().find(|name| !document.contains_key(**name)) {
-        return Err(ApiError::bad(format!(
-            "Field(s) \"{unknown}\" are not valid"
-        )));
+        return Err(ApiError::invalid_fields(unknown));
     }
     document.retain(|key, _| key == "links" || wanted.contains(&key.as_str()));
     Ok(document)
@@ -130,12 +127,7 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     let drivers: Vec<Map<String, Value>> = served(&cluster)
         .iter()
         .filter(|_| !none)
-        .map(|(name, hosts)| {
-            select(
-                &call,
-                write(&cluster, &call, name, hosts, detail || wants_fields),
-            )
-        })
+        .map(|(name, hosts)| write(&cluster, &call, name, hosts, detail || wants_fields))
         .collect::<Result<_, _>>()?;
     Ok(Reply::of(&json!({"drivers": drivers})))
 }
@@ -153,14 +145,12 @@ pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     let name = call.segment(0);
     let served = served(&cluster);
     let hosts = served.get(name).ok_or_else(|| not_found(name))?;
-    Ok(Reply::of(&select(
-        &call,
-        write(&cluster, &call, name, hosts, true),
-    )?))
+    Ok(Reply::of(&write(&cluster, &call, name, hosts, true)?))
 }
 
 /// The hardware type of the path, if a live conductor serves it.
-fn hardware_type(cluster: &Cluster, call: &Call) -> Result<&'static HardwareType, ApiError> {
+async fn hardware_type(cluster: &Cluster, call: &Call) -> Result<&'static HardwareType, ApiError> {
+    cluster.fresh().await?;
     let name = call.segment(0);
     served(cluster)
         .get(name)
@@ -170,8 +160,7 @@ fn hardware_type(cluster: &Cluster, call: &Call) -> Result<&'static HardwareType
 
 /// `GET /v1/drivers/{driver}/properties`.
 pub(crate) async fn properties(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
-    cluster.fresh().await?;
-    let kind = hardware_type(&cluster, &call)?;
+    let kind = hardware_type(&cluster, &call).await?;
     Ok(Reply::of(&hardware::properties(
         kind,
         &cluster.options().enabled,
@@ -224,8 +213,7 @@ const LOGICAL_DISK: [(&str, &str); 10] = [
 
 /// `GET /v1/drivers/{driver}/raid/logical_disk_properties`.
 pub(crate) async fn raid_properties(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
-    cluster.fresh().await?;
-    let kind = hardware_type(&cluster, &call)?;
+    let kind = hardware_type(&cluster, &call).await?;
     let has_raid = cluster
         .options()
         .enabled
@@ -244,19 +232,14 @@ pub(crate) async fn raid_properties(cluster: Handle, call: Call) -> Result<Reply
 
 /// `GET /v1/drivers/{driver}/vendor_passthru/methods`.
 pub(crate) async fn vendor_methods(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
-    cluster.fresh().await?;
-    hardware_type(&cluster, &call)?;
+    hardware_type(&cluster, &call).await?;
     Ok(Reply::of(&Map::new()))
 }
 
 /// Handles a driver's vendor passthru call, named by the path or by `?method=`. It always fails,
 /// because no hardware type has such methods.
 pub(crate) async fn vendor(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
-    cluster.fresh().await?;
-    hardware_type(&cluster, &call)?;
-    let method = match call.segment(1) {
-        "" => call.query.get("method").unwrap_or("None"),
-        method => method,
-    };
+    hardware_type(&cluster, &call).await?;
+    let method = method_name(&call);
     Err(ApiError::bad(format!("No handler for method {method}")))
 }

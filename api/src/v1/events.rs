@@ -31,7 +31,7 @@ pub(crate) async fn take(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     let events = body
         .get("events")
         .and_then(Value::as_array)
-        .ok_or_else(|| ApiError::bad("Missing mandatory parameter: events"))?;
+        .ok_or_else(|| ApiError::missing("events"))?;
     if events.is_empty() {
         return Err(ApiError::bad("Schema error: [] should be non-empty"));
     }
@@ -49,22 +49,16 @@ pub(crate) async fn take(cluster: Handle, call: Call) -> Result<Reply, ApiError>
         let state = cluster.state();
         let find = |kind| state.objects().by_address(kind, &address)?.node;
         let node = state.node(find(Kind::Port).or_else(|| find(Kind::Portgroup))?)?;
-        Some((
-            node.clone(),
-            format!("Neutron reports its port {port}: {status}"),
-        ))
+        let what = format!("Neutron reports its port {port}: {status}");
+        Some((node.clone(), NodeRequest::Seen(what.into())))
     };
     let entries: Vec<_> = events
         .iter()
         .filter_map(timeline_entry)
         .take(EVENTS_MAX)
         .collect();
-    for (node, what) in entries {
-        if cluster
-            .work(&call, &node, NodeRequest::Seen(what.into()))
-            .await
-            .is_err()
-        {
+    for (node, request) in entries {
+        if cluster.work(&call, &node, request).await.is_err() {
             // The remaining events are skipped, because each of them might also wait for an
             // unavailable conductor.
             break;

@@ -19,7 +19,6 @@ use serde_json::{Map, Value};
 pub(crate) static RULES: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::InspectionRule),
     path: "inspection_rules",
-    key: "inspection_rules",
     word: "inspection rule",
     fields: &[
         UUID,
@@ -42,7 +41,6 @@ pub(crate) static RULES: Resource<ObjectItem> = Resource {
     summary: &["uuid", "priority", "phase", "description"],
     detail: Detail::Always,
     filters: &[by("phase", 1)],
-    parameters: &[],
     check,
     actions: actions!("inspection_rule", "list_all"),
 };

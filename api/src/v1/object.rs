@@ -186,11 +186,9 @@ impl Item for ObjectItem {
         if matches!(object.kind, Kind::Allocation | Kind::Runbook) {
             let body = object.body.to_map();
             let owner = body.get("owner").and_then(Value::as_str);
+            let is_public = body.get("public") == Some(&Value::Bool(true));
             return match object.kind {
-                Kind::Runbook => ResourceOwnership::runbook(
-                    owner,
-                    body.get("public") == Some(&Value::Bool(true)),
-                ),
+                Kind::Runbook => ResourceOwnership::runbook(owner, is_public),
                 _ => ResourceOwnership::allocation(owner),
             };
         }
@@ -203,9 +201,7 @@ impl Item for ObjectItem {
     fn withheld(&self, field: &str, access: &Access) -> Option<&'static str> {
         let is_hidden = self.kind == Kind::VolumeTarget
             && field == "properties"
-            && access
-                .check_also(TARGETS, ResourceOwnership::unowned)
-                .is_err();
+            && !access.allows(TARGETS, ResourceOwnership::unowned);
         is_hidden.then_some(
             "{\"redacted_contents\":\"** Value redacted: Requires permission baremetal:volume:view_target_properties access. \
              Permission denied. **\"}",
@@ -471,11 +467,8 @@ pub(crate) fn has(
     wanted: String,
 ) -> Result<(), ApiError> {
     filters.test(move |_, object| {
-        object
-            .body
-            .to_map()
-            .get(name)
-            .is_some_and(|has| *has == *wanted)
+        let body = object.body.to_map();
+        body.get(name).is_some_and(|has| *has == *wanted)
     });
     Ok(())
 }

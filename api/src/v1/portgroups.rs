@@ -19,7 +19,6 @@ use baton_model::object::Kind;
 pub(crate) static PORTGROUPS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::Portgroup).named_since(1),
     path: "portgroups",
-    key: "portgroups",
     word: "portgroup",
     fields: &[
         UUID,
@@ -44,7 +43,6 @@ pub(crate) static PORTGROUPS: Resource<ObjectItem> = Resource {
     summary: &["uuid", "address", "name"],
     detail: Detail::Gated,
     filters: &[by_node("node"), BY_ADDRESS, by_shard(106), BY_GROUP],
-    parameters: &[],
     check,
     actions: actions!("portgroup", "list_all"),
 };

@@ -19,7 +19,6 @@ use std::sync::Arc;
 pub(crate) static PORTS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::Port).named_since(88),
     path: "ports",
-    key: "ports",
     word: "port",
     fields: &[
         UUID,
@@ -77,7 +76,6 @@ pub(crate) static PORTS: Resource<ObjectItem> = Resource {
             Ok(())
         }),
     ],
-    parameters: &[],
     check,
     actions: actions!("port", "list_all"),
 };

@@ -38,6 +38,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 /// Collects rows and the router that goes with them.
+#[derive(Default)]
 pub(crate) struct Routes {
     rows: Vec<Row>,
     router: Router<Arc<Cluster>>,
@@ -264,11 +265,7 @@ pub(crate) fn routes() -> Routes {
     const PUT: Method = Method::PUT;
     const PATCH: Method = Method::PATCH;
     const DELETE: Method = Method::DELETE;
-    let routes = Routes {
-        rows: Vec::new(),
-        router: Router::new(),
-    };
-    routes
+    Routes::default()
         .add(GET, "/", PUBLIC, None, Full, root::versions)
         .add(GET, "/v1", PUBLIC, None, Full, root::v1)
         // --- Nodes ---

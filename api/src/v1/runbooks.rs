@@ -1,7 +1,7 @@
 //! `/v1/runbooks`: clean and service steps under a name, and the traits of the nodes that may use
 //! them.
 
-use super::nodes::traits::{check, wanted};
+use super::nodes::traits::{TraitEdit, check, wanted};
 use super::object::{CREATED, LINKS, ObjectItem, Source, UPDATED, UUID, body, name, object};
 use super::steps::{Kind as Steps, stored};
 use crate::cluster::{Cluster, Handle};
@@ -20,7 +20,6 @@ use serde_json::{Map, Value, json};
 pub(crate) static RUNBOOKS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::Runbook).named_since(1),
     path: "runbooks",
-    key: "runbooks",
     word: "runbook",
     fields: &[
         UUID,
@@ -51,7 +50,6 @@ pub(crate) static RUNBOOKS: Resource<ObjectItem> = Resource {
         });
         Ok(())
     })],
-    parameters: &[],
     check: no_check,
     actions: actions!("runbook", "list_all"),
 };
@@ -61,7 +59,7 @@ fn may_update(runbook: &ObjectItem, access: &Access) -> bool {
     let owner = owner.and_then(|text| serde_json::from_str::<String>(text).ok());
     let whose =
         || ResourceOwnership::runbook(owner.as_deref(), runbook.kept("public") == Some("true"));
-    access.check_also("baremetal:runbook:update", whose).is_ok()
+    access.allows("baremetal:runbook:update", whose)
 }
 
 /// Validates a runbook name: a trait name up to 1.111, any name from 1.112.
@@ -86,27 +84,22 @@ fn steps(_: &Call, name: &str, value: &Value) -> Result<Value, String> {
 
 // --- Traits --------------------------------------------------------------------------------------
 
-fn traits_of(body: &Map<String, Value>) -> Vec<String> {
+fn traits_of(body: &Map<String, Value>) -> Vec<Box<str>> {
     let list = body.get("traits").and_then(Value::as_array);
     let names = list.into_iter().flatten().filter_map(Value::as_str);
-    names.map(str::to_owned).collect()
+    names.map(Box::from).collect()
 }
 
 /// Changes the traits of a runbook, based on its newest state.
-async fn store<F>(cluster: &Cluster, call: &Call, decide: F) -> Result<Reply, ApiError>
-where
-    F: Fn(&mut Vec<String>) -> Result<(), ApiError> + Send + Sync,
-{
+async fn store(cluster: &Cluster, call: &Call, edit: TraitEdit<'_>) -> Result<Reply, ApiError> {
     let id = item(cluster, call, &RUNBOOKS).await?.ident();
     cluster
         .change(format!("runbook {id}"), || {
             let old = find(cluster, call, &RUNBOOKS, &id)?;
             let mut draft = old.draft();
             let mut traits = traits_of(&draft.body);
-            decide(&mut traits)?;
-            traits.sort_unstable();
-            traits.dedup();
-            ObjectItem::keep(&mut draft, "traits", Value::from(traits));
+            edit.apply(&mut traits, "Runbook", call.segment(0))?;
+            ObjectItem::keep(&mut draft, "traits", json!(traits));
             old.replace(cluster, call, draft)
         })
         .await?;
@@ -123,22 +116,13 @@ pub(crate) async fn traits(cluster: Handle, call: Call) -> Result<Reply, ApiErro
 
 /// `PUT /v1/runbooks/{runbook}/traits`.
 pub(crate) async fn set_traits(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
-    let wanted = wanted(&call)?;
-    store(&cluster, &call, |traits| {
-        traits.clone_from(&wanted);
-        Ok(())
-    })
-    .await
+    store(&cluster, &call, TraitEdit::Replace(wanted(&call)?)).await
 }
 
 /// `DELETE /v1/runbooks/{runbook}/traits`.
 pub(crate) async fn clear_traits(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
-    store(&cluster, &call, |traits| {
-        traits.clear();
-        Ok(())
-    })
-    .await
+    store(&cluster, &call, TraitEdit::Replace(Vec::new())).await
 }
 
 /// `PUT /v1/runbooks/{runbook}/traits/{trait}`.
@@ -146,27 +130,11 @@ pub(crate) async fn add_trait(cluster: Handle, call: Call) -> Result<Reply, ApiE
     call.query.only(&[])?;
     let name = call.segment(1);
     check(name)?;
-    store(&cluster, &call, |traits| {
-        traits.push(name.to_owned());
-        Ok(())
-    })
-    .await
+    store(&cluster, &call, TraitEdit::Add(name)).await
 }
 
 /// `DELETE /v1/runbooks/{runbook}/traits/{trait}`.
 pub(crate) async fn remove_trait(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
-    let name = call.segment(1);
-    store(&cluster, &call, |traits| {
-        let before = traits.len();
-        traits.retain(|known| known != name);
-        if traits.len() == before {
-            return Err(ApiError::not_found(format!(
-                "Runbook {} doesn't have a trait '{name}'",
-                call.segment(0)
-            )));
-        }
-        Ok(())
-    })
-    .await
+    store(&cluster, &call, TraitEdit::Remove(call.segment(1))).await
 }

@@ -91,10 +91,10 @@ fn check_children(step: &Map<String, Value>) -> Result<(), String> {
         return Err(format!("{limit} names no node"));
     }
     list(limit, nodes, |node| {
-        let is_uuid = node.as_str().is_some_and(|node| parse_uuid(node).is_some());
-        is_uuid
-            .then_some(())
-            .ok_or_else(|| format!("{} is not a UUID for {limit}", show(node)))
+        match node.as_str().and_then(parse_uuid) {
+            Some(_) => Ok(()),
+            None => Err(format!("{} is not a UUID for {limit}", show(node))),
+        }
     })
     .map(drop)
 }

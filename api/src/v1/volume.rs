@@ -17,7 +17,6 @@ use serde_json::json;
 pub(crate) static CONNECTORS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::VolumeConnector),
     path: "volume/connectors",
-    key: "connectors",
     word: "volume connector",
     fields: &[
         UUID,
@@ -32,7 +31,6 @@ pub(crate) static CONNECTORS: Resource<ObjectItem> = Resource {
     summary: &["uuid", "node_uuid", "type", "connector_id"],
     detail: Detail::Always,
     filters: &[by_node("node")],
-    parameters: &[],
     check: no_check,
     actions: actions!("volume", "list_all"),
 };
@@ -41,7 +39,6 @@ pub(crate) static CONNECTORS: Resource<ObjectItem> = Resource {
 pub(crate) static TARGETS: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::VolumeTarget),
     path: "volume/targets",
-    key: "targets",
     word: "volume target",
     fields: &[
         UUID,
@@ -64,16 +61,12 @@ pub(crate) static TARGETS: Resource<ObjectItem> = Resource {
     ],
     detail: Detail::Always,
     filters: &[by_node("node")],
-    parameters: &[],
     check: no_check,
     actions: actions!("volume", "list_all"),
 };
 
 fn may_update(_: &ObjectItem, access: &Access) -> bool {
-    let action = "baremetal:volume:update";
-    access
-        .check_also(action, ResourceOwnership::unknown)
-        .is_ok()
+    access.allows("baremetal:volume:update", ResourceOwnership::unknown)
 }
 
 fn links(call: &Call, path: &str) -> Reply {

@@ -377,6 +377,11 @@ impl Access {
         }
     }
 
+    /// Whether [`Self::check_also`] passes.
+    pub(crate) fn allows(&self, action: &str, of: impl FnOnce() -> ResourceOwnership) -> bool {
+        self.check_also(action, of).is_ok()
+    }
+
     /// Checks the rule for a deploy, clean or service step, if the site's policy file has one.
     pub(crate) fn check_step(
         &self,

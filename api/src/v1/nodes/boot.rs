@@ -63,9 +63,8 @@ pub(crate) async fn set_device(cluster: Handle, call: Call) -> Result<Reply, Api
         persistent,
         mode: boot::wanted_mode(&node),
     };
-    cluster
-        .send(&call, &node, BmcCommand::SetBootDevice(order))
-        .await?;
+    let command = BmcCommand::SetBootDevice(order);
+    cluster.send(&call, &node, command).await?;
     Ok(Reply::done(None))
 }
 

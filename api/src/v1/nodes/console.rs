@@ -96,14 +96,13 @@ async fn graphical(cluster: &Cluster, call: &Call, node: &NodeRecord) -> Result<
         Err(_) => Err(format!("The link requires the permission {RULE}.")),
     };
     let (link, problem) = (viewer.as_ref().ok(), viewer.as_ref().err());
-    Ok(
-        match console_request(cluster, call, node, ConsoleRequest::Url).await? {
-            ConsoleResponse::Url(Some(port)) => {
-                json!({"type": "vnc", "url": link, "problem": problem, "vnc": port})
-            }
-            _ => json!({"type": "link", "url": link, "problem": problem}),
-        },
-    )
+    let response = console_request(cluster, call, node, ConsoleRequest::Url).await?;
+    Ok(match response {
+        ConsoleResponse::Url(Some(port)) => {
+            json!({"type": "vnc", "url": link, "problem": problem, "vnc": port})
+        }
+        _ => json!({"type": "link", "url": link, "problem": problem}),
+    })
 }
 
 /// Returns the node with `vnc_host` and `vnc_port` in its `driver_internal_info`, where Nova
@@ -114,12 +113,10 @@ pub(super) async fn with_vnc_port(
     call: &Call,
     node: &NodeRecord,
 ) -> Option<NodeRecord> {
+    let action = "baremetal:node:get_console";
     if node.interfaces.console != Graphical
         || !node.driver_info.to_map().contains_key("redfish_vnc_port")
-        || call
-            .access
-            .check_also("baremetal:node:get_console", || node_tenancy(node))
-            .is_err()
+        || !call.access.allows(action, || node_tenancy(node))
     {
         return None;
     }
@@ -199,12 +196,8 @@ pub(crate) async fn output(cluster: Handle, call: Call) -> Result<Reply, ApiErro
         return Err(ApiError::unexpected_reply());
     };
     // The errors of a BMC name its address and its user.
-    if problem.is_some()
-        && call
-            .access
-            .check_also("baremetal:node:get:last_error", || node_tenancy(&node))
-            .is_err()
-    {
+    let action = "baremetal:node:get:last_error";
+    if problem.is_some() && !call.access.allows(action, || node_tenancy(&node)) {
         problem = Some("no session with the BMC".to_owned());
     }
     Ok(Reply::of(&json!({
@@ -238,19 +231,9 @@ pub(crate) async fn input(cluster: Handle, call: Call) -> Result<Reply, ApiError
         .get(KEYSTROKES)
         .and_then(Value::as_str)
         .filter(|keys| keys.len() <= KEYS_MAX);
-    let keys = keys
-        .ok_or_else(|| {
-            ApiError::bad(format!(
-                "{KEYSTROKES} must be a string of at most {KEYS_MAX} bytes."
-            ))
-        })?
-        .into();
-    console_request(
-        &cluster,
-        &call,
-        &node,
-        ConsoleRequest::Type { stream, keys },
-    )
-    .await?;
+    let text = || format!("{KEYSTROKES} must be a string of at most {KEYS_MAX} bytes.");
+    let keys = keys.ok_or_else(|| ApiError::bad(text()))?.into();
+    let request = ConsoleRequest::Type { stream, keys };
+    console_request(&cluster, &call, &node, request).await?;
     Ok(Reply::accepted(None))
 }

@@ -56,7 +56,6 @@ macro_rules! below {
 #[rustfmt::skip] // one field per row
 pub(crate) static NODES: Resource<Node> = Resource {
     path: "nodes",
-    key: "nodes",
     word: "node",
     source: (),
     fields: &[
@@ -163,13 +162,12 @@ pub(crate) static NODES: Resource<Node> = Resource {
     summary: &["instance_uuid", "maintenance", "power_state", "provision_state", "uuid", "name"],
     detail: Detail::Gated,
     filters: FILTERS,
-    parameters: &["reset_interfaces"],
     check,
     actions: actions!("node", "list_all"),
 };
 
 fn may(access: &Access, action: Action, node: &Node) -> bool {
-    access.check_also(action, || node_tenancy(node)).is_ok()
+    access.allows(action, || node_tenancy(node))
 }
 
 // --- From checked values to those of the record --------------------------------------------------
@@ -328,10 +326,8 @@ fn name_parent(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
     if parse_uuid(parent).is_none() {
         let state = edit.cluster.state();
         let found = find_node(&state, edit.call, parent);
-        *parent = found
-            .map_err(|error| ApiError::bad(error.text))?
-            .id
-            .to_string();
+        let found = found.map_err(|error| ApiError::bad(error.text))?;
+        *parent = found.id.to_string();
     }
     Ok(())
 }

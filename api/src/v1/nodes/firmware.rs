@@ -8,66 +8,56 @@ use crate::http::out::time;
 use crate::http::reply::Reply;
 use baton_model::machine::BiosRegistry;
 use baton_model::node::record::NodeRecord;
-use baton_model::object::{Kind, Object};
+use baton_model::object::Kind;
 use serde_json::{Map, Value, json};
-use std::sync::Arc;
 
 /// Fields of a setting besides its name and links, as a list shows them.
 const SHORT: [&str; 3] = ["value", "created_at", "updated_at"];
 
-/// Returns a node's stored settings or components by name, and the object that holds them.
-fn stored_table(
-    cluster: &Cluster,
-    node: &NodeRecord,
-    kind: Kind,
-) -> (Map<String, Value>, Option<Arc<Object>>) {
+/// The BIOS settings or firmware components of a node, by name. All rows share the two times.
+#[derive(Default)]
+struct Table {
+    rows: Map<String, Value>,
+    created: Option<String>,
+    updated: Option<String>,
+}
+
+/// Returns a node's stored settings or components by name.
+fn stored_table(cluster: &Cluster, node: &NodeRecord, kind: Kind) -> Table {
     let object = cluster.state().objects().get(kind, node.id.0).cloned();
-    let all = object.as_ref().map(|object| object.body.to_map());
-    (all.unwrap_or_default(), object)
+    object.map_or_else(Table::default, |object| Table {
+        rows: object.body.to_map(),
+        created: time(object.created_at),
+        updated: object.updated_at.and_then(time),
+    })
 }
 
 /// Returns the BIOS settings of a node, merged with their entries in the BIOS registry.
-fn described(cluster: &Cluster, node: &NodeRecord) -> (Map<String, Value>, Option<Arc<Object>>) {
-    let (mut settings, object) = stored_table(cluster, node, Kind::Bios);
+fn described(cluster: &Cluster, node: &NodeRecord) -> Table {
+    let mut table = stored_table(cluster, node, Kind::Bios);
     let find = |id| {
-        cluster
-            .state()
-            .objects()
-            .get(Kind::BiosRegistry, id)
-            .cloned()
+        let state = cluster.state();
+        state.objects().get(Kind::BiosRegistry, id).cloned()
     };
     let registry = node.bios_registry.and_then(find);
     for (name, row) in registry.iter().flat_map(|registry| registry.body.to_map()) {
-        if let (Some(Value::Object(setting)), Value::Array(row)) = (settings.get_mut(&name), row) {
+        let setting = table.rows.get_mut(&name);
+        if let (Some(Value::Object(setting)), Value::Array(row)) = (setting, row) {
             setting.extend(BiosRegistry::FIELDS.map(str::to_owned).into_iter().zip(row));
         }
     }
-    (settings, object)
+    table
 }
 
-fn times(object: Option<&Arc<Object>>) -> (Value, Value) {
-    let created = object.and_then(|object| time(object.created_at));
-    let updated = object.and_then(|object| time(object.updated_at?));
-    (created.into(), updated.into())
-}
-
-/// One setting with these fields.
-fn setting(
-    call: &Call,
-    node: &NodeRecord,
-    name: &str,
-    known: &Value,
-    object: Option<&Arc<Object>>,
-    fields: &[&str],
-) -> Value {
-    let (created, updated) = times(object);
+/// One setting with these fields. `table` must have a row `name`.
+fn setting(call: &Call, node: &NodeRecord, table: &Table, name: &str, fields: &[&str]) -> Value {
     let mut shown = Map::new();
     shown.insert("name".to_owned(), name.into());
     for field in fields {
         let value = match *field {
-            "created_at" => created.clone(),
-            "updated_at" => updated.clone(),
-            other => known.get(other).cloned().unwrap_or(Value::Null),
+            "created_at" => table.created.clone().into(),
+            "updated_at" => table.updated.clone().into(),
+            other => table.rows[name][other].clone(),
         };
         shown.insert((*field).to_owned(), value);
     }
@@ -106,9 +96,7 @@ pub(crate) async fn bios(cluster: Handle, call: Call) -> Result<Reply, ApiError>
             let asked: Vec<&str> = call.query.list("fields").collect();
             let is_known = |name: &str| name == "name" || all.contains(&name);
             if let Some(unknown) = asked.iter().find(|name| !is_known(name)) {
-                return Err(ApiError::bad(format!(
-                    "Field(s) \"{unknown}\" are not valid"
-                )));
+                return Err(ApiError::invalid_fields(unknown));
             }
             all.into_iter()
                 .filter(|name| asked.contains(name))
@@ -116,10 +104,11 @@ pub(crate) async fn bios(cluster: Handle, call: Call) -> Result<Reply, ApiError>
         }
     };
     let node = cluster.node(&call).await?;
-    let (known, object) = described(&cluster, &node);
-    let list: Vec<Value> = known
-        .iter()
-        .map(|(name, known)| setting(&call, &node, name, known, object.as_ref(), &fields))
+    let table = described(&cluster, &node);
+    let list: Vec<Value> = table
+        .rows
+        .keys()
+        .map(|name| setting(&call, &node, &table, name, &fields))
         .collect();
     Ok(Reply::of(&json!({ "bios": list })))
 }
@@ -128,28 +117,27 @@ pub(crate) async fn bios(cluster: Handle, call: Call) -> Result<Reply, ApiError>
 pub(crate) async fn bios_setting(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?;
     let name = call.segment(1);
-    let (known, object) = described(&cluster, &node);
-    let found = known.get(name).ok_or_else(|| {
-        ApiError::not_found(format!(
-            "Node {} doesn't have a BIOS setting '{name}'",
-            node.id
-        ))
-    })?;
-    let fields = all_fields(&call);
-    let shown = setting(&call, &node, name, found, object.as_ref(), &fields);
+    let table = described(&cluster, &node);
+    if !table.rows.contains_key(name) {
+        let text = format!("Node {} doesn't have a BIOS setting '{name}'", node.id);
+        return Err(ApiError::not_found(text));
+    }
+    let shown = setting(&call, &node, &table, name, &all_fields(&call));
     Ok(Reply::of(&json!({name: shown})))
 }
 
 /// `GET …/firmware`.
 pub(crate) async fn components(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?;
-    let (known, object) = stored_table(&cluster, &node, Kind::Firmware);
-    let (created, updated) = times(object.as_ref());
+    let table = stored_table(&cluster, &node, Kind::Firmware);
+    let (created, updated) = (&table.created, &table.updated);
+
     let mut fields = vec!["initial_version", "current_version", "last_version_flashed"];
     if call.version.has(114) {
         fields.extend(["vendor", "model", "serial_number"]);
     }
-    let list: Vec<Value> = known
+    let list: Vec<Value> = table
+        .rows
         .iter()
         .map(|(name, known)| {
             let mut shown =

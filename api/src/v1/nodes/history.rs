@@ -21,7 +21,6 @@ const EVENT_CHARS: usize = 255;
 pub(crate) static HISTORY: Resource<ObjectItem> = Resource {
     source: Source::all(Kind::History),
     path: "history",
-    key: "history",
     word: "history",
     fields: &[
         UUID,
@@ -47,7 +46,6 @@ pub(crate) static HISTORY: Resource<ObjectItem> = Resource {
     summary: &["uuid", "created_at", "severity", "event"],
     detail: Detail::Always,
     filters: &[],
-    parameters: &[],
     check: no_check,
     actions: actions!("node:history", "get"),
 };

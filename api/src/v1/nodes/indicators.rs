@@ -70,22 +70,12 @@ async fn lights(
     }
 }
 
-async fn find_indicator(
-    cluster: &Cluster,
-    call: &Call,
-    node: &NodeRecord,
-    name: &str,
-) -> Result<Indicator, ApiError> {
+async fn find(cluster: &Cluster, call: &Call, node: &NodeRecord) -> Result<Indicator, ApiError> {
+    let (id, name) = (node.id, call.segment(1));
+    let text = || format!("Indicator {name} of node {id} could not be found.");
     let lights = lights(cluster, call, node).await?;
-    lights
-        .into_iter()
-        .find(|light| light.name == name)
-        .ok_or_else(|| {
-            ApiError::not_found(format!(
-                "Indicator {name} of node {} could not be found.",
-                node.id
-            ))
-        })
+    let found = lights.into_iter().find(|light| light.name == name);
+    found.ok_or_else(|| ApiError::not_found(text()))
 }
 
 /// `GET …/indicators`.
@@ -111,7 +101,7 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
 /// `GET …/indicators/{indicator}`.
 pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?;
-    let light = find_indicator(&cluster, &call, &node, call.segment(1)).await?;
+    let light = find(&cluster, &call, &node).await?;
     Ok(Reply::of(&json!({ "state": light.state })))
 }
 
@@ -120,7 +110,7 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     let arguments = call.arguments(&["state"])?;
     let state = arguments.text("state")?;
     let node = cluster.node(&call).await?;
-    let light = find_indicator(&cluster, &call, &node, call.segment(1)).await?;
+    let light = find(&cluster, &call, &node).await?;
     let wanted = light
         .states
         .iter()

@@ -27,7 +27,7 @@ use crate::http::reply::Reply;
 
 /// `PATCH` and `DELETE` of the collection.
 pub(crate) async fn without_node(_call: Call) -> Result<Reply, ApiError> {
-    Err(ApiError::bad("Missing mandatory parameter: node_ident"))
+    Err(ApiError::missing("node_ident"))
 }
 
 /// Returns the URL that shows the progress of accepted work. As in Ironic, it has the identifier

@@ -145,7 +145,7 @@ impl Item for Node {
             _ => return None,
         };
         let whose = || node_tenancy(&self.record);
-        let may = access.sees_all_fields(whose) || access.check_also(action, whose).is_ok();
+        let may = access.sees_all_fields(whose) || access.allows(action, whose);
         (!may).then_some(instead)
     }
 }
@@ -212,6 +212,8 @@ fn display_name(instance_info: &Map<String, Value>) -> Option<&str> {
 }
 
 impl Editable for Node {
+    const PATCH_PARAMETERS: &'static [&'static str] = &["reset_interfaces"];
+
     fn guard((): &(), field: &str) -> Option<Action> {
         Some(match field {
             // Without cleaning, the next tenant finds the previous tenant's data.
@@ -324,13 +326,10 @@ impl Node {
     fn check_owner(&self, call: &Call, edits: &[NodeEdit]) -> Result<(), ApiError> {
         let changes = |edit: &NodeEdit| matches!(edit, NodeEdit::Owner(Some(_)));
         let action = "baremetal:node:update_owner_provisioned";
-        let may = || {
-            call.access
-                .check_also(action, || node_tenancy(&self.record))
-        };
+
         if self.provision_state == ProvisionState::Active
             && edits.iter().any(changes)
-            && may().is_err()
+            && !call.access.allows(action, || node_tenancy(&self.record))
         {
             return Err(ApiError::conflict(format!(
                 "Cannot update owner of node \"{}\" while it is in state \"active\".",

@@ -4,6 +4,7 @@
 use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::http::query::parse_object;
 use crate::http::reply::Reply;
 use axum::http::Method;
 use baton_model::hardware::VendorInterface::{self, Fake, Ipmitool, Redfish};
@@ -129,6 +130,14 @@ pub(crate) async fn methods(cluster: Handle, call: Call) -> Result<Reply, ApiErr
     Ok(Reply::of(&methods))
 }
 
+/// The vendor method that the path or else the query names.
+pub(crate) fn method_name(call: &Call) -> &str {
+    match call.segment(1) {
+        "" => call.query.get("method").unwrap_or("None"),
+        name => name,
+    }
+}
+
 /// Merges the arguments of the body with those of the query, which clients use for a GET or DELETE
 /// without a body.
 fn arguments(call: &Call) -> Result<Map<String, Value>, ApiError> {
@@ -137,28 +146,14 @@ fn arguments(call: &Call) -> Result<Map<String, Value>, ApiError> {
         .without(&["method"])
         .map(|(key, value)| (key.clone(), Value::from(value.as_str())))
         .collect();
-    if call.body.iter().all(u8::is_ascii_whitespace) {
-        return Ok(all);
-    }
-    match call.json()? {
-        Value::Object(map) => all.extend(map),
-        Value::Null => {}
-        Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) => {
-            return Err(ApiError::bad("The request body must be a JSON object."));
-        }
-    }
+    all.extend(parse_object(&call.body)?);
     Ok(all)
 }
 
 /// Handles a vendor passthru call with any HTTP method.
 pub(crate) async fn call(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?;
-    let in_path = call.segment(1);
-    let name = if in_path.is_empty() {
-        call.query.get("method").unwrap_or("None")
-    } else {
-        in_path
-    };
+    let name = method_name(&call);
     let method = methods_of(&node)
         .find(|method| method.name == name)
         .ok_or_else(|| ApiError::bad(format!("No handler for method {name}")))?;
@@ -177,7 +172,7 @@ pub(crate) async fn call(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     };
     match (&method.interface, method.name) {
         (Fake, _) => fake(method, &given),
-        (_, "get_all_subscriptions") => passthru.subscriptions().await?.shown("collection"),
+        (_, "get_all_subscriptions") => passthru.subscriptions().await?.collection(),
         (_, "get_subscription") => passthru.subscription(id_of(&given)?).await,
         (_, "create_subscription") => passthru.subscribe(subscription(given)?).await,
         (_, "delete_subscription") => {
@@ -185,9 +180,8 @@ pub(crate) async fn call(cluster: Handle, call: Call) -> Result<Reply, ApiError>
             passthru.execute(BmcCommand::Unsubscribe(id)).await
         }
         (_, "eject_vmedia") => {
-            passthru
-                .execute(BmcCommand::EjectMedia(media(&given)?))
-                .await
+            let device = media(&given)?;
+            passthru.execute(BmcCommand::EjectMedia(device)).await
         }
         (_, "send_raw") => passthru.execute(BmcCommand::SendRaw(raw(&given)?)).await,
         (_, "bmc_reset") => {
@@ -340,8 +334,8 @@ impl Subscriptions {
         self.0.get("by_id")?.as_object()
     }
 
-    fn shown(&self, key: &str) -> Result<Reply, ApiError> {
-        let found = self.0.get(key).and_then(Value::as_object);
+    fn collection(&self) -> Result<Reply, ApiError> {
+        let found = self.0.get("collection").and_then(Value::as_object);
         found.map(Reply::of).ok_or_else(ApiError::unexpected_reply)
     }
 }

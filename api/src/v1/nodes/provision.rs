@@ -51,7 +51,7 @@ pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiErr
     }
     let mut arguments = call.arguments(&KNOWN)?;
     let Some(Value::String(word)) = arguments.take("target") else {
-        return Err(ApiError::bad("Missing mandatory parameter: target"));
+        return Err(ApiError::missing("target"));
     };
     let mut node = cluster.node(&call).await?;
     check_choice(&call, &node, &arguments)?;
@@ -94,10 +94,8 @@ pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiErr
     if verb == Verb::Inspect {
         let is_by_project = call.access.is_limited();
         let note = |node: &NodeRecord| {
-            Ok(Vec::from_iter(record_inspection_author(
-                node,
-                is_by_project,
-            )))
+            let edit = record_inspection_author(node, is_by_project);
+            Ok(Vec::from_iter(edit))
         };
         cluster.edit(&call, note).await?;
     }

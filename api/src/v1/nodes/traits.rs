@@ -11,6 +11,38 @@ use serde_json::{Value, json};
 /// Most traits of one node (Ironic `api/controllers/v1/node.py`).
 const TRAITS_MAX: usize = 50;
 
+/// A change to the traits of a node or a runbook.
+pub(crate) enum TraitEdit<'a> {
+    Replace(Vec<Box<str>>),
+    Add(&'a str),
+    Remove(&'a str),
+}
+
+impl TraitEdit<'_> {
+    /// Leaves the traits sorted and unique. `noun` and `ident` name their owner in the error.
+    pub(crate) fn apply(
+        &self,
+        traits: &mut Vec<Box<str>>,
+        noun: &str,
+        ident: &str,
+    ) -> Result<(), ApiError> {
+        match self {
+            Self::Replace(wanted) => traits.clone_from(wanted),
+            Self::Add(name) => traits.push(Box::from(*name)),
+            Self::Remove(name) if traits.iter().any(|known| **known == **name) => {
+                traits.retain(|known| **known != **name);
+            }
+            Self::Remove(name) => {
+                let text = format!("{noun} {ident} doesn't have a trait '{name}'");
+                return Err(ApiError::not_found(text));
+            }
+        }
+        traits.sort();
+        traits.dedup();
+        Ok(())
+    }
+}
+
 /// Refuses an invalid trait name.
 pub(crate) fn check(name: &str) -> Result<(), ApiError> {
     if is_trait(name) {
@@ -24,12 +56,12 @@ pub(crate) fn check(name: &str) -> Result<(), ApiError> {
 }
 
 /// The traits in the body, each checked.
-pub(crate) fn wanted(call: &Call) -> Result<Vec<String>, ApiError> {
+pub(crate) fn wanted(call: &Call) -> Result<Vec<Box<str>>, ApiError> {
     let arguments = call.arguments(&["traits"])?;
     let items = match arguments.get("traits") {
         Some(Value::Array(items)) => items,
         Some(_) => return Err(ApiError::bad("traits must be a list")),
-        None => return Err(ApiError::bad("Missing mandatory parameter: traits")),
+        None => return Err(ApiError::missing("traits")),
     };
     let mut wanted = Vec::new();
     for item in items {
@@ -37,21 +69,16 @@ pub(crate) fn wanted(call: &Call) -> Result<Vec<String>, ApiError> {
             .as_str()
             .ok_or_else(|| ApiError::bad("traits must be a list of strings"))?;
         check(name)?;
-        wanted.push(name.to_owned());
+        wanted.push(name.into());
     }
     Ok(wanted)
 }
 
-async fn store<F>(cluster: &Cluster, call: &Call, change: F) -> Result<(), ApiError>
-where
-    F: Fn(&mut Vec<Box<str>>) -> Result<(), ApiError> + Send + Sync,
-{
+async fn store(cluster: &Cluster, call: &Call, edit: TraitEdit<'_>) -> Result<(), ApiError> {
     cluster
         .edit(call, |node| {
             let mut traits = node.traits.clone();
-            change(&mut traits)?;
-            traits.sort();
-            traits.dedup();
+            edit.apply(&mut traits, "Node", call.segment(0))?;
             if traits.len() > TRAITS_MAX {
                 return Err(ApiError::bad(format!(
                     "Error setting traits of node {}: maximum number of traits per node ({} vs. {TRAITS_MAX})",
@@ -74,23 +101,14 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
 
 /// `PUT …/traits`: replaces all.
 pub(crate) async fn replace(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
-    let wanted: Vec<Box<str>> = wanted(&call)?.into_iter().map(Box::from).collect();
-    store(&cluster, &call, |traits| {
-        traits.clone_from(&wanted);
-        Ok(())
-    })
-    .await?;
+    store(&cluster, &call, TraitEdit::Replace(wanted(&call)?)).await?;
     Ok(Reply::done(None))
 }
 
 /// `DELETE …/traits`: all.
 pub(crate) async fn clear(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
-    store(&cluster, &call, |traits| {
-        traits.clear();
-        Ok(())
-    })
-    .await?;
+    store(&cluster, &call, TraitEdit::Replace(Vec::new())).await?;
     Ok(Reply::done(None))
 }
 
@@ -106,11 +124,7 @@ pub(crate) async fn add(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     }
     let name = call.segment(1);
     check(name)?;
-    store(&cluster, &call, |traits| {
-        traits.push(name.into());
-        Ok(())
-    })
-    .await?;
+    store(&cluster, &call, TraitEdit::Add(name)).await?;
     let location = format!("{}/v1/nodes/{}/traits/{name}", call.base, call.segment(0));
     Ok(Reply::done(Some(&location)))
 }
@@ -118,18 +132,6 @@ pub(crate) async fn add(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
 /// `DELETE …/traits/{trait}`.
 pub(crate) async fn remove(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
-    let name = call.segment(1);
-    store(&cluster, &call, |traits| {
-        let before = traits.len();
-        traits.retain(|known| **known != *name);
-        if traits.len() == before {
-            return Err(ApiError::not_found(format!(
-                "Node {} doesn't have a trait '{name}'",
-                call.segment(0)
-            )));
-        }
-        Ok(())
-    })
-    .await?;
+    store(&cluster, &call, TraitEdit::Remove(call.segment(1))).await?;
     Ok(Reply::done(None))
 }

@@ -22,10 +22,8 @@ pub(crate) async fn by_path(cluster: Handle, call: Call) -> Result<Reply, ApiErr
 /// Validates the node in `?node=`.
 pub(crate) async fn by_query(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&["node"])?;
-    let ident = call
-        .query
-        .get("node")
-        .ok_or_else(|| ApiError::bad("Missing mandatory parameter: node"))?;
+    let ident = call.query.get("node");
+    let ident = ident.ok_or_else(|| ApiError::missing("node"))?;
     cluster.fresh().await?;
     let options = cluster.options();
     let state = cluster.state();

@@ -48,16 +48,13 @@ struct PortCandidate<'a> {
 impl<'a> PortCandidate<'a> {
     fn of(port: &'a Arc<Object>) -> Self {
         let body = port.body.to_map();
-        let group = body.get("portgroup_uuid").and_then(Value::as_str);
+        let text = |key: &str| body.get(key).and_then(Value::as_str);
         Self {
             port,
             vif: vif_of(port),
-            group: group.and_then(parse_uuid),
+            group: text("portgroup_uuid").and_then(parse_uuid),
             has_pxe: body.get("pxe_enabled") != Some(&Value::Bool(false)),
-            physical_network: body
-                .get("physical_network")
-                .and_then(Value::as_str)
-                .map(Into::into),
+            physical_network: text("physical_network").map(Into::into),
         }
     }
 }
@@ -187,7 +184,7 @@ pub(crate) async fn attach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     let vif = match body.get("id") {
         Some(Value::String(id)) if !id.is_empty() => id.as_str(),
         Some(_) => return Err(ApiError::bad("Expected a non-empty string for id.")),
-        None => return Err(ApiError::bad("Missing mandatory parameter: id")),
+        None => return Err(ApiError::missing("id")),
     };
     let given = |key: &str| body.get(key).is_some_and(|value| !value.is_null());
     if given("port_uuid") || given("portgroup_uuid") {

@@ -58,10 +58,8 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     if node.interfaces.management != ManagementInterface::Redfish {
         return Err(unsupported(&node, "get_virtual_media").into());
     }
-    let CallResponse::Media(drives) = cluster
-        .query_bmc(&call, &node, machine::Call::ReadMedia)
-        .await?
-    else {
+    let read = machine::Call::ReadMedia;
+    let CallResponse::Media(drives) = cluster.query_bmc(&call, &node, read).await? else {
         return Err(ApiError::unexpected_reply());
     };
     let id = node.id.to_string();
@@ -109,9 +107,7 @@ pub(crate) async fn eject(cluster: Handle, call: Call) -> Result<Reply, ApiError
         Some(Value::Array(list)) => list
             .iter()
             .try_for_each(|item| check(item.as_str().unwrap_or_default()))?,
-        Some(Value::Null | Value::Bool(_) | Value::Number(_) | Value::Object(_)) => {
-            return Err(ApiError::bad("device_types must be a list"));
-        }
+        Some(_) => return Err(ApiError::bad("device_types must be a list")),
     }
     let command = BmcCommand::EjectMedia(Some("cd".into()));
     change(&cluster, &call, command).await

@@ -30,12 +30,8 @@ pub(super) fn check_arguments(
     if only("configdrive", deploys, "active or rebuild", rebuild_since)? {
         check_configdrive(call, arguments)?;
     }
-    let runbook = only(
-        "runbook",
-        matches!(verb, Verb::Clean | Verb::Service),
-        "clean or service",
-        92,
-    )?;
+    let is_manual = matches!(verb, Verb::Clean | Verb::Service);
+    let runbook = only("runbook", is_manual, "clean or service", 92)?;
     for (key, fits, verbs, since) in [
         ("clean_steps", verb == Verb::Clean, "clean", 15),
         ("service_steps", verb == Verb::Service, "service", 87),
@@ -55,8 +51,12 @@ pub(super) fn check_arguments(
         }
     }
     let ramdisk_since = if verb == Verb::Service { 108 } else { 70 };
-    let fits = matches!(verb, Verb::Clean | Verb::Service);
-    if only("disable_ramdisk", fits, "clean or service", ramdisk_since)? {
+    if only(
+        "disable_ramdisk",
+        is_manual,
+        "clean or service",
+        ramdisk_since,
+    )? {
         let value = arguments.get("disable_ramdisk").unwrap_or(&Value::Null);
         flag_of("disable_ramdisk", value).map_err(ApiError::bad)?;
     }
