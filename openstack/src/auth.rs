@@ -2,7 +2,7 @@
 
 use baton_config::sections::Login;
 use baton_model::secret::Secret;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use std::fmt;
 
 /// A Keystone authentication method. Its `Debug` output contains no secret.
@@ -73,13 +73,9 @@ impl Method {
             target = &mut target[*key];
         }
         *target = Value::String(secret.expose().clone());
-        let mut auth = Map::new();
-        auth.insert(
-            "identity".to_owned(),
-            json!({"methods": [self.name], self.name: identity}),
-        );
+        let mut auth = json!({"identity": {"methods": [self.name], self.name: identity}});
         if let Some(scope) = &self.scope {
-            auth.insert("scope".to_owned(), scope.clone());
+            auth["scope"] = scope.clone();
         }
         json!({"auth": auth}).to_string().into_bytes()
     }

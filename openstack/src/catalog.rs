@@ -25,7 +25,7 @@ struct Endpoint {
 
 impl Endpoint {
     fn is_in_region(&self, options: &ComputeOptions) -> bool {
-        let wanted = &options.region;
+        let wanted = &options.login.region_name;
         wanted.is_none() || self.region_id == *wanted || self.region == *wanted
     }
 }
@@ -43,18 +43,18 @@ pub(crate) fn lacks_compute(catalog: &[Service], options: &ComputeOptions) -> bo
 /// Returns the URL of the service with the configured type, name and region, for the first
 /// configured interface that exists. The error lists the wanted and the available endpoints.
 pub(crate) fn endpoint(catalog: &[Service], options: &ComputeOptions) -> Result<String, String> {
+    let login = &options.login;
     let services = catalog.iter().filter(|service| {
         // Older clouds list Cinder only under its old service type.
-        let is_alias =
-            options.service_type == "block-storage" && service.service_type == "volumev3";
-        (service.service_type == options.service_type || is_alias)
-            && options
+        let is_alias = login.service_type == "block-storage" && service.service_type == "volumev3";
+        (service.service_type == login.service_type || is_alias)
+            && login
                 .service_name
                 .as_ref()
                 .is_none_or(|name| *name == service.name)
     });
     let candidates: Vec<&Endpoint> = services.flat_map(|service| &service.endpoints).collect();
-    for interface in &options.interfaces {
+    for interface in &login.valid_interfaces {
         let interface = interface.strip_suffix("URL").unwrap_or(interface);
         let found = candidates
             .iter()
@@ -73,9 +73,9 @@ pub(crate) fn endpoint(catalog: &[Service], options: &ComputeOptions) -> Result<
         .collect();
     Err(format!(
         "the catalog has no `{}` service with an interface of [{}] in region {}; it has [{}]",
-        options.service_type,
-        options.interfaces.join(", "),
-        options.region.as_deref().unwrap_or("any"),
+        login.service_type,
+        login.valid_interfaces.join(", "),
+        login.region_name.as_deref().unwrap_or("any"),
         has.join(", ")
     ))
 }

@@ -2,6 +2,7 @@
 //! recorded for servers.
 
 use crate::catalog;
+use crate::http::refused;
 use crate::identity::Token;
 use crate::login::ServiceLogin;
 use crate::nova_response;
@@ -91,13 +92,9 @@ impl NovaClient {
         if let Some(token) = token {
             request = request.header("x-auth-token", token.secret.expose());
         }
-        request.body(Full::new(body)).map_err(|error| {
-            let reason = format!("the address {base}{path} is of no use: {error}");
-            ComputeError::Refused {
-                code: 0,
-                reason: reason.into(),
-            }
-        })
+        request
+            .body(Full::new(body))
+            .map_err(|error| refused(0, format!("the address {base}{path} is of no use: {error}")))
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::options::{ComputeOptions, OptionsError};
 use baton_http::{NoResponse, Transport};
 use baton_model::causes::with_causes;
-use baton_model::port::compute::UnavailableCause;
+use baton_model::port::compute::{ComputeError, UnavailableCause};
 
 /// Maximum size of a response. The response to a thousand events has 150 KB; the catalog of a large
 /// cloud has 100 KB.
@@ -11,7 +11,7 @@ const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
 /// Creates the HTTP client for a service and for Keystone.
 pub(crate) fn transport(options: &ComputeOptions) -> Result<Transport, OptionsError> {
-    let (tls, timeout) = (options.tls()?, options.timeout);
+    let (tls, timeout) = (options.tls()?, options.login.timeout);
     Ok(Transport::new(tls, None, timeout, RESPONSE_BYTES_MAX))
 }
 
@@ -25,8 +25,21 @@ pub(crate) fn classify(error: &NoResponse, options: &ComputeOptions) -> (Unavail
             format!("the answer broke off: {error}"),
         ),
         NoResponse::Timeout(_) => {
-            let text = format!("no answer within {} s", options.timeout.as_secs_f32());
+            let text = format!("no answer within {} s", options.login.timeout.as_secs_f32());
             (UnavailableCause::Timeout, text)
         }
+    }
+}
+
+pub(crate) fn refused(code: u16, reason: String) -> ComputeError {
+    let reason = reason.into();
+    ComputeError::Refused { code, reason }
+}
+
+pub(crate) fn unavailable(cause: UnavailableCause, reason: String) -> ComputeError {
+    ComputeError::Unavailable {
+        cause,
+        reason: reason.into(),
+        retry_after: None,
     }
 }

@@ -7,7 +7,7 @@
 
 use crate::auth::Method;
 use crate::catalog::{self, Service};
-use crate::http::classify;
+use crate::http::{classify, refused, unavailable};
 use crate::options::ComputeOptions;
 use baton_http::Transport;
 use baton_model::port::compute::{ComputeError, UnavailableCause};
@@ -137,7 +137,7 @@ impl Identity {
         let reply = http
             .exchange(request)
             .await
-            .map_err(|error| unavailable(&self.url, &classify(&error, options).1))?;
+            .map_err(|error| no_token(&self.url, &classify(&error, options).1))?;
         match reply.status {
             200..=299 => {}
             status @ (401 | 403 | 400 | 404) => {
@@ -147,17 +147,17 @@ impl Identity {
             }
             status => {
                 let message = crate::nova_response::error_message(&reply.body);
-                return Err(unavailable(&self.url, &format!("HTTP {status} {message}")));
+                return Err(no_token(&self.url, &format!("HTTP {status} {message}")));
             }
         }
         let secret = reply
             .headers
             .get("x-subject-token")
             .and_then(|value| value.to_str().ok())
-            .ok_or_else(|| unavailable(&self.url, "the answer has no X-Subject-Token"))?;
+            .ok_or_else(|| no_token(&self.url, "the answer has no X-Subject-Token"))?;
         let body: Body = serde_json::from_slice(&reply.body)
-            .map_err(|error| unavailable(&self.url, &format!("the answer is no token: {error}")))?;
-        let endpoint = match &options.endpoint {
+            .map_err(|error| no_token(&self.url, &format!("the answer is no token: {error}")))?;
+        let endpoint = match &options.login.endpoint_override {
             Some(endpoint) => endpoint.clone(),
             None => {
                 catalog::endpoint(&body.token.catalog, options).map_err(|text| refused(0, text))?
@@ -185,15 +185,9 @@ fn lifetime(token: &Fields) -> Duration {
         .map_or(LIFETIME_DEFAULT, Duration::from_secs)
 }
 
-fn refused(code: u16, reason: String) -> ComputeError {
-    let reason = reason.into();
-    ComputeError::Refused { code, reason }
-}
-
-fn unavailable(url: &str, reason: &str) -> ComputeError {
-    ComputeError::Unavailable {
-        cause: UnavailableCause::Identity,
-        reason: format!("no token from {url}: {reason}").into(),
-        retry_after: None,
-    }
+fn no_token(url: &str, reason: &str) -> ComputeError {
+    unavailable(
+        UnavailableCause::Identity,
+        format!("no token from {url}: {reason}"),
+    )
 }

@@ -1,6 +1,6 @@
 //! [`ServiceLogin`]: a login at Keystone for one service, with its token.
 
-use crate::http::{classify, transport};
+use crate::http::{classify, transport, unavailable};
 use crate::identity::{Identity, Token};
 use crate::options::{ComputeOptions, OptionsError};
 use baton_http::{HttpRequest, HttpResponse, Transport};
@@ -55,11 +55,7 @@ impl ServiceLogin {
             let response = self.http.exchange(make(token.as_deref())?).await;
             let response = response.map_err(|error| {
                 let (cause, reason) = classify(&error, &self.options);
-                ComputeError::Unavailable {
-                    cause,
-                    reason: reason.into(),
-                    retry_after: None,
-                }
+                unavailable(cause, reason)
             })?;
             let (401, false, Some(token)) = (response.status, was_refused, &token) else {
                 return Ok(response);
@@ -73,7 +69,7 @@ impl ServiceLogin {
     pub(crate) fn endpoint<'a>(&'a self, token: Option<&'a Token>) -> &'a str {
         let found = token.map(|token| token.endpoint.as_str());
         found
-            .or(self.options.endpoint.as_deref())
+            .or(self.options.login.endpoint_override.as_deref())
             .unwrap_or_default()
     }
 

@@ -78,21 +78,6 @@ fn path_of(port: &Value) -> String {
     format!("ports/{}", text(&port["id"]))
 }
 
-/// Whether a port is bound to a node other than that of `request`.
-fn is_on_other_node(port: &Value, request: &Connection, is_node: IsNode<'_>) -> bool {
-    let host = text(&port["binding:host_id"]).parse().map(NodeId);
-    host.is_ok_and(|host| host != request.node && is_node(host))
-}
-
-/// Whether a port that has one of the machine's MAC addresses is left over from an earlier ramdisk:
-/// it was created for a ramdisk, is not a VIF of the instance, and is not bound to another existing
-/// node.
-fn is_leftover(port: &Value, request: &Connection, is_node: IsNode<'_>) -> bool {
-    port["device_owner"] == OWNER
-        && !request.vifs.iter().any(|vif| port["id"] == *vif.id)
-        && !is_on_other_node(port, request, is_node)
-}
-
 /// The physical networks that a network has segments in.
 fn physical_networks(network: &Value) -> Vec<Box<str>> {
     let segments = network["segments"]
@@ -157,16 +142,6 @@ impl NeutronClient {
         )))
     }
 
-    /// Returns the ports whose attribute `key` is the UUID of the node. Filters the result again,
-    /// because Neutron can ignore a query filter. The caller would then change or delete the ports
-    /// of other machines.
-    async fn ports(&self, key: &str, request: &Connection) -> Result<Vec<Value>, ProvisionError> {
-        let node = request.node.to_string();
-        let mut all = self.0.list(&format!("ports?{key}={node}"), "ports").await?;
-        all.retain(|port| port[key] == node);
-        Ok(all)
-    }
-
     async fn port(&self, id: &str) -> Result<Option<Value>, ProvisionError> {
         self.0.find(&format!("ports/{}", escaped(id)), "port").await
     }
@@ -196,76 +171,15 @@ impl NeutronClient {
         Ok(segment["physical_network"].as_str().map(Into::into))
     }
 
+    async fn delete(&self, port: &Value) -> Result<(), ProvisionError> {
+        let path = path_of(port);
+        self.0.call_if_exists("DELETE", &path, Value::Null).await
+    }
+
     async fn change(&self, port: &Value, attributes: Value) -> Result<Value, ProvisionError> {
         self.0
             .call("PUT", &path_of(port), json!({"port": attributes}), "port")
             .await
-    }
-
-    /// Updates only the DHCP options of a port that is already bound correctly. The options can be
-    /// outdated, because the machine might now have to boot from another conductor, or from its
-    /// disk.
-    async fn keep(&self, request: &Connection, port: Value) -> Result<Value, ProvisionError> {
-        let options = dhcp::changes(&port, request.boot.as_ref());
-        if options.is_empty() {
-            return Ok(port);
-        }
-        self.change(&port, with_options(json!({}), options)).await
-    }
-
-    /// Returns `port`, a port of the instance, if this node can use it. Returns an error if the
-    /// port is missing, or is active on another node or a hypervisor. A port that is still bound to
-    /// a deleted node counts as free, as in Ironic (`plug_port_to_tenant_network`).
-    fn usable(
-        port: Option<Value>,
-        id: &str,
-        request: &Connection,
-        is_node: IsNode<'_>,
-    ) -> Result<Value, ProvisionError> {
-        let port = port.ok_or_else(|| {
-            ProvisionError::permanent(format!(
-                "Neutron has no port {id} any more; detach it with `baremetal node vif detach`, and attach another one"
-            ))
-        })?;
-        let host = text(&port["binding:host_id"]);
-        let is_on_hypervisor = port["binding:vnic_type"] != "baremetal"
-            && !host.is_empty()
-            && host != request.node.to_string();
-        if port["status"] == "ACTIVE"
-            && (is_on_hypervisor || is_on_other_node(&port, request, is_node))
-        {
-            return Err(ProvisionError::permanent(format!(
-                "port {id} of Neutron is in use on another host"
-            )));
-        }
-        Ok(port)
-    }
-
-    /// Binds a port of the instance to the machine.
-    async fn bind(
-        &self,
-        request: &Connection,
-        Vif { id, card, .. }: &Vif,
-        is_node: IsNode<'_>,
-    ) -> Result<Value, ProvisionError> {
-        let port = Self::usable(self.port(id).await?, id, request, is_node)?;
-        let (host, wanted) = (
-            text(&port["binding:host_id"]),
-            binding(request, card, &port),
-        );
-        if wanted["binding:host_id"] == host && (card.address.is_none() || has_address(&port, card))
-        {
-            return self.keep(request, port).await;
-        }
-        self.delete_leftovers(request, card, is_node).await?;
-        if !host.is_empty() {
-            // Neutron does not change the MAC address of a bound port.
-            self.change(&port, json!({"binding:host_id": ""})).await?;
-        }
-        match self.change(&port, wanted).await {
-            Err(error) => Err(self.explain(error, &port, request, card, is_node).await),
-            bound => bound,
-        }
     }
 
     /// The ports that have the MAC address of a card, in any network.
@@ -277,57 +191,6 @@ impl NeutronClient {
         let mut all = self.0.list(&path, "ports").await?;
         all.retain(|port| has_address(port, card));
         Ok(all)
-    }
-
-    /// Deletes the ramdisk ports that Ironic or a deleted node has left behind with the MAC address
-    /// of a card (Ironic `common/neutron.py`, `rollback_ports`).
-    async fn delete_leftovers(
-        &self,
-        request: &Connection,
-        card: &Card,
-        is_node: IsNode<'_>,
-    ) -> Result<(), ProvisionError> {
-        for port in self.holders(card).await? {
-            if is_leftover(&port, request, is_node) {
-                self.0
-                    .call_if_exists("DELETE", &path_of(&port), Value::Null)
-                    .await?;
-                let port = text(&port["id"]);
-                tracing::info!(node = %request.node, port, "deleted a former ramdisk port in Neutron");
-            }
-        }
-        Ok(())
-    }
-
-    /// Explains why Neutron refused to create or bind `port`. If another port in the same network
-    /// has the card's MAC address, adds the id of that port to the error.
-    async fn explain(
-        &self,
-        error: ProvisionError,
-        port: &Value,
-        request: &Connection,
-        card: &Card,
-        is_node: IsNode<'_>,
-    ) -> ProvisionError {
-        if !error.is_final {
-            return error;
-        }
-        let holders = self.holders(card).await.unwrap_or_default();
-        let is_rival =
-            |other: &&Value| other["network_id"] == port["network_id"] && other["id"] != port["id"];
-        match holders.iter().find(is_rival) {
-            // The caller has just deleted all leftover ramdisk ports, so a delayed earlier request
-            // must have created this one in the meantime. The error is transient, because the next
-            // attempt reuses or deletes that port.
-            Some(other) if is_leftover(other, request, is_node) => {
-                ProvisionError::transient(error.text)
-            }
-            Some(other) => ProvisionError::permanent(format!(
-                "{error} Port {} has that address; delete that port, or give it another one",
-                text(&other["id"])
-            )),
-            None => error,
-        }
     }
 
     /// Unbinds a user's port from the machine, without deleting the port.
@@ -345,28 +208,154 @@ impl NeutronClient {
         }
         Ok(())
     }
+}
 
-    /// Unbinds the instance ports that should no longer be connected.
-    async fn leave(&self, request: &Connection, is_node: IsNode<'_>) -> Result<(), ProvisionError> {
-        for vif in request.vifs.iter().filter(|vif| !vif.is_wanted) {
-            let mut port = self.port(&vif.id).await?;
-            if request.checks_vifs {
-                port = Some(Self::usable(port, &vif.id, request, is_node)?);
-            }
-            if let Some(port) = port
-                && (port["binding:host_id"] == request.node.to_string()
-                    || has_address(&port, &vif.card))
-            {
-                self.free(&port).await?;
+/// One call of [`Networks::connect`].
+struct Rewiring<'a> {
+    client: &'a NeutronClient,
+    request: &'a Connection,
+    is_node: IsNode<'a>,
+}
+
+impl Rewiring<'_> {
+    /// Whether a port is bound to a node other than that of the request.
+    fn is_on_other_node(&self, port: &Value) -> bool {
+        let host = text(&port["binding:host_id"]).parse().map(NodeId);
+        host.is_ok_and(|host| host != self.request.node && (self.is_node)(host))
+    }
+
+    /// Whether a port that has one of the machine's MAC addresses is left over from an earlier
+    /// ramdisk: it was created for a ramdisk, is not a VIF of the instance, and is not bound to
+    /// another existing node.
+    fn is_leftover(&self, port: &Value) -> bool {
+        port["device_owner"] == OWNER
+            && !self.request.vifs.iter().any(|vif| port["id"] == *vif.id)
+            && !self.is_on_other_node(port)
+    }
+
+    /// Returns the ports whose attribute `key` is the UUID of the node. Filters the result again,
+    /// because Neutron can ignore a query filter. The caller would then change or delete the ports
+    /// of other machines.
+    async fn ports(&self, key: &str) -> Result<Vec<Value>, ProvisionError> {
+        let node = self.request.node.to_string();
+        let path = format!("ports?{key}={node}");
+        let mut all = self.client.0.list(&path, "ports").await?;
+        all.retain(|port| port[key] == node);
+        Ok(all)
+    }
+
+    /// Updates only the DHCP options of a port that is already bound correctly. The options can be
+    /// outdated, because the machine might now have to boot from another conductor, or from its
+    /// disk.
+    async fn keep(&self, port: Value) -> Result<Value, ProvisionError> {
+        let options = dhcp::changes(&port, self.request.boot.as_ref());
+        if options.is_empty() {
+            return Ok(port);
+        }
+        let attributes = with_options(json!({}), options);
+        self.client.change(&port, attributes).await
+    }
+
+    /// Returns `port`, a port of the instance, if this node can use it. Returns an error if the
+    /// port is missing, or is active on another node or a hypervisor. A port that is still bound to
+    /// a deleted node counts as free, as in Ironic (`plug_port_to_tenant_network`).
+    fn usable(&self, port: Option<Value>, id: &str) -> Result<Value, ProvisionError> {
+        let port = port.ok_or_else(|| {
+            ProvisionError::permanent(format!(
+                "Neutron has no port {id} any more; detach it with `baremetal node vif detach`, and attach another one"
+            ))
+        })?;
+        let host = text(&port["binding:host_id"]);
+        let is_on_hypervisor = port["binding:vnic_type"] != "baremetal"
+            && !host.is_empty()
+            && host != self.request.node.to_string();
+        if port["status"] == "ACTIVE" && (is_on_hypervisor || self.is_on_other_node(&port)) {
+            return Err(ProvisionError::permanent(format!(
+                "port {id} of Neutron is in use on another host"
+            )));
+        }
+        Ok(port)
+    }
+
+    /// Binds a port of the instance to the machine.
+    async fn bind(&self, Vif { id, card, .. }: &Vif) -> Result<Value, ProvisionError> {
+        let port = self.usable(self.client.port(id).await?, id)?;
+        let (host, wanted) = (
+            text(&port["binding:host_id"]),
+            binding(self.request, card, &port),
+        );
+        if wanted["binding:host_id"] == host && (card.address.is_none() || has_address(&port, card))
+        {
+            return self.keep(port).await;
+        }
+        self.delete_leftovers(card).await?;
+        if !host.is_empty() {
+            // Neutron does not change the MAC address of a bound port.
+            let unbound = json!({"binding:host_id": ""});
+            self.client.change(&port, unbound).await?;
+        }
+        match self.client.change(&port, wanted).await {
+            Err(error) => Err(self.explain(error, &port, card).await),
+            bound => bound,
+        }
+    }
+
+    /// Deletes the ramdisk ports that Ironic or a deleted node has left behind with the MAC address
+    /// of a card (Ironic `common/neutron.py`, `rollback_ports`).
+    async fn delete_leftovers(&self, card: &Card) -> Result<(), ProvisionError> {
+        for port in self.client.holders(card).await? {
+            if self.is_leftover(&port) {
+                self.client.delete(&port).await?;
+                let port = text(&port["id"]);
+                tracing::info!(node = %self.request.node, port, "deleted a former ramdisk port in Neutron");
             }
         }
-        if request.leaves_all {
-            for port in self.ports("binding:host_id", request).await? {
-                let mut wanted = request.vifs.iter().filter(|vif| vif.is_wanted);
+        Ok(())
+    }
+
+    /// Explains why Neutron refused to create or bind `port`. If another port in the same network
+    /// has the card's MAC address, adds the id of that port to the error.
+    async fn explain(&self, error: ProvisionError, port: &Value, card: &Card) -> ProvisionError {
+        if !error.is_final {
+            return error;
+        }
+        let holders = self.client.holders(card).await.unwrap_or_default();
+        let is_rival =
+            |other: &&Value| other["network_id"] == port["network_id"] && other["id"] != port["id"];
+        match holders.iter().find(is_rival) {
+            // The caller has just deleted all leftover ramdisk ports, so a delayed earlier request
+            // must have created this one in the meantime. The error is transient, because the next
+            // attempt reuses or deletes that port.
+            Some(other) if self.is_leftover(other) => ProvisionError::transient(error.text),
+            Some(other) => ProvisionError::permanent(format!(
+                "{error} Port {} has that address; delete that port, or give it another one",
+                text(&other["id"])
+            )),
+            None => error,
+        }
+    }
+
+    /// Unbinds the instance ports that should no longer be connected.
+    async fn leave(&self) -> Result<(), ProvisionError> {
+        for vif in self.request.vifs.iter().filter(|vif| !vif.is_wanted) {
+            let mut port = self.client.port(&vif.id).await?;
+            if self.request.checks_vifs {
+                port = Some(self.usable(port, &vif.id)?);
+            }
+            if let Some(port) = port
+                && (port["binding:host_id"] == self.request.node.to_string()
+                    || has_address(&port, &vif.card))
+            {
+                self.client.free(&port).await?;
+            }
+        }
+        if self.request.leaves_all {
+            for port in self.ports("binding:host_id").await? {
+                let mut wanted = self.request.vifs.iter().filter(|vif| vif.is_wanted);
                 if ![OWNER, SUBPORT].contains(&text(&port["device_owner"]))
                     && !wanted.any(|vif| port["id"] == *vif.id)
                 {
-                    self.free(&port).await?;
+                    self.client.free(&port).await?;
                 }
             }
         }
@@ -382,8 +371,13 @@ impl Networks for NeutronClient {
     ) -> BoxFuture<'a, Result<(), ProvisionError>> {
         Box::pin(async move {
             // A MAC address must be unique within a network, so unwanted ports are removed first.
-            self.leave(&request, is_node).await?;
-            let mut ports = self.connect_ramdisk(&request, is_node).await?;
+            let rewiring = Rewiring {
+                client: self,
+                request: &request,
+                is_node,
+            };
+            rewiring.leave().await?;
+            let mut ports = rewiring.connect_ramdisk().await?;
             // A ramdisk needs only one working card, and the ramdisk's network might not reach the
             // physical networks of the other cards. So ignore the ports whose binding has failed,
             // unless all have failed.
@@ -392,7 +386,7 @@ impl Networks for NeutronClient {
                 ports.retain(may_work);
             }
             for vif in request.vifs.iter().filter(|vif| vif.is_wanted) {
-                ports.push(self.bind(&request, vif, is_node).await?);
+                ports.push(rewiring.bind(vif).await?);
             }
             ports
                 .iter()

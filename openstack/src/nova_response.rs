@@ -4,8 +4,10 @@
 //! accepted every event, otherwise 207 with a code for each; 400 for a body that violates the
 //! schema, 413 for one that is too large, 403 for a caller that the policy does not allow.
 
+use crate::http::unavailable;
 use baton_http::HttpResponse;
 use baton_model::node::power::PowerState;
+use baton_model::port::compute::UnavailableCause::Garbled;
 use baton_model::port::compute::{
     ComputeError, ItemResult, PowerUpdate, ServerPower, UnavailableCause,
 };
@@ -39,11 +41,8 @@ pub(crate) fn events(
     if !matches!(response.status, 200..=299) {
         return Err(failure(response));
     }
-    let garbled = |reason: String| ComputeError::Unavailable {
-        cause: UnavailableCause::Garbled,
-        reason: format!("HTTP {} with {reason}", response.status).into(),
-        retry_after: None,
-    };
+    let garbled =
+        |reason: String| unavailable(Garbled, format!("HTTP {} with {reason}", response.status));
     let parsed: Events = serde_json::from_slice(&response.body)
         .map_err(|error| garbled(format!("a body that is no list of events: {error}")))?;
     // A batch contains each server once, so results can be matched by server in any order.
@@ -81,12 +80,8 @@ pub(crate) fn server(response: &HttpResponse) -> Result<ServerPower, ComputeErro
         200..=299 => {}
         _ => return Err(failure(response)),
     }
-    let shown: ServerBody =
-        serde_json::from_slice(&response.body).map_err(|error| ComputeError::Unavailable {
-            cause: UnavailableCause::Garbled,
-            reason: format!("a body that is no server: {error}").into(),
-            retry_after: None,
-        })?;
+    let shown: ServerBody = serde_json::from_slice(&response.body)
+        .map_err(|error| unavailable(Garbled, format!("a body that is no server: {error}")))?;
     Ok(ServerPower::Known {
         // Why `vm_state` takes precedence over `power_state`: Nova's power sync compares `vm_state`
         // with the machine, and forces the machine to match, so `vm_state` is the field that has to

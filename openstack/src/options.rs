@@ -6,7 +6,6 @@ use baton_config::tls::{self, CertificateError, certificates, private_key};
 use baton_model::secret::Secret;
 use rustls::ClientConfig;
 use std::path::PathBuf;
-use std::time::Duration;
 
 /// An error in the login options of a section.
 #[derive(Debug, thiserror::Error)]
@@ -58,18 +57,10 @@ pub enum OptionsError {
 /// The validated options of a client of one OpenStack service.
 #[derive(Clone, Debug)]
 pub struct ComputeOptions {
-    pub(crate) section: &'static str,
+    pub(crate) login: Login,
     /// The `auth_url` and the authentication method; with `None`, no token is sent.
     pub(crate) auth: Option<(String, Method)>,
-    pub(crate) service_type: String,
-    pub(crate) service_name: Option<String>,
-    pub(crate) region: Option<String>,
-    pub(crate) interfaces: Vec<String>,
-    pub(crate) endpoint: Option<String>,
-    pub(crate) cafile: Option<PathBuf>,
     pub(crate) client_certificate: Option<(PathBuf, PathBuf)>,
-    pub(crate) insecure: bool,
-    pub(crate) timeout: Duration,
 }
 
 impl ComputeOptions {
@@ -92,10 +83,9 @@ impl ComputeOptions {
     pub fn from_login(login: &Login) -> Result<Self, OptionsError> {
         let section = login.section;
         let auth = auth(login)?;
-        let endpoint = login.endpoint_override.clone();
         for (option, value) in [
             ("auth_url", auth.as_ref().map(|(url, _)| url)),
-            ("endpoint_override", endpoint.as_ref()),
+            ("endpoint_override", login.endpoint_override.as_ref()),
         ] {
             if let Some(value) = value
                 && !(value.starts_with("http://") || value.starts_with("https://"))
@@ -120,17 +110,9 @@ impl ComputeOptions {
             return Err(OptionsError::SystemScope(section, scope.clone()));
         }
         Ok(Self {
-            section,
+            login: login.clone(),
             auth,
-            service_type: login.service_type.clone(),
-            service_name: login.service_name.clone(),
-            region: login.region_name.clone(),
-            interfaces: login.valid_interfaces.clone(),
-            endpoint,
-            cafile: login.cafile.clone(),
             client_certificate,
-            insecure: login.insecure,
-            timeout: login.timeout,
         })
     }
 
@@ -140,7 +122,7 @@ impl ComputeOptions {
     /// # Errors
     /// One of the files cannot be used.
     pub fn tls(&self) -> Result<ClientConfig, OptionsError> {
-        let section = self.section;
+        let section = self.login.section;
         let wrong = |option| {
             move |source| OptionsError::File {
                 section,
@@ -148,7 +130,7 @@ impl ComputeOptions {
                 source,
             }
         };
-        let builder = tls::client(self.cafile.as_deref(), self.insecure);
+        let builder = tls::client(self.login.cafile.as_deref(), self.login.insecure);
         let builder = builder.map_err(wrong("cafile"))?;
         let Some((certificate, key)) = &self.client_certificate else {
             return Ok(builder.with_no_client_auth());

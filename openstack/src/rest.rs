@@ -1,11 +1,11 @@
 //! [`Rest`]: JSON requests to Neutron and Cinder, and the decision whether a failure may be
 //! retried.
 
+use crate::http::refused;
 use crate::identity::Token;
 use crate::login::{ServiceLogin, no_access};
 use baton_http::json_request;
 use baton_model::machine::ProvisionError;
-use baton_model::port::compute::ComputeError;
 use hyper::Request;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
@@ -158,10 +158,7 @@ impl Rest {
                     request = request.header("x-service-token", token.secret.expose());
                 }
             }
-            json_request(request, &body).map_err(|error| ComputeError::Refused {
-                code: 0,
-                reason: error.to_string().into(),
-            })
+            json_request(request, &body).map_err(|error| refused(0, error.to_string()))
         };
         let _permit = self.permits.acquire().await;
         let response = self.login.send(make).await.map_err(no_access);

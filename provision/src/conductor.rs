@@ -12,7 +12,7 @@ mod steps;
 mod volumes;
 
 use crate::agent::{Agent, AgentClient, AgentOptions, Command, CommandReport, CommandState};
-use crate::boot::{BootFile, BootPreparer, LoaderPaths, Loaders};
+use crate::boot::{BootFile, BootPreparer, Loaders};
 use crate::drive_keeper;
 use crate::image::{Glance, Image, ImageRequest, ImageRules, Images, Registries};
 use crate::logs::Logs;
@@ -117,12 +117,8 @@ impl Deployments {
         };
         let store = Store::open(store, env.clock.clone())
             .map_err(|error| format!("image store {}: {error}", path.display()))?;
-        let allowed: Vec<PathBuf> = config
-            .conductor
-            .file_url_allowed_paths
-            .iter()
-            .map(PathBuf::from)
-            .collect();
+        let allowed = &config.conductor.file_url_allowed_paths;
+        let allowed: Vec<PathBuf> = allowed.iter().map(PathBuf::from).collect();
         let formats = &config.conductor.permitted_image_formats;
         let concurrency = config.default.image_download_concurrency;
         let rules = ImageRules {
@@ -152,14 +148,12 @@ impl Deployments {
                 ..options.reach
             };
             let tls = Some(Arc::new(tls));
-            Glance::new(
-                service,
-                WebOptions {
-                    reach,
-                    tls,
-                    ..options
-                },
-            )
+            let options = WebOptions {
+                reach,
+                tls,
+                ..options
+            };
+            Glance::new(service, options)
         });
         let images = Images::new(
             web.clone(),
@@ -168,10 +162,7 @@ impl Deployments {
             Arc::clone(&store),
             rules.clone(),
         );
-        let loaders = Loaders::read(&LoaderPaths {
-            isolinux: None,
-            bootloader: config.conductor.bootloader.clone(),
-        })?;
+        let loaders = Loaders::read(config.conductor.bootloader.as_deref())?;
         let boots = BootPreparer::new(web.clone(), images.clone(), store, loaders, allowed);
         let file = |key: &str, value: &Option<String>| {
             let file = value.as_deref().map(BootFile::parse).transpose();
@@ -246,10 +237,8 @@ impl Provisioner for Deployments {
         call: ProvisionCall,
     ) -> BoxFuture<'static, Result<CallResponse, ProvisionError>> {
         let inner = Arc::clone(&self.0);
-        let work = self
-            .0
-            .runtime
-            .spawn(async move { inner.call(&node, call).await });
+        let work = async move { inner.call(&node, call).await };
+        let work = self.0.runtime.spawn(work);
         Box::pin(async move {
             work.await.unwrap_or_else(|error| {
                 Err(ProvisionError::transient(format!(
@@ -280,11 +269,8 @@ impl Inner {
         match call {
             ProvisionCall::PrepareImage => {
                 self.image(node).await?;
-                let drive = self
-                    .records
-                    .attempt(node)
-                    .map_err(ProvisionError::permanent)?
-                    .config_drive;
+                let attempt = self.records.attempt(node);
+                let drive = attempt.map_err(ProvisionError::permanent)?.config_drive;
                 let stored = drive_keeper::check_stored(&self.drives, node.id, drive);
                 stored.await.map_err(ProvisionError::permanent)?;
                 Ok(CallResponse::Done)

@@ -259,12 +259,8 @@ impl DriveFiles {
             .collect();
         // Check the size before copying anything. Each file is stored twice, once in each folder of
         // `VERSIONS`.
-        check_size(
-            2 * present
-                .iter()
-                .map(|(_, content)| content.len())
-                .sum::<usize>(),
-        )?;
+        let bytes: usize = present.iter().map(|(_, content)| content.len()).sum();
+        check_size(2 * bytes)?;
         let files = VERSIONS.iter().flat_map(|version| {
             present.iter().map(move |(name, content)| IsoFile {
                 path: format!("openstack/{version}/{name}").into(),

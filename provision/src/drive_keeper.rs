@@ -7,6 +7,7 @@
 use crate::background;
 use crate::config_drive::{ConfigDrive, ConfigDriveError};
 use crate::objects::{self, Container, ServiceLogin};
+use crate::signing::sha256_hex;
 use crate::web::{Web, WebOptions};
 use baton_config::{Config, tls};
 use baton_model::causes::with_causes;
@@ -16,9 +17,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use baton_model::port::provision::Drives;
 use bytes::Bytes;
-use data_encoding::HEXLOWER;
 use serde_json::Value;
-use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -148,7 +147,7 @@ fn object(node: &NodeRecord, drive: &Value) -> Option<(String, Bytes)> {
     };
     // The object name contains the digest of the content. Otherwise the upload for a request that
     // is later refused would overwrite the drive of a running deployment.
-    let digest = HEXLOWER.encode(&Sha256::digest(&text));
+    let digest = sha256_hex(&text);
     Some((format!("{}-{digest}", prefix(node.id)), text))
 }
 

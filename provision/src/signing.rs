@@ -1,10 +1,16 @@
-//! The signature function of signed URLs: those of Swift and S3, and those for agents.
+//! SHA-256 digests, and the signature of signed URLs: those of Swift and S3, and those for agents.
 
+use data_encoding::HEXLOWER;
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use sha2::Sha256;
+use sha2::{Digest as _, Sha256};
 
 /// HMAC-SHA256.
 pub(crate) fn sign(key: &[u8], text: &str) -> Vec<u8> {
     let mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length");
     mac.chain_update(text).finalize().into_bytes().to_vec()
+}
+
+/// The SHA-256 of `bytes`, in lowercase hexadecimal digits.
+pub(crate) fn sha256_hex(bytes: impl AsRef<[u8]>) -> String {
+    HEXLOWER.encode(&Sha256::digest(bytes))
 }

@@ -1,27 +1,23 @@
 //! The Neutron ports that baton creates for the ramdisk of the deploy agent, one for each network
 //! card that the ramdisk uses (Ironic `common/neutron.py`, `add_ports_to_network`).
 
-use super::{NeutronClient, OWNER, binding, has_address, path_of};
+use super::{OWNER, Rewiring, binding, has_address};
 use crate::rest::text;
 use baton_model::machine::ProvisionError;
-use baton_model::port::network::{Card, Connection, IsNode, RamdiskNetwork};
+use baton_model::port::network::{Card, Connection, RamdiskNetwork};
 use serde_json::{Value, json};
 
-impl NeutronClient {
+impl Rewiring<'_> {
     /// Creates the ports of the ramdisk, and deletes those that are not wanted (any more). Returns
     /// the ports that have an IP address.
-    pub(super) async fn connect_ramdisk(
-        &self,
-        request: &Connection,
-        is_node: IsNode<'_>,
-    ) -> Result<Vec<Value>, ProvisionError> {
+    pub(super) async fn connect_ramdisk(&self) -> Result<Vec<Value>, ProvisionError> {
         let (mut network, mut cards) = (Value::Null, Vec::new());
-        if let Some(wanted) = &request.ramdisk {
-            network = self.network(&wanted.network, &wanted.tenant).await?;
+        if let Some(wanted) = &self.request.ramdisk {
+            network = self.client.network(&wanted.network, &wanted.tenant).await?;
             cards.extend(wanted.cards.iter().chain(&wanted.extra_cards));
         }
         let mut kept = Vec::new();
-        let mut found = self.ports("device_id", request).await?;
+        let mut found = self.ports("device_id").await?;
         found.retain(|port| port["device_owner"] == OWNER);
         for port in found {
             if port["network_id"] == network["id"]
@@ -29,22 +25,20 @@ impl NeutronClient {
             {
                 kept.push(port);
             } else {
-                self.0
-                    .call_if_exists("DELETE", &path_of(&port), Value::Null)
-                    .await?;
+                self.client.delete(&port).await?;
             }
         }
-        let Some(wanted) = &request.ramdisk else {
+        let Some(wanted) = &self.request.ramdisk else {
             return Ok(Vec::new());
         };
         let port_of = |card: &Card| kept.iter().find(|port| has_address(port, card)).cloned();
         let mut ports = Vec::new();
         for card in &wanted.cards {
             let port = if let Some(port) = port_of(card) {
-                self.keep(request, port).await?
+                self.keep(port).await?
             } else {
-                let port = new_port(request, wanted, &network, card);
-                self.create(port, request, card, is_node).await?
+                let port = new_port(self.request, wanted, &network, card);
+                self.create(port, card).await?
             };
             ports.push(self.add_addresses(port, wanted.dhcpv6_addresses).await?);
         }
@@ -52,11 +46,11 @@ impl NeutronClient {
             if port_of(card).is_some() {
                 continue;
             }
-            let mut port = new_port(request, wanted, &network, card);
+            let mut port = new_port(self.request, wanted, &network, card);
             port["fixed_ips"] = json!([]);
-            match self.create(port, request, card, is_node).await {
+            match self.create(port, card).await {
                 Err(error) if error.is_final => {
-                    tracing::warn!(node = %request.node, %error, "could not connect a port without pxe_enabled");
+                    tracing::warn!(node = %self.request.node, %error, "could not connect a port without pxe_enabled");
                 }
                 created => drop(created?),
             }
@@ -64,20 +58,11 @@ impl NeutronClient {
         Ok(ports)
     }
 
-    async fn create(
-        &self,
-        port: Value,
-        request: &Connection,
-        card: &Card,
-        is_node: IsNode<'_>,
-    ) -> Result<Value, ProvisionError> {
-        self.delete_leftovers(request, card, is_node).await?;
-        match self
-            .0
-            .call("POST", "ports", json!({"port": port}), "port")
-            .await
-        {
-            Err(error) => Err(self.explain(error, &port, request, card, is_node).await),
+    async fn create(&self, port: Value, card: &Card) -> Result<Value, ProvisionError> {
+        self.delete_leftovers(card).await?;
+        let body = json!({"port": port});
+        match self.client.0.call("POST", "ports", body, "port").await {
+            Err(error) => Err(self.explain(error, &port, card).await),
             created => created,
         }
     }
@@ -92,12 +77,12 @@ impl NeutronClient {
         let subnet = first["subnet_id"].clone();
         let has = all.iter().filter(|ip| ip["subnet_id"] == subnet).count();
         if has >= count
-            || self.subnet(text(&subnet)).await?["ipv6_address_mode"] != "dhcpv6-stateful"
+            || self.client.subnet(text(&subnet)).await?["ipv6_address_mode"] != "dhcpv6-stateful"
         {
             return Ok(port);
         }
         all.resize(all.len() + count - has, json!({"subnet_id": subnet}));
-        self.change(&port, json!({"fixed_ips": all})).await
+        self.client.change(&port, json!({"fixed_ips": all})).await
     }
 }
 

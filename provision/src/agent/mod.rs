@@ -169,11 +169,8 @@ impl AgentClient {
         };
         let response = self.call(&call).await?;
         let commands = response.get("commands").and_then(Value::as_array);
-        let commands = commands.ok_or("it has no list `commands`").and_then(|all| {
-            all.iter()
-                .map(CommandReport::read)
-                .collect::<Result<_, _>>()
-        });
+        let commands = commands.ok_or("it has no list `commands`");
+        let commands = commands.and_then(|all| all.iter().map(CommandReport::read).collect());
         commands.map_err(|reason| call.error(AgentErrorKind::Garbled(reason.into())))
     }
 
@@ -209,19 +206,14 @@ impl AgentClient {
     /// Sends the request once.
     async fn attempt(&self, call: &AgentRequest<'_>) -> Result<Value, AttemptError> {
         let agent = call.agent;
-        let uri: Option<Uri> = agent.url.parse().ok();
-        let Some((uri, endpoint)) = uri.and_then(|uri| Endpoint::of(&uri).map(|end| (uri, end)))
-        else {
-            return Err(AttemptError::Final(AgentErrorKind::Address));
-        };
+        let no_address = || AttemptError::Final(AgentErrorKind::Address);
+        let uri: Uri = agent.url.parse().map_err(|_| no_address())?;
+        let endpoint = Endpoint::of(&uri).ok_or_else(no_address)?;
         let authority = uri.authority().map_or("", |authority| authority.as_str());
-        let host = HeaderValue::from_str(authority);
-        let (Ok(host), Ok(path)) = (host, call.path.parse::<Uri>()) else {
-            return Err(AttemptError::Final(AgentErrorKind::Address));
-        };
+        let host = HeaderValue::from_str(authority).map_err(|_| no_address())?;
         let mut request = Request::new(Full::new(call.body.clone()));
         *request.method_mut() = call.method.clone();
-        *request.uri_mut() = path;
+        *request.uri_mut() = call.path.parse().map_err(|_| no_address())?;
         request.headers_mut().insert(header::HOST, host);
         let json = HeaderValue::from_static("application/json");
         request.headers_mut().insert(header::ACCEPT, json.clone());
@@ -240,8 +232,7 @@ impl AgentClient {
             let pem = agent.certificate.as_deref().unwrap_or_default();
             let config =
                 tls::config(pem).ok_or(AttemptError::Final(AgentErrorKind::NoCertificate))?;
-            let name = ServerName::try_from(&*endpoint.host)
-                .map_err(|_| AttemptError::Final(AgentErrorKind::Address))?;
+            let name = ServerName::try_from(&*endpoint.host).map_err(|_| no_address())?;
             let connector = TlsConnector::from(Arc::new(config));
             match connector.connect(name.to_owned(), tcp).await {
                 Ok(tls) => Ok(Box::new(tls) as Box<dyn Duplex>),
@@ -278,12 +269,9 @@ impl AgentClient {
             let response = net::exchange(connection, request).await.map_err(lost)?;
             read(response, call).await
         };
-        tokio::time::timeout(self.options.command_timeout, exchange)
-            .await
-            .unwrap_or_else(|_| {
-                let seconds = self.options.command_timeout.as_secs_f32();
-                Err(AttemptError::Lost(format!("no answer within {seconds} s")))
-            })
+        let seconds = self.options.command_timeout.as_secs_f32();
+        let response = tokio::time::timeout(self.options.command_timeout, exchange).await;
+        response.map_err(|_| AttemptError::Lost(format!("no answer within {seconds} s")))?
     }
 }
 
@@ -316,11 +304,8 @@ async fn read(response: HttpResponse, call: &AgentRequest<'_>) -> Result<Value, 
     if status == StatusCode::OK {
         return value.map_err(|error| garbled(format!("it is no JSON: {error}")));
     }
-    let message = value
-        .as_ref()
-        .ok()
-        .and_then(|value| value.get("faultstring"));
-    let message = message.and_then(Value::as_str).unwrap_or_default();
+    let value = value.unwrap_or_default();
+    let message = value["faultstring"].as_str().unwrap_or_default();
     let words = Box::<str>::from(printable(message, MESSAGE_CHARS_MAX));
     Err(AttemptError::Final(
         if status == StatusCode::CONFLICT || means_busy(&words) {

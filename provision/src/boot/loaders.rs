@@ -7,7 +7,7 @@
 use super::fat::{self, Entry};
 use bytes::Bytes;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// Largest loader; GRUB with all its modules has 4 MiB.
 const LOADER_BYTES_MAX: u64 = 64 << 20;
@@ -63,15 +63,6 @@ const GRUB: &[(&str, Option<&str>)] = &[
 const CHAIN_CONFIG: &str =
     "search --no-floppy --file --set=root /boot/grub/baton.cfg\nconfigfile /boot/grub/baton.cfg\n";
 
-/// The configured paths of boot loaders. For `None`, the paths of the distributions are searched.
-#[derive(Clone, Debug, Default)]
-pub struct LoaderPaths {
-    /// `isolinux.bin`, with `ldlinux.c32` beside it.
-    pub isolinux: Option<PathBuf>,
-    /// `[conductor]bootloader`: an image of an EFI system partition.
-    pub bootloader: Option<PathBuf>,
-}
-
 /// The loaders, read once.
 #[derive(Clone, Debug)]
 pub struct Loaders {
@@ -87,20 +78,15 @@ pub(super) struct Isolinux {
 
 impl Loaders {
     /// Reads the loaders. Virtual media can boot only in the modes for which a loader is found.
+    /// `bootloader` is `[conductor]bootloader`, an image of an EFI system partition. For `None`,
+    /// and for ISOLINUX, the paths of the distributions are searched.
     ///
     /// # Errors
     /// A configured file cannot be used.
-    pub fn read(paths: &LoaderPaths) -> Result<Self, String> {
-        let isolinux = match &paths.isolinux {
-            Some(path) => Some(isolinux(path, &path.with_file_name("ldlinux.c32"))?),
-            None => {
-                let mut usual = ISOLINUX.iter();
-                usual.find_map(|(loader, module)| {
-                    isolinux(Path::new(loader), Path::new(module)).ok()
-                })
-            }
-        };
-        let esp = match &paths.bootloader {
+    pub fn read(bootloader: Option<&Path>) -> Result<Self, String> {
+        let mut usual = ISOLINUX.iter();
+        let isolinux = usual.find_map(|(loader, module)| isolinux(loader, module));
+        let esp = match bootloader {
             Some(path) => Some(read(path)?),
             None => GRUB.iter().find_map(|(grub, shim)| esp(grub, *shim)),
         };
@@ -108,10 +94,10 @@ impl Loaders {
     }
 }
 
-fn isolinux(loader: &Path, module: &Path) -> Result<Isolinux, String> {
-    Ok(Isolinux {
-        loader: read(loader)?,
-        module: read(module)?,
+fn isolinux(loader: &str, module: &str) -> Option<Isolinux> {
+    Some(Isolinux {
+        loader: read(Path::new(loader)).ok()?,
+        module: read(Path::new(module)).ok()?,
     })
 }
 

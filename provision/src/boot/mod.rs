@@ -10,7 +10,7 @@ mod loaders;
 mod medium;
 mod parameters;
 
-pub use loaders::{LoaderPaths, Loaders};
+pub use loaders::Loaders;
 pub use parameters::Parameters;
 
 pub(crate) use ipxe::{FIRST as FIRST_SCRIPT, NOTHING as NOTHING_TO_BOOT, volume_script};
@@ -19,8 +19,9 @@ use crate::background;
 use crate::flight::Flights;
 use crate::image::{Images, local};
 use crate::iso::Extents;
+use crate::signing::sha256_hex;
 use crate::store::{Coding, Draft, Label, Store, Stored};
-use crate::web::{Download, FETCHES_MAX, Web, WebAddress, WebError};
+use crate::web::{Download, Web, WebAddress, WebError, refetch};
 use baton_model::hardware::glance_id;
 use baton_model::port::BoxFuture;
 use data_encoding::HEXLOWER;
@@ -73,6 +74,13 @@ pub enum BootError {
     /// The medium cannot be made.
     #[error("could not make the boot medium: {0}")]
     Medium(Box<str>),
+}
+
+impl BootError {
+    fn file(file: impl ToString, reason: impl ToString) -> Self {
+        let (file, reason) = (file.to_string().into(), reason.to_string().into());
+        Self::File { file, reason }
+    }
 }
 
 impl BootFile {
@@ -159,46 +167,27 @@ impl BootPreparer {
 
     async fn fetch(&self, file: &BootFile) -> Result<Arc<Stored>, BootError> {
         let store = Arc::clone(&self.store);
-        match file {
+        let (web, address, known) = match file {
             BootFile::File(path) => {
                 let (path, allowed) = (path.clone(), Arc::clone(&self.allowed_paths));
-                background::run(move || take_file(&store, &path, &allowed))
-                    .await
-                    .unwrap_or_else(|error| Err(BootError::Medium(error.to_string().into())))
+                let taken = background::run(move || take_file(&store, &path, &allowed)).await;
+                return taken.map_err(|error| BootError::Medium(error.to_string().into()))?;
             }
-            BootFile::Web(address) => self.fetch_from_web(&self.web, address, None).await,
+            BootFile::Web(address) => (self.web.clone(), address.clone(), None),
             BootFile::Glance(id) => {
                 let file = self.images.find_boot_file(*id).await;
-                let (web, address) = file.map_err(|error| BootError::File {
-                    file: id.to_string().into(),
-                    reason: error.to_string().into(),
-                })?;
+                let (web, address) = file.map_err(|error| BootError::file(id, error))?;
                 // The content of a Glance image never changes, so its ID is the store key.
-                self.fetch_from_web(&web, &address, Some(format!("boot-{id}").into()))
-                    .await
+                (web, address, Some(Box::<str>::from(format!("boot-{id}"))))
             }
-        }
+        };
+        let fetch = || self.fetch_once(&web, &address, known.clone());
+        let is_interrupted =
+            |error: &_| matches!(error, BootError::Web(error) if error.is_interrupted);
+        refetch(fetch, is_interrupted).await
     }
 
-    /// Downloads a file, and retries interrupted downloads. `known` is the store key, if it can be
-    /// derived without a request.
-    async fn fetch_from_web(
-        &self,
-        web: &Web,
-        address: &WebAddress,
-        known: Option<Box<str>>,
-    ) -> Result<Arc<Stored>, BootError> {
-        let mut fetches = 1;
-        loop {
-            match self.fetch_once(web, address, known.clone()).await {
-                Err(BootError::Web(error)) if error.is_interrupted && fetches < FETCHES_MAX => {
-                    fetches += 1;
-                }
-                fetched => return fetched,
-            }
-        }
-    }
-
+    /// Downloads a file. `known` is the store key, if it can be derived without a request.
     async fn fetch_once(
         &self,
         web: &Web,
@@ -232,7 +221,7 @@ fn key(address: &WebAddress, download: &Download) -> Box<str> {
         String::from_utf8_lossy(version.as_bytes())
     });
     let text = format!("{} {version} {:?}", address.expose(), download.length);
-    format!("boot-{}", HEXLOWER.encode(&Sha256::digest(text))).into()
+    format!("boot-{}", sha256_hex(text)).into()
 }
 
 fn take_file(
@@ -241,13 +230,9 @@ fn take_file(
     allowed: &[PathBuf],
 ) -> Result<Arc<Stored>, BootError> {
     let name = path.display().to_string();
-    let wrong = |reason: String| BootError::File {
-        file: name.as_str().into(),
-        reason: reason.into(),
-    };
-    let file = local::open(path, allowed).map_err(wrong)?;
-    let identity = local::identity(&file).map_err(|error| wrong(error.to_string()))?;
-    let key: Box<str> = format!("boot-{}", HEXLOWER.encode(&Sha256::digest(identity))).into();
+    let file = local::open(path, allowed).map_err(|reason| BootError::file(&name, reason))?;
+    let identity = local::identity(&file).map_err(|error| BootError::file(&name, error))?;
+    let key: Box<str> = format!("boot-{}", sha256_hex(identity)).into();
     match store.get(&key) {
         Some(stored) => Ok(stored),
         None => keep(store, &name, key, file),
@@ -288,8 +273,5 @@ fn keep(
             coding: Coding::Plain,
         })
     };
-    copy().map_err(|error| BootError::File {
-        file: name.into(),
-        reason: error.to_string().into(),
-    })
+    copy().map_err(|error| BootError::file(name, error))
 }

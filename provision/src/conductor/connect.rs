@@ -52,14 +52,8 @@ impl Inner {
         wanted: Network,
     ) -> Result<(), ProvisionError> {
         let lock = |node: &NodeRecord| node.intent.as_ref().map(|intent| (intent.id, intent.epoch));
-        let is_held = || {
-            self.records
-                .state
-                .read()
-                .node(node.id)
-                .and_then(|now| lock(now))
-                == lock(node)
-        };
+        let state = &self.records.state;
+        let is_held = || state.read().node(node.id).and_then(|now| lock(now)) == lock(node);
         let lost = async {
             while is_held() {
                 tokio::time::sleep(LOCK_CHECK_INTERVAL).await;

@@ -20,7 +20,7 @@ use baton_model::port::network::{
 };
 use baton_model::state::{ClusterState, StateView};
 use hyper::Uri;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
 /// Describes a port or port group for the network service.
@@ -49,26 +49,18 @@ fn card(state: &ClusterState, node: &NodeRecord, attachment: &Object) -> Card {
             }
         }
         // Neutron's drivers look for `bond_miimon`, and Linux calls it `miimon`.
-        let properties = body
-            .get("properties")
-            .and_then(Value::as_object)
-            .into_iter()
-            .flatten();
-        let properties = properties.map(|(key, value)| {
+        let properties = body.get("properties").and_then(Value::as_object);
+        let properties = properties.into_iter().flatten().map(|(key, value)| {
             let prefix = if key.starts_with("bond") { "" } else { "bond_" };
             (format!("{prefix}{key}"), value.clone())
         });
-        let group = [
-            ("id", id.into()),
-            (
-                "name",
-                attachment.name.as_deref().map_or(Value::Null, Value::from),
-            ),
-            ("bond_mode", body.get("mode").cloned().unwrap_or_default()),
-            ("bond_properties", properties.collect()),
-        ];
-        let group = group.map(|(key, value)| (key.to_owned(), value));
-        card.group = Some(Json::from_map(&Map::from_iter(group)));
+        let group = json!({
+            "id": id,
+            "name": attachment.name.as_deref(),
+            "bond_mode": body.get("mode"),
+            "bond_properties": properties.collect::<Value>(),
+        });
+        card.group = group.as_object().map(Json::from_map);
     }
     card
 }

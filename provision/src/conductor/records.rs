@@ -206,7 +206,7 @@ fn network_data(node: &NodeRecord) -> Json {
 
 impl Attempts for Records {
     fn firmware(&self, node: NodeId, key: &str) -> Option<(FirmwareSource, FirmwareFile)> {
-        let node = self.state.read().node(node).cloned()?;
+        let node = self.record(node)?;
         jobs::offered(&node, key)
     }
 
@@ -218,33 +218,28 @@ impl Attempts for Records {
         })
     }
 
-    fn find(&self, node: NodeId) -> BoxFuture<'_, Option<Attempt>> {
+    fn find(&self, node: NodeId) -> Option<Attempt> {
         if node.0.is_nil() {
-            let attempt = self.discovery();
-            return Box::pin(async move { attempt });
+            return self.discovery();
         }
-        let node = self.state.read().node(node).cloned();
-        let attempt = node
+        self.record(node)
             .filter(|node| Ramdisk::of(node).is_some_and(|it| !it.files_token().is_empty()))
-            .and_then(|node| self.attempt(&node).ok());
-        Box::pin(async move { attempt })
+            .and_then(|node| self.attempt(&node).ok())
     }
 
     fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>> {
         self.state.read().node(node).cloned()
     }
 
-    fn find_by_macs(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Attempt>> {
+    fn find_by_macs(&self, macs: &[Box<str>]) -> Option<Attempt> {
         let found = self.node_of(macs);
         if found.is_none() && !macs.is_empty() {
-            let attempt = self.discovery();
-            return Box::pin(async move { attempt });
+            return self.discovery();
         }
-        let attempt = found
+        found
             .filter(|node| BootMethod::of(node) == Some(BootMethod::Network))
             .filter(|node| Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_none()))
-            .and_then(|node| self.attempt(&node).ok());
-        Box::pin(async move { attempt })
+            .and_then(|node| self.attempt(&node).ok())
     }
 }
 

@@ -363,21 +363,13 @@ impl Inner {
 
     /// Saves the agent's logs. A failure is logged and does not fail the deployment.
     async fn save_logs(&self, node: &NodeRecord, agent: &Agent) {
-        let archive = match self.client.run(agent, &Command::CollectSystemLogs).await {
-            Ok(report) => report
-                .system_logs()
-                .ok_or_else(|| "it sent none".to_owned()),
-            Err(error) => Err(error.to_string()),
+        let saved = async {
+            let report = self.client.run(agent, &Command::CollectSystemLogs).await;
+            let report = report.map_err(|error| error.to_string())?;
+            let archive = report.system_logs().ok_or("it sent none")?.into();
+            self.logs.save(node.id, node.instance_uuid, archive).await
         };
-        let saved = match archive {
-            Ok(archive) => {
-                self.logs
-                    .save(node.id, node.instance_uuid, archive.into())
-                    .await
-            }
-            Err(error) => Err(error),
-        };
-        match saved {
+        match saved.await {
             Ok(file) => {
                 tracing::info!(node = %node.id, file = %file.display(), "saved the logs of the deploy agent")
             }

@@ -101,12 +101,12 @@ pub enum ImageError {
     },
 }
 
-impl ImageError {
-    pub(super) fn invalid(key: &'static str, reason: &str) -> Self {
-        let reason = reason.into();
-        Self::Invalid { key, reason }
-    }
+pub(super) fn invalid(key: &'static str, reason: &str) -> ImageError {
+    let reason = reason.into();
+    ImageError::Invalid { key, reason }
+}
 
+impl ImageError {
     /// Whether a server has refused the login.
     pub(super) fn is_unauthorized(&self) -> bool {
         matches!(self, Self::Web(error) if error.status == Some(401))

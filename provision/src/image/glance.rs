@@ -96,38 +96,55 @@ impl Glance {
         image: &GlanceImage,
         tenant: &Tenant,
     ) -> Result<LocatedImage, ImageError> {
-        let access = self.access(None).await?;
-        match self.find_with(&access, image, tenant).await {
+        let (web, access) = (&self.web, &self.access(None).await?);
+        let lookup = Lookup {
+            web,
+            access,
+            tenant,
+        };
+        match lookup.find(image).await {
             // A token can be revoked before it expires.
             Err(error) if error.is_unauthorized() => {
-                let access = self.access(Some(access)).await?;
-                self.find_with(&access, image, tenant).await
+                let access = &self.access(Some(access.clone())).await?;
+                Lookup { access, ..lookup }.find(image).await
             }
             found => found,
         }
     }
 
-    async fn find_with(
-        &self,
-        access: &Access,
-        image: &GlanceImage,
-        tenant: &Tenant,
-    ) -> Result<LocatedImage, ImageError> {
+    async fn access(&self, refused: Option<Access>) -> Result<Access, ImageError> {
+        let access = self.service.access(refused).await;
+        access.map_err(|error| ImageError::Login {
+            reason: error.text,
+            is_transient: error.is_transient,
+        })
+    }
+}
+
+/// One search for an image, with baton's login and for one tenant.
+struct Lookup<'a> {
+    web: &'a Web,
+    access: &'a Access,
+    tenant: &'a Tenant,
+}
+
+impl Lookup<'_> {
+    async fn find(&self, image: &GlanceImage) -> Result<LocatedImage, ImageError> {
         let refuse = |reason: String| ImageError::Glance {
             image: image.to_string().into(),
             reason: reason.into(),
         };
         let record: Record = match image {
-            GlanceImage::Id(id) => self.read(access, &format!("/{id}")).await?,
-            GlanceImage::Name(name) => self.named(access, name, tenant, refuse).await?,
+            GlanceImage::Id(id) => self.read(&format!("/{id}")).await?,
+            GlanceImage::Name(name) => self.named(name, refuse).await?,
         };
         if *record.status != *"active" {
             return Err(refuse(format!("its status is {}", record.status)));
         }
         // The tenant is empty if an operator or Nova has named the image, and both are allowed to
         // use every image.
-        let is_free = tenant.0.is_empty() || *record.visibility == *"community";
-        if !is_free && !self.is_for(access, &record, tenant).await? {
+        let is_free = self.tenant.0.is_empty() || *record.visibility == *"community";
+        if !is_free && !self.is_for(&record).await? {
             return Err(refuse(
                 "it is not available to the project that has set image_source; share it with that project, or make it \
                  public"
@@ -138,13 +155,13 @@ impl Glance {
         let checksum = checksum.ok_or_else(|| refuse("Glance has no checksum of it".to_owned()))?;
         Ok(LocatedImage {
             spec: ImageSpec {
-                source: ImageSource::Web(address(access, &format!("/{}/file", record.id))?),
+                source: ImageSource::Web(address(self.access, &format!("/{}/file", record.id))?),
                 checksum: ChecksumSource::Given(checksum),
                 image_type: record.image_type(),
                 // `ami` marks a partition image and does not specify a format.
                 format: record.disk_format.filter(|format| **format != *"ami"),
             },
-            web: self.web.with_access(access),
+            web: self.web.with_access(self.access),
             root: record.rootfs_uuid,
         })
     }
@@ -154,20 +171,18 @@ impl Glance {
     /// community image under any name.
     async fn named(
         &self,
-        access: &Access,
         name: &str,
-        tenant: &Tenant,
         refuse: impl Fn(String) -> ImageError,
     ) -> Result<Record, ImageError> {
-        let mut namesakes = self.list(access, name, "").await?;
+        let mut namesakes = self.list(name, "").await?;
         if namesakes.is_none() {
-            namesakes = self.list_public_and_owned(access, name, tenant).await?;
+            namesakes = self.list_public_and_owned(name).await?;
         }
         let namesakes = namesakes
             .ok_or_else(|| refuse("too many images have this name; use the id".to_owned()))?;
         let mut usable = Vec::new();
         for record in namesakes {
-            if self.is_for(access, &record, tenant).await? {
+            if self.is_for(&record).await? {
                 usable.push(record);
             }
         }
@@ -190,19 +205,14 @@ impl Glance {
     }
 
     /// The active images of this name that pass `filter`; `None` if they fill more than a page.
-    async fn list(
-        &self,
-        access: &Access,
-        name: &str,
-        filter: &str,
-    ) -> Result<Option<Vec<Record>>, WebError> {
+    async fn list(&self, name: &str, filter: &str) -> Result<Option<Vec<Record>>, WebError> {
         // Without `eq:`, Glance would parse the text before a colon in the name as a filter
         // operator.
         let query = format!(
             "?name=eq:{}&status=active&limit={SAME_NAME_MAX}{filter}",
             escape(name)
         );
-        let Listing { images, next } = self.read(access, &query).await?;
+        let Listing { images, next } = self.read(&query).await?;
         Ok((next.is_none() && images.len() <= SAME_NAME_MAX).then_some(images))
     }
 
@@ -211,18 +221,13 @@ impl Glance {
     /// login, that listing includes all projects, so any project could fill it with images of the
     /// same name. Shared images are left out, because Glance cannot list the images that are shared
     /// with another project.
-    async fn list_public_and_owned(
-        &self,
-        access: &Access,
-        name: &str,
-        tenant: &Tenant,
-    ) -> Result<Option<Vec<Record>>, WebError> {
+    async fn list_public_and_owned(&self, name: &str) -> Result<Option<Vec<Record>>, WebError> {
         let mut filters = vec!["&visibility=public".to_owned()];
-        let owners = tenant.0.iter().chain(&access.project);
+        let owners = self.tenant.0.iter().chain(&self.access.project);
         filters.extend(owners.map(|owner| format!("&owner={}", escape(owner))));
         let mut all = BTreeMap::new();
         for filter in filters {
-            let Some(page) = self.list(access, name, &filter).await? else {
+            let Some(page) = self.list(name, &filter).await? else {
                 return Ok(None);
             };
             all.extend(page.into_iter().map(|record| (record.id, record)));
@@ -230,19 +235,11 @@ impl Glance {
         Ok(Some(all.into_values().collect()))
     }
 
-    async fn access(&self, refused: Option<Access>) -> Result<Access, ImageError> {
-        let access = self.service.access(refused).await;
-        access.map_err(|error| ImageError::Login {
-            reason: error.text,
-            is_transient: error.is_transient,
-        })
-    }
-
-    async fn read<T: DeserializeOwned>(&self, access: &Access, path: &str) -> Result<T, WebError> {
-        let address = address(access, path)?;
+    async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, WebError> {
+        let address = address(self.access, path)?;
         let text = self
             .web
-            .with_access(access)
+            .with_access(self.access)
             .read(&address, RECORD_BYTES_MAX)
             .await?;
         serde_json::from_slice(&text).map_err(|error| {
@@ -252,20 +249,16 @@ impl Glance {
 
     /// Whether an image is available to `tenant`. baton has to check this itself, because its own
     /// login can possibly see the images of all projects.
-    async fn is_for(
-        &self,
-        access: &Access,
-        record: &Record,
-        tenant: &Tenant,
-    ) -> Result<bool, WebError> {
+    async fn is_for(&self, record: &Record) -> Result<bool, WebError> {
         if *record.visibility == *"public" {
             return Ok(true);
         }
         // Images of baton's own project are available to all machines, as in Ironic
         // (`service_utils.is_image_available`).
-        let ours = access.project.as_deref();
-        let may =
-            |project: &str| ours == Some(project) || tenant.0.iter().any(|own| **own == *project);
+        let ours = self.access.project.as_deref();
+        let may = |project: &str| {
+            ours == Some(project) || self.tenant.0.iter().any(|own| **own == *project)
+        };
         if record.owner.as_deref().is_some_and(may) {
             return Ok(true);
         }
@@ -273,7 +266,7 @@ impl Glance {
             return Ok(false);
         }
         let members = match self
-            .read::<Members>(access, &format!("/{}/members", record.id))
+            .read::<Members>(&format!("/{}/members", record.id))
             .await
         {
             Err(error) if matches!(error.status, Some(403 | 404)) => return Ok(false),

@@ -1,6 +1,7 @@
 //! The import of an image into the store: verifies, compresses and stores it. Must run on a thread
 //! that may block.
 
+use super::ImageRules;
 use super::checksum::{Algorithm, Checksum, Digester};
 use super::compression::Compression;
 use super::error::ImageError;
@@ -28,11 +29,7 @@ pub(super) struct ImageImport {
     pub(super) expected: Option<Checksum>,
     pub(super) declared: Option<Box<str>>,
     pub(super) image_type: ImageType,
-    pub(super) permitted: Arc<[Box<str>]>,
-    /// Maximum size of the source, and of the disk that it contains.
-    pub(super) bytes_max: u64,
-    /// Whether qcow2 images are converted to raw on the conductor where possible.
-    pub(super) force_raw: bool,
+    pub(super) rules: Arc<ImageRules>,
     /// Cancelled when no caller waits for the image any more.
     pub(super) cancelled: CancellationToken,
 }
@@ -46,7 +43,7 @@ impl ImageImport {
         };
         // The checksum is that of the compressed file, so verify it before decompressing anything.
         let mut packed = self.store.draft().map_err(|error| self.stopped(&error))?;
-        self.copy_checked(head.chain(source), &mut packed)?;
+        self.copy_checked(head.chain(source), &mut packed, |_| ())?;
         let mut file = packed.reader().map_err(|error| self.stopped(&error))?;
         file.rewind().map_err(|error| self.stopped(&error))?;
         let mut content = compression.unpack(BufReader::new(file));
@@ -66,8 +63,12 @@ impl ImageImport {
     fn take(&self, head: Vec<u8>, source: impl Read) -> Result<Arc<Stored>, ImageError> {
         let format =
             format::detect(&head, self.image_type).map_err(|reason| self.refused(reason))?;
-        check_format(format, self.declared.as_deref(), &self.permitted)
-            .map_err(|reason| self.refused(&reason))?;
+        check_format(
+            format,
+            self.declared.as_deref(),
+            &self.rules.permitted_formats,
+        )
+        .map_err(|reason| self.refused(&reason))?;
         let source = io::Cursor::new(head).chain(source);
         match format {
             Format::Gpt | Format::Mbr | Format::Iso | Format::FileSystem => {
@@ -78,8 +79,7 @@ impl ImageImport {
     }
 
     fn take_raw(&self, source: impl Read, format: Format) -> Result<Arc<Stored>, ImageError> {
-        let draft = self.store.draft().map_err(|error| self.stopped(&error))?;
-        let packing = GzipWriter::new(draft);
+        let packing = self.store.draft().and_then(GzipWriter::new);
         let mut packing = packing.map_err(|error| self.stopped(&error))?;
         // If the expected checksum is a SHA-256, reuse the one that `GzipWriter` computes anyway.
         // Computing it a second time would take as long as the compression.
@@ -87,7 +87,7 @@ impl ImageImport {
         if expected.is_none_or(|expected| expected.algorithm == Algorithm::Sha256) {
             self.copy(source, &mut packing, |_| ())?;
         } else {
-            self.copy_checked(source, &mut packing)?;
+            self.copy_checked(source, &mut packing, |_| ())?;
         }
         let (draft, content) = packing.finish().map_err(|error| self.stopped(&error))?;
         if expected.is_some_and(|expected| expected.algorithm == Algorithm::Sha256) {
@@ -102,15 +102,13 @@ impl ImageImport {
     fn take_qcow2(&self, source: impl Read) -> Result<Arc<Stored>, ImageError> {
         let mut original = self.store.draft().map_err(|error| self.stopped(&error))?;
         let mut sha256 = Sha256::new();
-        let bytes = {
-            let mut both = Tee(&mut original, &mut sha256);
-            self.copy_checked(source, &mut both)?
-        };
+        let bytes = self.copy_checked(source, &mut original, |piece| sha256.update(piece))?;
         let file = original.reader().map_err(|error| self.stopped(&error))?;
-        let mut disk = Qcow2::open(file, self.bytes_max).map_err(|reason| self.refused(&reason))?;
+        let mut disk =
+            Qcow2::open(file, self.rules.bytes_max).map_err(|reason| self.refused(&reason))?;
         // Only the agent can convert zstd images, and only the conductor can convert images with
         // subclusters. For the rest, `force_raw` decides.
-        if disk.is_zstd() || !self.force_raw && !disk.is_extended() {
+        if disk.header.is_zstd || !self.rules.force_raw && !disk.header.is_extended {
             let label = Label {
                 key: self.key.clone(),
                 sha256: HEXLOWER.encode(&sha256.finalize()).into(),
@@ -120,10 +118,9 @@ impl ImageImport {
             };
             return original.keep(label).map_err(|error| self.stopped(&error));
         }
-        let draft = self.store.draft().map_err(|error| self.stopped(&error))?;
-        let packing = GzipWriter::new(draft);
+        let packing = self.store.draft().and_then(GzipWriter::new);
         let mut packing = packing.map_err(|error| self.stopped(&error))?;
-        let size = disk.size();
+        let size = disk.header.size;
         let head = self.head(&mut disk)?;
         format::check_type(&head, self.image_type).map_err(|reason| self.refused(reason))?;
         let copied = self.copy(head.chain(disk), &mut packing, |_| ())?;
@@ -150,10 +147,18 @@ impl ImageImport {
     }
 
     /// Copies the source and compares its checksum.
-    fn copy_checked(&self, source: impl Read, to: &mut impl Write) -> Result<u64, ImageError> {
+    fn copy_checked(
+        &self,
+        source: impl Read,
+        to: &mut impl Write,
+        mut inspect: impl FnMut(&[u8]),
+    ) -> Result<u64, ImageError> {
         let algorithm = self.expected.as_ref().map(|expected| expected.algorithm);
         let mut digester = Digester::new(algorithm.unwrap_or(Algorithm::Sha256));
-        let bytes = self.copy(source, to, |piece| digester.update(piece))?;
+        let bytes = self.copy(source, to, |piece| {
+            inspect(piece);
+            digester.update(piece);
+        })?;
         self.compare(digester.finish())?;
         Ok(bytes)
     }
@@ -191,8 +196,8 @@ impl ImageImport {
                 Err(error) => return Err(self.stopped(&error)),
             };
             bytes += count as u64;
-            if bytes > self.bytes_max {
-                let max = self.bytes_max >> 20;
+            if bytes > self.rules.bytes_max {
+                let max = self.rules.bytes_max >> 20;
                 return Err(self.refused(&format!("larger than {max} MiB (`image_size_max`)")));
             }
             let piece = &piece[..count];
@@ -236,19 +241,4 @@ pub(super) fn check_format(
         ));
     }
     Ok(())
-}
-
-/// Writes to a `Draft`, an unfinished file in the image store, and updates a checksum.
-struct Tee<'a>(&'a mut Draft, &'a mut Sha256);
-
-impl Write for Tee<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let count = self.0.write(bytes)?;
-        self.1.update(&bytes[..count]);
-        Ok(count)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
-    }
 }

@@ -1,6 +1,6 @@
 //! [`Layout`]: the partitions that the agent makes for a partition image, from `instance_info`.
 
-use super::error::ImageError;
+use super::error::{ImageError, invalid};
 use baton_model::json::Json;
 use serde::Serialize;
 use serde_json::Value;
@@ -29,7 +29,7 @@ impl Layout {
         let size = |key| {
             let size = text(key).map_or(Ok(0), |text| text.parse::<u32>());
             size.map(u64::from)
-                .map_err(|_| ImageError::invalid(key, "it is no whole number from 0 to 4294967295"))
+                .map_err(|_| invalid(key, "it is no whole number from 0 to 4294967295"))
         };
         let layout = Self {
             root_mb: size("root_gb")? << 10,
@@ -40,38 +40,29 @@ impl Layout {
                 Some("true" | "t" | "yes" | "y" | "on" | "1") => true,
                 Some("false" | "f" | "no" | "n" | "off" | "0") | None => false,
                 Some(_) => {
-                    return Err(ImageError::invalid(
+                    return Err(invalid(
                         "preserve_ephemeral",
                         "it is neither true nor false",
                     ));
                 }
             },
         };
-        let (key, reason) = if layout.root_mb == 0 {
-            (
-                "root_gb",
-                "a partition image needs the size of its partition, in GiB",
-            )
-        } else if !layout
-            .ephemeral_format
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric())
-        {
-            (
-                "ephemeral_format",
-                "it is no name of a file system, such as ext4",
-            )
-        } else if layout.preserve_ephemeral && layout.ephemeral_mb == 0 {
+        if layout.root_mb == 0 {
+            let reason = "a partition image needs the size of its partition, in GiB";
+            return Err(invalid("root_gb", reason));
+        }
+        let format = &layout.ephemeral_format;
+        if !format.chars().all(|c| c.is_ascii_alphanumeric()) {
+            let reason = "it is no name of a file system, such as ext4";
+            return Err(invalid("ephemeral_format", reason));
+        }
+        if layout.preserve_ephemeral && layout.ephemeral_mb == 0 {
             // The agent identifies partitions by position, and would mistake the partition to be
             // preserved for another one.
-            (
-                "preserve_ephemeral",
-                "it needs the ephemeral_gb of the last deployment",
-            )
-        } else {
-            return Ok(layout);
-        };
-        Err(ImageError::invalid(key, reason))
+            let reason = "it needs the ephemeral_gb of the last deployment";
+            return Err(invalid("preserve_ephemeral", reason));
+        }
+        Ok(layout)
     }
 
     /// Checks that an image of this size fits the root partition. The agent would notice only after
@@ -79,7 +70,7 @@ impl Layout {
     pub(super) fn check_fits(&self, bytes: u64) -> Result<(), ImageError> {
         if bytes > self.root_mb << 20 {
             let reason = format!("the image needs at least {} GiB", bytes.div_ceil(1 << 30));
-            return Err(ImageError::invalid("root_gb", &reason));
+            return Err(invalid("root_gb", &reason));
         }
         Ok(())
     }

@@ -33,17 +33,17 @@ pub(crate) use spec::ImageRequest;
 
 use crate::background;
 use crate::flight::Flights;
+use crate::signing::sha256_hex;
 use crate::store::{Coding, Store, Stored};
-use crate::web::{FETCHES_MAX, Web, WebAddress};
+use crate::web::{Web, WebAddress, refetch};
 use baton_model::authority::authors;
 use baton_model::machine::Tenant;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
-use data_encoding::HEXLOWER;
+use error::invalid;
 use format::{Format, ImageType};
 use intake::ImageImport;
 use scope::Scope;
-use sha2::{Digest as _, Sha256};
 use spec::{ChecksumSource, GlanceImage, ImageSource, ImageSpec};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -92,7 +92,7 @@ impl ImageRules {
     fn check_algorithm(&self, algorithm: Algorithm) -> Result<(), ImageError> {
         if algorithm == Algorithm::Md5 && !self.allow_md5 {
             let reason = "MD5 is switched off (`[agent]allow_md5_checksum`); give a SHA-256 or SHA-512 checksum";
-            return Err(ImageError::invalid("image_checksum", reason));
+            return Err(invalid("image_checksum", reason));
         }
         Ok(())
     }
@@ -249,15 +249,9 @@ impl Images {
         match request {
             ImageRequest::Described(spec) => Ok((self.web.clone(), spec.clone())),
             ImageRequest::Glance(image, image_type) => {
-                let found = self.find_for_node(image, node).await?;
-                let image_type = image_type.unwrap_or(found.spec.image_type);
-                Ok((
-                    found.web,
-                    ImageSpec {
-                        image_type,
-                        ..found.spec
-                    },
-                ))
+                let mut found = self.find_for_node(image, node).await?;
+                found.spec.image_type = image_type.unwrap_or(found.spec.image_type);
+                Ok((found.web, found.spec))
             }
             ImageRequest::Registry(image, image_type) => {
                 let blob = self.registries.find(image, node).await?;
@@ -325,7 +319,7 @@ impl Images {
                 self.blocking(move |this| this.file_key(&path)).await?
             }
             (None, ImageSource::Web(_)) => {
-                return Err(ImageError::invalid("image_checksum", "it is missing"));
+                return Err(invalid("image_checksum", "it is missing"));
             }
         };
         // Use different store keys for the two image types, so that an image that was validated as
@@ -423,32 +417,20 @@ impl Images {
             expected,
             declared: spec.format.clone(),
             image_type: spec.image_type,
-            permitted: Arc::clone(&self.rules.permitted_formats),
-            bytes_max: self.rules.bytes_max,
-            force_raw: self.rules.force_raw,
+            rules: Arc::clone(&self.rules),
             cancelled,
         });
         let stored = match &spec.source {
             ImageSource::File(path) => {
                 let path = path.clone();
-                self.blocking(move |this| {
-                    let file = this.open(&path)?;
-                    intake.run(file)
-                })
-                .await?
+                self.blocking(move |this| intake.run(this.open(&path)?))
+                    .await?
             }
             ImageSource::Web(address) => {
-                let mut fetches = 1;
-                loop {
-                    match self.fetch_from_web(address, Arc::clone(&intake)).await {
-                        Err(ImageError::Web(error))
-                            if error.is_interrupted && fetches < FETCHES_MAX =>
-                        {
-                            fetches += 1;
-                        }
-                        fetched => break fetched?,
-                    }
-                }
+                let fetch = || self.fetch_from_web(address, Arc::clone(&intake));
+                let is_interrupted =
+                    |error: &_| matches!(error, ImageError::Web(error) if error.is_interrupted);
+                refetch(fetch, is_interrupted).await?
             }
         };
         Ok(Image::new(stored))
@@ -460,9 +442,8 @@ impl Images {
         intake: Arc<ImageImport>,
     ) -> Result<Arc<Stored>, ImageError> {
         let download = self.web.get(address, true).await?;
-        if let Some(length) = download
-            .length
-            .filter(|length| *length > self.rules.bytes_max)
+        if let Some(length) = download.length
+            && length > self.rules.bytes_max
         {
             let max = self.rules.bytes_max >> 20;
             return Err(intake.refused(&format!(
@@ -489,10 +470,7 @@ impl Images {
             path: path.display().to_string().into(),
             reason: error.to_string().into(),
         })?;
-        Ok(format!(
-            "file-{}",
-            HEXLOWER.encode(&Sha256::digest(identity))
-        ))
+        Ok(format!("file-{}", sha256_hex(identity)))
     }
 
     /// Runs disk I/O on a thread that may block.
@@ -501,14 +479,11 @@ impl Images {
         work: impl FnOnce(&Self) -> Result<T, ImageError> + Send + 'static,
     ) -> Result<T, ImageError> {
         let this = self.clone();
-        background::run(move || work(&this))
-            .await
-            .unwrap_or_else(|error| {
-                Err(ImageError::Store {
-                    image: "the image".into(),
-                    reason: error.to_string().into(),
-                })
-            })
+        let done = background::run(move || work(&this)).await;
+        done.map_err(|error| ImageError::Store {
+            image: "the image".into(),
+            reason: error.to_string().into(),
+        })?
     }
 }
 

@@ -40,13 +40,7 @@ const CONVERT: &str = "convert it with `qemu-img convert -O qcow2`";
 pub(super) struct Qcow2<R> {
     file: R,
     file_bytes: u64,
-    cluster_bits: u32,
-    /// Whether second-level entries have a second half, with the subcluster bitmaps.
-    is_extended: bool,
-    /// Whether compressed clusters use zstd, which this reader cannot decode.
-    is_zstd: bool,
-    /// Size of the disk.
-    size: u64,
+    pub(super) header: Header,
     l1: Vec<u64>,
     /// The cached second-level table. `l2_for` is its index in the first-level table.
     l2: Vec<u64>,
@@ -58,11 +52,16 @@ pub(super) struct Qcow2<R> {
 }
 
 /// The header's fields that matter.
-struct Header {
+pub(super) struct Header {
     cluster_bits: u32,
-    is_extended: bool,
-    is_zstd: bool,
-    size: u64,
+    /// Whether second-level entries have a second half, with the subcluster bitmaps. The deploy
+    /// agent refuses such images (oslo.utils `QcowInspector`).
+    pub(super) is_extended: bool,
+    /// Whether compressed clusters use zstd, which this reader cannot decode. Only the deploy agent
+    /// can unpack such an image, with `qemu-img`.
+    pub(super) is_zstd: bool,
+    /// Size of the disk.
+    pub(super) size: u64,
     l1_entries: u32,
     l1_offset: u64,
 }
@@ -101,13 +100,11 @@ impl<R: Read + Seek> Qcow2<R> {
         if l1_bytes > L1_BYTES_MAX || u64::from(header.l1_entries) < spans || !is_at_cluster {
             return Err(damaged("the size or place of its first table is wrong"));
         }
+        let l1_offset = header.l1_offset;
         let mut qcow2 = Self {
             file,
             file_bytes,
-            cluster_bits: header.cluster_bits,
-            is_extended: header.is_extended,
-            is_zstd: header.is_zstd,
-            size: header.size,
+            header,
             l1: Vec::new(),
             l2: Vec::new(),
             l2_for: None,
@@ -116,30 +113,13 @@ impl<R: Read + Seek> Qcow2<R> {
             position: 0,
         };
         qcow2.l1 = qcow2
-            .table(header.l1_offset, l1_bytes)
+            .table(l1_offset, l1_bytes)
             .map_err(|error| damaged(&error.to_string()))?;
         Ok(qcow2)
     }
 
-    /// Size of the disk.
-    pub(super) const fn size(&self) -> u64 {
-        self.size
-    }
-
-    /// Whether the image has subclusters. The deploy agent refuses such images (oslo.utils
-    /// `QcowInspector`).
-    pub(super) const fn is_extended(&self) -> bool {
-        self.is_extended
-    }
-
-    /// Whether the image's clusters are compressed with zstd. Only the deploy agent can unpack such
-    /// an image, with `qemu-img`.
-    pub(super) const fn is_zstd(&self) -> bool {
-        self.is_zstd
-    }
-
     fn cluster_bytes(&self) -> u64 {
-        1 << self.cluster_bits
+        1 << self.header.cluster_bits
     }
 
     /// Reads a table of big-endian numbers. It must be inside the file, so a small file cannot
@@ -165,7 +145,7 @@ impl<R: Read + Seek> Qcow2<R> {
     /// bitmap. The lower half of the bitmap marks allocated subclusters, and the upper half those
     /// that read as zeros.
     fn entry(&mut self, cluster: u64) -> io::Result<(u64, u64)> {
-        let l2_bits = self.cluster_bits - 3 - u32::from(self.is_extended);
+        let l2_bits = self.header.cluster_bits - 3 - u32::from(self.header.is_extended);
         let (outer, inner) = (cluster >> l2_bits, cluster & ((1 << l2_bits) - 1_u64));
         if self.l2_for != Some(outer) {
             let at = usize::try_from(outer).ok().and_then(|at| self.l1.get(at));
@@ -181,7 +161,7 @@ impl<R: Read + Seek> Qcow2<R> {
             let at = usize::try_from(at).ok().and_then(|at| self.l2.get(at));
             at.copied().unwrap_or_default()
         };
-        if self.is_extended {
+        if self.header.is_extended {
             return Ok((number(2 * inner), number(2 * inner + 1)));
         }
         let entry = number(inner);
@@ -193,10 +173,10 @@ impl<R: Read + Seek> Qcow2<R> {
     fn unpack(&mut self, entry: u64) -> io::Result<()> {
         // The low `offset_bits` bits of `entry` are the file offset of the compressed data. The
         // bits above them count the 512-byte sectors that the data occupies after its first sector.
-        if self.is_zstd {
+        if self.header.is_zstd {
             return Err(damaged("a compressed cluster is packed with zstd"));
         }
-        let offset_bits = 70 - self.cluster_bits;
+        let offset_bits = 70 - self.header.cluster_bits;
         let offset = entry & ((1 << offset_bits) - 1);
         let sectors = (entry & (COMPRESSED - 1)) >> offset_bits;
         let bytes = (sectors + 1) * 512 - (offset & 511);
@@ -226,10 +206,10 @@ impl<R: Read + Seek> Qcow2<R> {
 
 impl<R: Read + Seek> Read for Qcow2<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let left = self.size - self.position;
+        let left = self.header.size - self.position;
         let within = self.position & (self.cluster_bytes() - 1);
         let part_bytes = self.cluster_bytes() >> SUBCLUSTER_BITS;
-        let alike = if self.is_extended {
+        let alike = if self.header.is_extended {
             part_bytes
         } else {
             self.cluster_bytes()
@@ -239,7 +219,7 @@ impl<R: Read + Seek> Read for Qcow2<R> {
         let Some(out) = out.get_mut(..count).filter(|out| !out.is_empty()) else {
             return Ok(0);
         };
-        let cluster = self.position >> self.cluster_bits;
+        let cluster = self.position >> self.header.cluster_bits;
         let (entry, parts) = self.entry(cluster)?;
         let parts = parts >> (within / part_bytes);
         let (is_there, is_zero) = (parts & 1 != 0, parts >> 32 & 1 != 0);

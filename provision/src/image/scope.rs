@@ -5,12 +5,11 @@
 //! download of another scope, and never gets the error of such a download. The image cache still
 //! keeps equal content only once.
 
+use crate::signing::sha256_hex;
 use crate::web::WebAddress;
 use baton_model::authority::authors;
 use baton_model::node::record::NodeRecord;
-use data_encoding::HEXLOWER;
 use serde_json::json;
-use sha2::{Digest as _, Sha256};
 
 /// Identifies the users that share a download. `None` is the scope of the operator.
 pub(super) struct Scope(Option<String>);
@@ -38,10 +37,7 @@ impl Scope {
     pub(super) fn key(&self, name: &str) -> Box<str> {
         match &self.0 {
             None => name.into(),
-            Some(scope) => {
-                let digest = Sha256::digest(format!("{name} {scope}"));
-                format!("scoped-{}", HEXLOWER.encode(&digest)).into()
-            }
+            Some(scope) => format!("scoped-{}", sha256_hex(format!("{name} {scope}"))).into(),
         }
     }
 }

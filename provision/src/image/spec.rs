@@ -6,7 +6,7 @@
 
 use super::ImageRules;
 use super::checksum::{Algorithm, Checksum};
-use super::error::ImageError;
+use super::error::{ImageError, invalid};
 use super::format::ImageType;
 use super::oci::Reference;
 use crate::web::WebAddress;
@@ -130,7 +130,7 @@ impl ImageRequest {
             Some("whole-disk") => Some(ImageType::WholeDisk),
             Some("partition") => Some(ImageType::Partition),
             Some(_) => {
-                return Err(ImageError::invalid(
+                return Err(invalid(
                     "image_type",
                     "it is neither whole-disk nor partition",
                 ));
@@ -140,8 +140,8 @@ impl ImageRequest {
             return Ok(Self::Glance(image, image_type));
         }
         if let Some(reference) = source.strip_prefix("oci://") {
-            let reference = Reference::parse(reference)
-                .map_err(|reason| ImageError::invalid("image_source", reason))?;
+            let reference =
+                Reference::parse(reference).map_err(|reason| invalid("image_source", reason))?;
             return Ok(Self::Registry(
                 reference,
                 image_type.unwrap_or(ImageType::WholeDisk),
@@ -175,7 +175,7 @@ impl<'a> Info<'a> {
         match self.0.get(key) {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(text)) => Ok(Some(text.trim()).filter(|text| !text.is_empty())),
-            Some(_) => Err(ImageError::invalid(key, "it is no text")),
+            Some(_) => Err(invalid(key, "it is no text")),
         }
     }
 }
@@ -183,7 +183,7 @@ impl<'a> Info<'a> {
 fn read_source(text: &str) -> Result<ImageSource, ImageError> {
     const KEY: &str = "image_source";
     if WebAddress::has_http_scheme(text) {
-        let address = WebAddress::parse(text).map_err(|reason| ImageError::invalid(KEY, reason))?;
+        let address = WebAddress::parse(text).map_err(|reason| invalid(KEY, reason))?;
         return Ok(ImageSource::Web(address));
     }
     let (scheme, rest) = text.split_once("://").unwrap_or_default();
@@ -191,7 +191,7 @@ fn read_source(text: &str) -> Result<ImageSource, ImageError> {
         "file" => {
             let path = rest.strip_prefix("localhost").unwrap_or(rest);
             if !path.starts_with('/') {
-                return Err(ImageError::invalid(
+                return Err(invalid(
                     KEY,
                     "a file: address needs an absolute path, as in file:///var/lib/ironic/a.qcow2",
                 ));
@@ -201,7 +201,7 @@ fn read_source(text: &str) -> Result<ImageSource, ImageError> {
         "swift" => Err(ImageError::Unsupported(
             "images in the object store (Swift)",
         )),
-        _ => Err(ImageError::invalid(
+        _ => Err(invalid(
             KEY,
             "it is neither an address with http://, https://, oci:// or file:// nor the id or name of an image in Glance",
         )),
@@ -215,15 +215,12 @@ fn read_checksum(
     source: &ImageSource,
 ) -> Result<ChecksumSource, ImageError> {
     let algorithm = info.text("image_os_hash_algo")?;
-    let algorithm = algorithm
-        .map(|name| {
-            let mut all = Algorithm::ALL.into_iter();
-            let found = all.find(|known| known.name().eq_ignore_ascii_case(&name.replace('-', "")));
-            found.ok_or_else(|| {
-                ImageError::invalid("image_os_hash_algo", "it is none of md5, sha256, sha512")
-            })
-        })
-        .transpose()?;
+    let named = |name: &str| {
+        let mut all = Algorithm::ALL.into_iter();
+        all.find(|known| known.name().eq_ignore_ascii_case(&name.replace('-', "")))
+            .ok_or_else(|| invalid("image_os_hash_algo", "it is none of md5, sha256, sha512"))
+    };
+    let algorithm = algorithm.map(named).transpose()?;
     let (key, text) = match (
         info.text("image_os_hash_value")?,
         info.text("image_checksum")?,
@@ -231,7 +228,7 @@ fn read_checksum(
         (Some(value), _) if algorithm.is_some() => ("image_os_hash_value", value),
         (_, Some(value)) => ("image_checksum", value),
         (Some(_), None) => {
-            return Err(ImageError::invalid(
+            return Err(invalid(
                 "image_os_hash_value",
                 "it needs image_os_hash_algo",
             ));
@@ -250,18 +247,18 @@ fn read_checksum(
     // algorithm.
     let algorithm = algorithm.filter(|_| key == "image_os_hash_value");
     if WebAddress::has_http_scheme(text) {
-        let address = WebAddress::parse(text).map_err(|reason| ImageError::invalid(key, reason))?;
+        let address = WebAddress::parse(text).map_err(|reason| invalid(key, reason))?;
         return Ok(ChecksumSource::Listed { address, algorithm });
     }
     let checksum = Checksum::parse(text).ok_or_else(|| {
-        ImageError::invalid(
+        invalid(
             key,
             "it is neither the address of a checksum file nor 32, 64 or 128 hexadecimal digits",
         )
     })?;
     if let Some(algorithm) = algorithm.filter(|algorithm| *algorithm != checksum.algorithm) {
         let (name, digits) = (algorithm.name(), algorithm.digits());
-        return Err(ImageError::invalid(
+        return Err(invalid(
             key,
             &format!("a checksum of {name} has {digits} digits"),
         ));

@@ -110,14 +110,7 @@ impl<'a> Tree<'a> {
             let identifier = spell(path).pop().unwrap_or_else(|| vec![0]);
             if let Some(&name) = path.last() {
                 let target = Target::Folder(number);
-                tree.add(
-                    parent,
-                    Entry {
-                        name,
-                        identifier: identifier.clone(),
-                        target,
-                    },
-                )?;
+                tree.add(parent, name, identifier.clone(), target)?;
             }
             tree.folders.push(Folder {
                 path: path.to_vec(),
@@ -132,15 +125,7 @@ impl<'a> Tree<'a> {
                 continue;
             };
             let identifier = naming.identifier(name, false);
-            let target = Target::File(number);
-            tree.add(
-                tree.find(folder),
-                Entry {
-                    name,
-                    identifier,
-                    target,
-                },
-            )?;
+            tree.add(tree.find(folder), name, identifier, Target::File(number))?;
         }
         for folder in &mut tree.folders {
             folder
@@ -155,21 +140,27 @@ impl<'a> Tree<'a> {
         found.unwrap_or_default()
     }
 
-    fn add(&mut self, folder: usize, entry: Entry<'a>) -> Result<(), String> {
-        let name = entry.name;
+    fn add(
+        &mut self,
+        folder: usize,
+        name: &'a str,
+        identifier: Vec<u8>,
+        target: Target,
+    ) -> Result<(), String> {
         if name.is_empty() || name.len() > NAME_MAX || !name.is_ascii() {
             return Err(format!(
                 "`{name}` is no name of 1 to {NAME_MAX} ASCII characters"
             ));
         }
         let entries = &mut self.folders[folder].entries;
-        if entries
-            .iter()
-            .any(|other| other.identifier == entry.identifier)
-        {
+        if entries.iter().any(|other| other.identifier == identifier) {
             return Err(format!("two files are called `{name}`, or nearly so"));
         }
-        entries.push(entry);
+        entries.push(Entry {
+            name,
+            identifier,
+            target,
+        });
         Ok(())
     }
 
@@ -183,7 +174,7 @@ impl<'a> Tree<'a> {
         mut take: impl FnMut(usize) -> Result<u32, String>,
     ) -> Result<(), String> {
         for number in 0..self.folders.len() {
-            let bytes = self.folder_bytes(number);
+            let bytes = self.folder_sectors(number, &[]).len();
             let sector = take(bytes)?;
             self.folders[number].place = SectorSpan {
                 sector,
@@ -193,33 +184,26 @@ impl<'a> Tree<'a> {
         Ok(())
     }
 
-    /// Returns the size of a folder, whose records never cross a sector boundary. The size depends
-    /// only on names, so it is known before files are allocated.
-    fn folder_bytes(&self, number: usize) -> usize {
-        let mut end: usize = 0;
-        for record in self.folder_records(number, &[]) {
-            if end % SECTOR + record.len() > SECTOR {
-                end = end.next_multiple_of(SECTOR);
-            }
-            end += record.len();
-        }
-        end.next_multiple_of(SECTOR)
-    }
-
     /// Returns the first sector and the directory records of each folder.
     pub(super) fn records(&self, places: &[SectorSpan]) -> Vec<(u32, Vec<u8>)> {
-        let folders = self.folders.iter().enumerate().map(|(number, folder)| {
-            let mut bytes: Vec<u8> = Vec::new();
-            for record in self.folder_records(number, places) {
-                if bytes.len() % SECTOR + record.len() > SECTOR {
-                    bytes.resize(bytes.len().next_multiple_of(SECTOR), 0);
-                }
-                bytes.extend(record);
+        let folders = self.folders.iter().enumerate();
+        folders
+            .map(|(number, folder)| (folder.place.sector, self.folder_sectors(number, places)))
+            .collect()
+    }
+
+    /// Returns the records of a folder, which never cross a sector boundary. Their size depends
+    /// only on names, so it is known before files are allocated.
+    fn folder_sectors(&self, number: usize, places: &[SectorSpan]) -> Vec<u8> {
+        let mut bytes: Vec<u8> = Vec::new();
+        for record in self.folder_records(number, places) {
+            if bytes.len() % SECTOR + record.len() > SECTOR {
+                bytes.resize(bytes.len().next_multiple_of(SECTOR), 0);
             }
-            bytes.resize(bytes.len().next_multiple_of(SECTOR), 0);
-            (folder.place.sector, bytes)
-        });
-        folders.collect()
+            bytes.extend(record);
+        }
+        bytes.resize(bytes.len().next_multiple_of(SECTOR), 0);
+        bytes
     }
 
     fn folder_records(&self, number: usize, places: &[SectorSpan]) -> Vec<Vec<u8>> {

@@ -3,16 +3,15 @@
 //! baton only uploads objects and signs URLs for reading them. It never lists or deletes objects;
 //! they expire in the store.
 
-mod refusal;
 mod s3;
 mod swift;
 
-use crate::web::{Web, WebAddress};
+use crate::web::{Web, WebAddress, is_busy};
 use baton_config::sections::S3Section;
 use baton_model::env::Clock;
 use baton_model::port::service::Service;
 use bytes::Bytes;
-use hyper::Method;
+use hyper::{Method, StatusCode};
 use jiff::Timestamp;
 use rustls::ClientConfig;
 use s3::S3;
@@ -29,9 +28,7 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(30);
 pub type ServiceLogin = (Arc<dyn Service>, ClientConfig);
 
 /// A container in Swift or a folder in an S3 bucket.
-pub(crate) struct Container(Kind);
-
-enum Kind {
+pub(crate) enum Container {
     Swift(Swift),
     S3(S3),
 }
@@ -43,11 +40,11 @@ impl Container {
     /// No login for Swift is configured.
     pub(crate) fn in_swift(login: Option<ServiceLogin>, name: &str) -> Result<Self, String> {
         let (service, tls) = login.ok_or("baton has no login at Swift; set [swift]")?;
-        Ok(Self(Kind::Swift(Swift {
+        Ok(Self::Swift(Swift {
             service,
             web: Web::of_operator(tls),
             container: name.into(),
-        })))
+        }))
     }
 
     /// Returns a folder in the bucket of `[s3]`.
@@ -55,7 +52,7 @@ impl Container {
     /// # Errors
     /// The options are incomplete or invalid.
     pub(crate) fn in_s3(options: &S3Section, name: &str) -> Result<Self, String> {
-        Ok(Self(Kind::S3(S3::new(options, name)?)))
+        S3::new(options, name).map(Self::S3)
     }
 
     /// Stores an object. Swift deletes it after `lifetime`, unless that is zero; in S3 the rules of
@@ -67,9 +64,9 @@ impl Container {
         now: Timestamp,
         lifetime: Duration,
     ) -> Result<(), String> {
-        match &self.0 {
-            Kind::Swift(swift) => in_time(swift.put(name, content, lifetime)).await,
-            Kind::S3(s3) => in_time(s3.put(name, content, now)).await,
+        match self {
+            Self::Swift(swift) => in_time(swift.put(name, content, lifetime)).await,
+            Self::S3(s3) => in_time(s3.put(name, content, now)).await,
         }
     }
 
@@ -83,14 +80,23 @@ impl Container {
         lifetime: Duration,
     ) -> Result<WebAddress, String> {
         in_time(async {
-            let address = match &self.0 {
-                Kind::Swift(swift) => swift.temp_url(name, (now + lifetime).as_second()).await?,
-                Kind::S3(s3) => s3.presign(&Method::GET, name, now, lifetime)?,
+            let address = match self {
+                Self::Swift(swift) => swift.temp_url(name, (now + lifetime).as_second()).await?,
+                Self::S3(s3) => s3.presign(&Method::GET, name, now, lifetime)?,
             };
             self.put(name, content, now, lifetime).await?;
             Ok(address)
         })
         .await
+    }
+}
+
+/// Returns the advice for `status`. `section` is the configuration section of the store.
+fn remedy(status: StatusCode, section: &str) -> String {
+    if is_busy(status) {
+        "try again later".to_owned()
+    } else {
+        format!("check [{section}]")
     }
 }
 

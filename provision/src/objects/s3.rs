@@ -1,9 +1,9 @@
 //! [`S3`]: a folder in a bucket. Each request is a presigned address (AWS Signature Version 4,
 //! query parameters).
 
-use super::refusal::remedy;
+use super::remedy;
 use crate::net::{escape, printable};
-use crate::signing::sign;
+use crate::signing::{sha256_hex, sign};
 use crate::web::{Web, WebAddress};
 use baton_config::sections::S3Section;
 use baton_config::tls;
@@ -13,7 +13,6 @@ use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use hyper::Method;
 use jiff::Timestamp;
-use sha2::{Digest as _, Sha256};
 use std::time::Duration;
 
 /// Validity of the signed URL for an upload. It equals the clock skew that S3 tolerates, 15
@@ -24,7 +23,7 @@ const REFUSAL_BYTES_MAX: usize = 16 << 10;
 /// Maximum length of an error code; those of AWS have up to 50 characters.
 const CODE_CHARS_MAX: usize = 64;
 
-pub(super) struct S3 {
+pub(crate) struct S3 {
     web: Web,
     folder: WebAddress,
     region: String,
@@ -106,7 +105,7 @@ impl S3 {
         );
         let (host, path) = (object.host(), object.path());
         let request = format!("{method}\n{path}\n{query}\nhost:{host}\n\nhost\nUNSIGNED-PAYLOAD");
-        let request = HEXLOWER.encode(&Sha256::digest(request));
+        let request = sha256_hex(request);
         let key = format!("AWS4{}", self.secret.expose()).into_bytes();
         let key = scope.split('/').fold(key, |key, part| sign(&key, part));
         let signature = HEXLOWER.encode(&sign(

@@ -1,7 +1,7 @@
 //! [`Swift`]: a container in OpenStack's object store (Object Storage API v1, and its middleware
 //! `tempurl`).
 
-use super::refusal::remedy;
+use super::remedy;
 use crate::net::escape;
 use crate::signing::sign;
 use crate::web::{Web, WebAddress};
@@ -13,7 +13,7 @@ use percent_encoding::percent_decode_str;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) struct Swift {
+pub(crate) struct Swift {
     pub(super) service: Arc<dyn Service>,
     pub(super) web: Web,
     pub(super) container: Box<str>,

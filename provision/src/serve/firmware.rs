@@ -4,8 +4,7 @@
 
 use super::{Files, Refusal, Served, StoredReader};
 use crate::background;
-use crate::boot::{BootError, BootFile};
-use crate::image::ImageError;
+use crate::boot::BootFile;
 use crate::store::Stored;
 use baton_model::ids::NodeId;
 use baton_model::machine::{FirmwareFile, FirmwareSource, ProvisionError};
@@ -72,16 +71,8 @@ impl Files {
     async fn fetch_firmware(&self, url: &str) -> Result<Arc<Stored>, ProvisionError> {
         let file = BootFile::parse(url)
             .map_err(|why| ProvisionError::permanent(format!("url of the firmware: {why}")))?;
-        self.boots
-            .file(&file)
-            .await
-            .map_err(|error| ProvisionError {
-                text: error.to_string().into(),
-                is_final: match error {
-                    BootError::Web(error) => !ImageError::Web(error).is_transient(),
-                    _ => true,
-                },
-            })
+        let stored = self.boots.file(&file).await;
+        stored.map_err(|error| ProvisionError::permanent(error.to_string()))
     }
 
     /// Fetches firmware and checks it.

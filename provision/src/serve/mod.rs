@@ -81,12 +81,12 @@ pub struct Attempt {
 /// Looks up in the node records which files a machine may fetch.
 pub trait Attempts: Send + Sync {
     /// The running attempt of a node.
-    fn find(&self, node: NodeId) -> BoxFuture<'_, Option<Attempt>>;
+    fn find(&self, node: NodeId) -> Option<Attempt>;
     /// The record of a node, which names its image.
     fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>>;
     /// The attempt of the node that owns a port with one of these addresses (`aa:bb:cc:dd:ee:ff`),
     /// if it boots over the network now.
-    fn find_by_macs(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Attempt>>;
+    fn find_by_macs(&self, macs: &[Box<str>]) -> Option<Attempt>;
     /// Returns the iPXE script of the node with one of these addresses, if its instance boots from
     /// a volume. `Err` has the reason why the script is not available now.
     fn volume_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
@@ -276,23 +276,21 @@ impl Files {
             let file = stored(Item::Firmware, self.firmware(&source, &file).await?, false);
             return Ok(self.send(node, peer, request, file));
         }
-        let attempt = self.attempts.find(node).await.ok_or_else(gone)?;
+        let attempt = self.attempts.find(node).ok_or_else(gone)?;
         let is_boot = is_same(key, &attempt.key);
         let mut agent_keys = attempt.agent_keys.iter();
         let is_agent = agent_keys.any(|known| is_same(key, known.expose()));
         let accepts_gzip = accepts_gzip(request.headers());
         let file = match name {
             ["boot.iso"] if is_boot => medium(self.medium(&attempt).await?),
-            ["kernel"] if is_boot => stored(
-                Item::Kernel,
-                self.boots.file(&attempt.ramdisk.kernel).await?,
-                accepts_gzip,
-            ),
-            ["ramdisk"] if is_boot => stored(
-                Item::Ramdisk,
-                self.boots.file(&attempt.ramdisk.ramdisk).await?,
-                accepts_gzip,
-            ),
+            ["kernel"] if is_boot => {
+                let file = self.boots.file(&attempt.ramdisk.kernel).await?;
+                stored(Item::Kernel, file, accepts_gzip)
+            }
+            ["ramdisk"] if is_boot => {
+                let file = self.boots.file(&attempt.ramdisk.ramdisk).await?;
+                stored(Item::Ramdisk, file, accepts_gzip)
+            }
             ["config-drive"] if is_agent => {
                 let text = self.config_drive(&attempt).await?.ok_or_else(gone)?;
                 let bytes = text.len() as u64;
@@ -413,7 +411,7 @@ impl Files {
             .take(MACS_MAX)
             .map(|mac| mac.to_ascii_lowercase().replace('-', ":").into())
             .collect();
-        let Some(attempt) = self.attempts.find_by_macs(&macs).await else {
+        let Some(attempt) = self.attempts.find_by_macs(&macs) else {
             return match self.attempts.volume_script(&macs).await {
                 None => Ok(text(NOTHING_TO_BOOT)),
                 Some(Ok(script)) => Ok(text(script)),
@@ -434,10 +432,8 @@ impl Files {
             bytes,
             is_over: false,
         };
-        let mut response = text(script);
-        let body = std::mem::replace(response.body_mut(), Served::text(""));
-        *response.body_mut() = body.with_progress(reporter(fetch, Arc::clone(&self.watch)));
-        Ok(response)
+        let report = reporter(fetch, Arc::clone(&self.watch));
+        Ok(text(script).map(|body| body.with_progress(report)))
     }
 
     /// Returns the medium of an attempt, which is built at the first request. It stays the same

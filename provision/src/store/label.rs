@@ -33,14 +33,8 @@ impl Label {
             Coding::Plain => "plain",
             Coding::Gzip => "gz",
         };
-        let Self {
-            key,
-            sha256,
-            bytes,
-            kind,
-            ..
-        } = self;
-        format!("{key}.{sha256}.{bytes}.{kind}.{coding}")
+        let (key, sha256, kind) = (&self.key, &self.sha256, &self.kind);
+        format!("{key}.{sha256}.{}.{kind}.{coding}", self.bytes)
     }
 
     /// Parses a file name. Returns `None` for files that do not belong to the store.

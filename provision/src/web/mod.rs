@@ -47,7 +47,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 const STORE_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of times that a download is started from the first byte. Starting over is needed
 /// if the server cannot resume a transfer, or if the file changes during the transfer.
-pub(crate) const FETCHES_MAX: u32 = 3;
+const FETCHES_MAX: u32 = 3;
 
 /// The limits and settings of the client.
 #[derive(Clone, Debug)]
@@ -180,10 +180,8 @@ impl Web {
             let request = request(method.clone(), body.clone());
             Ok((Box::pin(self.send_to(address, address, request)).await?, ()))
         };
-        let (response, ()) = self
-            .retry(address, attempt)
-            .await
-            .map_err(|error| error.reason)?;
+        let result = self.retry(address, attempt).await;
+        let (response, ()) = result.map_err(|error| error.reason)?;
         Ok(response)
     }
 
@@ -222,13 +220,11 @@ impl Web {
         address: &WebAddress,
         bytes_max: usize,
     ) -> Result<Bytes, WebError> {
-        let mut fetches = 1;
-        loop {
-            match self.read_once(address, bytes_max).await {
-                Err(error) if error.is_interrupted && fetches < FETCHES_MAX => fetches += 1,
-                read => return read,
-            }
-        }
+        refetch(
+            || self.read_once(address, bytes_max),
+            |error| error.is_interrupted,
+        )
+        .await
     }
 
     async fn read_once(&self, address: &WebAddress, bytes_max: usize) -> Result<Bytes, WebError> {
@@ -360,45 +356,35 @@ impl Web {
             request.headers_mut().extend(self.headers.clone());
         }
 
+        let host = &endpoint.host;
         let exchange = async {
-            let connection = self
-                .connect(&endpoint, !is_origin)
-                .await
-                .map_err(|refused| match refused {
-                    ConnectFailure::Forbidden(reason) => {
-                        let reason = format!("{} is not asked: {reason}", endpoint.host);
-                        AttemptError::Final(WebError::new(named, &reason))
-                    }
-                    // A TLS failure is permanent only at the server that the URL names. After a
-                    // redirect it is retried, because the next attempt can lead to another mirror.
-                    ConnectFailure::Tls(reason) if endpoint == origin => {
-                        AttemptError::Final(WebError {
-                            is_tls: true,
-                            ..WebError::new(named, &format!("{}: {reason}", endpoint.host))
-                        })
-                    }
-                    ConnectFailure::Failed(reason) | ConnectFailure::Tls(reason) => {
-                        transient(&format!("{}: {reason}", endpoint.host))
-                    }
-                })?;
-            net::exchange(connection, request).await.map_err(|error| {
-                transient(&format!(
-                    "{} gave no answer ({})",
-                    endpoint.host,
-                    with_causes(&error)
-                ))
+            let connection = self.connect(&endpoint, !is_origin).await;
+            let connection = connection.map_err(|refused| match refused {
+                ConnectFailure::Forbidden(reason) => {
+                    let reason = format!("{host} is not asked: {reason}");
+                    AttemptError::Final(WebError::new(named, &reason))
+                }
+                // A TLS failure is permanent only at the server that the URL names. After a
+                // redirect it is retried, because the next attempt can lead to another mirror.
+                ConnectFailure::Tls(reason) if endpoint == origin => {
+                    AttemptError::Final(WebError {
+                        is_tls: true,
+                        ..WebError::new(named, &format!("{host}: {reason}"))
+                    })
+                }
+                ConnectFailure::Failed(reason) | ConnectFailure::Tls(reason) => {
+                    transient(&format!("{host}: {reason}"))
+                }
+            })?;
+            let response = net::exchange(connection, request).await;
+            response.map_err(|error| {
+                transient(&format!("{host} gave no answer ({})", with_causes(&error)))
             })
         };
         let silence = self.options.silence_max;
-        tokio::time::timeout(silence, exchange)
-            .await
-            .unwrap_or_else(|_| {
-                let seconds = silence.as_secs_f32();
-                Err(transient(&format!(
-                    "{} did not answer within {seconds} s",
-                    endpoint.host
-                )))
-            })
+        let seconds = silence.as_secs_f32();
+        let response = tokio::time::timeout(silence, exchange).await;
+        response.map_err(|_| transient(&format!("{host} did not answer within {seconds} s")))?
     }
 
     /// Resolves the host, checks its IP addresses against the `HostPolicy`, and connects to an
@@ -440,6 +426,20 @@ impl Web {
             }
         }
         Err(last)
+    }
+}
+
+/// Runs `fetch` again while its transfer is interrupted, at most [`FETCHES_MAX`] times in all.
+pub(crate) async fn refetch<T, E, F: Future<Output = Result<T, E>>>(
+    fetch: impl Fn() -> F,
+    is_interrupted: fn(&E) -> bool,
+) -> Result<T, E> {
+    let mut fetches = 1;
+    loop {
+        match fetch().await {
+            Err(error) if is_interrupted(&error) && fetches < FETCHES_MAX => fetches += 1,
+            fetched => return fetched,
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
-use baton_provision::boot::{BootPreparer, LoaderPaths, Loaders};
+use baton_provision::boot::{BootPreparer, Loaders};
 use baton_provision::image::{Glance, Image, ImageError, ImageRules, Images, Registries};
 use baton_provision::serve::{Attempt, Attempts, Fetch, Files};
 use baton_provision::store::{Store, StoreOptions};
@@ -121,7 +121,7 @@ impl Fixture {
 
     /// Serves the files of one attempt on `address`.
     pub(crate) async fn serve(&self, address: &str, attempt: Attempt) -> Serving {
-        let loaders = Loaders::read(&LoaderPaths::default()).unwrap();
+        let loaders = Loaders::read(None).unwrap();
         let allowed = vec![self.dir.path().to_owned()];
         let boots = BootPreparer::new(
             self.web.clone(),
@@ -190,18 +190,18 @@ impl Attempts for SingleNode {
         Box::pin(async { None })
     }
 
-    fn find(&self, node: NodeId) -> BoxFuture<'_, Option<Attempt>> {
+    fn find(&self, node: NodeId) -> Option<Attempt> {
         let found = node == self.0.node;
-        Box::pin(async move { found.then(|| self.0.clone()) })
+        found.then(|| self.0.clone())
     }
 
     fn record(&self, _: NodeId) -> Option<Arc<NodeRecord>> {
         Some(Arc::clone(&self.1.lock().unwrap()))
     }
 
-    fn find_by_macs(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Attempt>> {
+    fn find_by_macs(&self, macs: &[Box<str>]) -> Option<Attempt> {
         let found = macs.iter().any(|mac| **mac == *"52:54:00:00:00:01");
-        Box::pin(async move { found.then(|| self.0.clone()) })
+        found.then(|| self.0.clone())
     }
 }
 
