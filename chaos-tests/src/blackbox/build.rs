@@ -73,9 +73,8 @@ fn build(features: &[Option<&str>]) -> anyhow::Result<PathBuf> {
     command.args(["build", "--quiet", "-p", "baton", "--bin", "baton"]);
     command.args(["--features", &features.join(",")]);
     let target = target()?;
-    if target.ends_with("release") {
-        command.arg("--release");
-    }
+    let is_release = target.ends_with("release");
+    command.args(["--profile", if is_release { "release" } else { "test" }]);
     let status = command.status().context("could not run cargo")?;
     if !status.success() {
         bail!("baton could not be built with the features {features:?}");
