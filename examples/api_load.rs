@@ -1,9 +1,10 @@
 //! The load generator of `scripts/bench api`. Each run sends many requests of one kind to the
 //! public API, over several concurrent connections.
 //!
-//! Usage: `api_load KIND COUNT CONNECTIONS PORT[,PORT…] NODES
-//! [FIRST]`, where KIND is `show`, `list`, `detail`, `patch`, `create` or `walk`. The existing nodes must be named `sim-00000` and up, which is how `baton
-//! dev` enrolls them. FIRST is the number in the name of the first node that `create` makes.
+//! Usage: `api_load KIND COUNT CONNECTIONS PORT[,PORT…] NODES [FIRST]`, where KIND is `show`,
+//! `list`, `detail`, `patch`, `create` or `walk`. The existing nodes must be named `sim-00000` and
+//! up, which is how `baton dev` enrolls them. FIRST is the number in the name of the first node
+//! that `create` makes.
 //!
 //! Prints one line of JSON: seconds, requests, and p50, p99 and maximum latency in milliseconds.
 
@@ -36,7 +37,7 @@ enum Kind {
     Patch,
     /// A new fake node.
     Create,
-    /// The whole fleet, page after page.
+    /// The list of all nodes, page after page.
     Walk,
 }
 

@@ -1,4 +1,5 @@
-//! Warnings for renamed commands and options. clap still accepts the old name as a hidden `alias`.
+//! Warnings for renamed commands and options. The old name still works, because it is declared as a
+//! hidden `alias` in clap.
 
 use clap::Command;
 

@@ -29,9 +29,11 @@ pub(crate) const EXIT_CONFIG: u8 = 78;
 /// the service manager to retry.
 pub(crate) const EXIT_STORE: u8 = 74;
 
-/// What `--version` prints after the program name. Scripts depend on the format: they read the
-/// version number as the second word of the output, and `scripts/package` refuses a build whose
-/// output contains "without SSH".
+/// What `--version` prints after the program name. The feature level is the newest version of the
+/// cluster's data format that this binary knows.
+///
+/// Scripts depend on the text: they read the version number as the second word of the output, and
+/// `scripts/package` refuses a build whose output contains "without SSH".
 static VERSION: LazyLock<String> = LazyLock::new(|| {
     let missing = if baton_bmc::HAS_SSH {
         ""
@@ -89,7 +91,7 @@ enum Command {
         config: Option<PathBuf>,
         /// The action, such as `baremetal:node:set_power_state`.
         action: Option<String>,
-        /// A role of the user. Keystone adds the roles that it implies: an admin is also manager,
+        /// A role of the user. Implied roles are added, as in Keystone: an admin is also manager,
         /// member and reader.
         #[arg(long = "role", value_name = "ROLE")]
         roles: Vec<String>,

@@ -7,8 +7,8 @@ use rand::rngs::StdRng;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The process's clocks. The monotonic clock is tokio's, so that it stops when a test pauses
-/// tokio's time.
+/// The process's clocks. The monotonic clock comes from tokio, so it stops when a test calls
+/// `tokio::time::pause`.
 struct RealClock {
     start: tokio::time::Instant,
 }

@@ -19,19 +19,20 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// How long a joining conductor retries its request for an ID, in addition to twice the session TTL
-/// (the time after which a silent conductor counts as down). The extra time ensures that the
-/// cluster has noticed the death of an earlier member with the same host name.
+/// A joining conductor retries its request for a conductor ID for this duration plus twice the
+/// session TTL. The session TTL is the time after which a silent conductor counts as down. Waiting
+/// for two TTLs ensures that the cluster has noticed the death of an earlier member with the same
+/// host name.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `baton cluster`
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Create a cluster with this conductor as its only member. Its data directory must be empty.
-    /// Start it with `baton run`.
+    /// Create a cluster with this conductor as its only member. The conductor's data directory must
+    /// be empty. Then start the conductor with `baton run`.
     Init(ConfigArgs),
-    /// Join a cluster with this conductor. Its data directory must be empty. Start it with
-    /// `baton run`.
+    /// Join a cluster with this conductor. The conductor's data directory must be empty. Then start
+    /// the conductor with `baton run`.
     Join {
         #[command(flatten)]
         config: ConfigArgs,
@@ -42,8 +43,8 @@ pub(crate) enum ClusterCommand {
     },
     #[command(flatten)]
     Members(MembersCommand),
-    /// Create a cluster from a backup, with this conductor as its only member. Its data directory
-    /// must be empty.
+    /// Create a cluster from a backup, with this conductor as its only member. The conductor's data
+    /// directory must be empty.
     Restore {
         #[command(flatten)]
         config: ConfigArgs,

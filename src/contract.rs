@@ -1,4 +1,5 @@
-//! Tests that what scripts rely on stays stable: the accepted command lines and the exit codes.
+//! Tests that the accepted command lines and the exit codes stay stable, because scripts rely on
+//! them.
 
 #[path = "../tests/contract/kept.rs"]
 mod kept;
@@ -18,7 +19,8 @@ fn is_accepted(line: &str) -> bool {
     }
 }
 
-/// Returns all spellings of an argument. For a free-form value, one placeholder is used.
+/// Returns all the ways to write an argument on the command line. If the argument takes a free-form
+/// value, a single placeholder represents all values.
 fn spellings(arg: &Arg) -> Vec<String> {
     let mut names: Vec<String> = arg
         .get_long()
@@ -50,8 +52,8 @@ fn spellings(arg: &Arg) -> Vec<String> {
     pairs.collect()
 }
 
-/// Returns an option with its placeholder value, and variants with a number and an address as the
-/// value.
+/// Returns `way`, which is an option with a placeholder value, and two variants of it: one with a
+/// number as the value, and one with an IP address.
 fn with_values(way: &str) -> impl Iterator<Item = String> {
     let option = way.split_once(' ').map(|(option, _)| option);
     let others = option
@@ -73,8 +75,8 @@ fn lines(command: &Command, path: &str) -> Vec<String> {
         .get_arguments()
         .partition(|arg| arg.is_required_set());
     let required: Vec<Vec<String>> = required.into_iter().map(spellings).collect();
-    // Builds a line with the first spelling of each required argument, except for the one that
-    // `other` replaces.
+    // Builds a command line with the first spelling of each required argument. `other` can give the
+    // index of one argument and a different spelling to use for it.
     let line = |other: Option<(usize, &String)>| {
         let words = required.iter().enumerate().map(|(at, ways)| match other {
             Some((changed, way)) if changed == at => way.as_str(),

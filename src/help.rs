@@ -35,7 +35,8 @@ const EXAMPLES: [&str; 4] = [
     "baton cluster status",
 ];
 
-/// The template for the help of a command with these subcommands.
+/// Returns the clap help template for `baton`. The descriptions of the subcommands are taken from
+/// `all`.
 pub(crate) fn template(all: &Command) -> String {
     let mut text = "{about}\n\n{usage-heading} {usage}\n".to_owned();
     for (title, names) in GROUPS {

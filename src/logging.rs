@@ -1,4 +1,5 @@
-//! The log of a process: on standard error, with a level that SIGHUP may change.
+//! The log of a process. It goes to standard error. Its level can be changed by reloading the
+//! configuration with SIGHUP.
 
 use anyhow::Context as _;
 use baton_config::Config;
@@ -48,7 +49,7 @@ fn parse(filter: &str) -> anyhow::Result<Targets> {
     } else {
         ",openraft=error,openraft::raft=off"
     };
-    // Filters that were written for earlier releases name two crates as they were called then.
+    // Two crates were renamed. Accept their old names, which filters for earlier releases use.
     let targets = filter
         .replace("baton_compute", "baton_openstack")
         .replace("baton_deploy", "baton_provision");

@@ -1,6 +1,7 @@
 //! The only place that writes to the terminal, apart from the log, which uses `tracing`.
 //!
-//! Output may quote users and machines, so control sequences in it are escaped.
+//! Output can contain text that came from users or machines, so terminal control sequences in the
+//! output are escaped.
 
 use baton_model::text::for_terminal;
 use std::io::{ErrorKind, Write as _, stderr, stdout};

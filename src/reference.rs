@@ -45,7 +45,7 @@ fn leaves<'a>(command: &'a Command, name: &str) -> Vec<(String, &'a Command)> {
         .collect()
 }
 
-/// `--at-once N`, `NODE` or `SELECTOR...`
+/// Formats an argument for the page, such as `--at-once N`, `NODE` or `SELECTOR...`.
 fn syntax(arg: &Arg) -> String {
     let value = arg.get_value_names().and_then(<[_]>::first);
     let value = value.map(ToString::to_string).unwrap_or_default();
@@ -58,7 +58,7 @@ fn syntax(arg: &Arg) -> String {
     }
 }
 
-/// clap removes the period from the end of a help text.
+/// Returns a help text with a final period, which clap removes.
 fn sentence(help: Option<&clap::builder::StyledStr>) -> String {
     let help = help.expect("each command and argument has a help text");
     format!("{}.", help.to_string().trim_end_matches('.'))

@@ -13,8 +13,8 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// The watchdog interval if the service manager has set none. Watchdog notifications then have no
-/// effect, so the interval is long.
+/// The interval of the systemd watchdog if systemd has set none. In that case the notifications to
+/// the watchdog have no effect, so the interval is long.
 const WATCHDOG_FALLBACK: Duration = Duration::from_secs(24 * 3600);
 
 /// Runs one conductor until SIGTERM or Ctrl-C.
@@ -52,8 +52,8 @@ async fn serve(
         process.listeners.admin
     ));
     notify_systemd(NotifyState::Ready);
-    // The watchdog is notified from the thread of the actors, so the service manager restarts the
-    // process if that thread hangs.
+    // This loop notifies the systemd watchdog, and runs on the same thread as the conductor's
+    // actors. So systemd restarts the process if that thread hangs.
     let watchdog = sd_notify::watchdog_enabled().unwrap_or(WATCHDOG_FALLBACK);
     let mut alive = tokio::time::interval(watchdog / 2);
     loop {

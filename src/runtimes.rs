@@ -2,16 +2,17 @@
 //!
 //! Calls to BMCs have their own threads. When a conductor takes over ten thousand Redfish BMCs from
 //! another conductor, the TLS handshakes take seconds, and Raft heartbeats and API calls must not
-//! queue behind them. With separate pools, the kernel shares the cores between both kinds of work.
+//! queue behind the handshakes. With separate pools, the kernel's scheduler gives CPU time to both
+//! pools.
 //!
-//! The pool for BMCs has only half as many threads as there are cores. Fewer threads mean fewer
-//! hand-offs of tasks between threads, and without contention these hand-offs are the main cost of
+//! The pool for BMCs has only half as many threads as there are cores. With fewer threads, tasks
+//! move between threads less often. When there is no contention, these moves are the main cost of
 //! reading a BMC.
 
 use anyhow::Context as _;
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// The runtimes other than that of the actors.
+/// The tokio runtimes for I/O and for calls to BMCs. The actors have a separate runtime.
 pub(crate) struct Runtimes {
     io: Runtime,
     bmc: Runtime,
@@ -43,9 +44,9 @@ impl Runtimes {
     }
 }
 
-/// Returns the number of threads for the actors that manage the nodes: a quarter of the cores.
-/// Polling a hundred thousand machines once a minute takes only a few percent of one core, so the
-/// additional threads are for bursts of user requests.
+/// Returns the number of threads for the actors that manage the nodes: a quarter of the cores. One
+/// thread is enough for polling, because a poll of 100,000 machines once a minute takes only a few
+/// percent of one core. The other threads are for bursts of user requests.
 pub(crate) fn node_threads() -> usize {
     (cores() / 4).max(1)
 }

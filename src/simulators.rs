@@ -1,4 +1,5 @@
-//! `baton bmc-sim` and `baton compute-sim`: simulators with their sockets, until Ctrl-C.
+//! `baton bmc-sim` and `baton compute-sim`: each runs a simulator that serves network requests
+//! until Ctrl-C.
 
 use crate::output::print;
 use crate::signals::StopSignal;

@@ -148,8 +148,8 @@ impl Process {
         })
     }
 
-    /// Applies reloaded options. `tests/it/live.rs` uses the same three `from(config)` conversions
-    /// to check that together they cover every reloadable option.
+    /// Applies reloaded options. `tests/it/live.rs` repeats the three `from(config)` conversions
+    /// below, to check that together they cover every reloadable option.
     pub(crate) fn reload(&self, config: &Config) {
         self.conductor.reload(Settings::from(config));
         self.listeners.set_options(ApiOptions::from(config));
@@ -168,8 +168,8 @@ impl Process {
     }
 
     /// Stops gracefully: hands the nodes over to other conductors, stops accepting requests, ends
-    /// the sessions and closes the Raft log. `drain_timeout` limits the wait for running operations
-    /// that no other conductor could finish.
+    /// this conductor's session in the cluster, logs out of the BMCs and closes the Raft log.
+    /// `drain_timeout` limits the wait for running operations that no other conductor could finish.
     pub(crate) async fn stop(self, drain_timeout: Duration) {
         self.end_work(drain_timeout).await.shutdown().await;
     }

@@ -1,5 +1,5 @@
-//! The change feed: collects the ids of the records that applied Raft log entries have changed,
-//! until an actor takes the ids.
+//! The change feed. When Raft log entries are applied, the feed collects the ids of the changed
+//! records, until an actor (the reader) takes the ids.
 //!
 //! Each id is stored only once, so the size of the feed is bounded by the number of records,
 //! however far the reader lags.
@@ -33,7 +33,8 @@ pub(crate) struct Touched {
     pub(crate) replaced: bool,
 }
 
-/// Collects changes for one reader. It has to be registered with the state machine.
+/// Collects changes for one reader. The feed must be registered as a `ChangeSink` with the Raft
+/// state machine.
 #[derive(Default)]
 pub struct ChangeFeed {
     touched: Mutex<Touched>,
@@ -72,7 +73,8 @@ impl ChangeSink for ChangeFeed {
                 Change::Node(node) => touched.nodes.insert(*node),
                 Change::Outbox(instance) => touched.instances.insert(*instance),
                 Change::Conductor(_) => !std::mem::replace(&mut touched.everything, true),
-                // Other records affect neither node ownership, nor node actors, nor power events.
+                // Changes of other records do not matter to the readers: they do not move nodes
+                // between conductors, and affect neither node actors nor power events.
                 _ => false,
             };
         }

@@ -16,12 +16,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// Timeout for fetching the report of another conductor. That conductor only has to read its own
-/// memory.
+/// Timeout for fetching the report of another conductor. It is short because the other conductor
+/// builds the report from memory.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Interval for checking freshness in order to log it; a twelfth of the default power sync
-/// interval.
+/// Interval for checking whether power states have become stale, in order to log that. It is a
+/// twelfth of the default power sync interval.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Maximum of rows in a report for another conductor; about 10 KiB.
@@ -51,7 +51,8 @@ impl PowerReporter {
         self.stale_after_ms.store(millis, Ordering::Relaxed);
     }
 
-    /// Returns the report for another conductor, with at most `ROWS_MAX` rows.
+    /// Returns this conductor's report, limited to `ROWS_MAX` rows, for sending to another
+    /// conductor.
     pub(crate) async fn report_for_peer(&self, worst: u32) -> PowerReportResult {
         self.report(usize::try_from(worst.min(ROWS_MAX)).unwrap_or(0))
             .await

@@ -1,5 +1,5 @@
 //! Probes: one conductor tests whether it can reach the BMC of a node that another conductor
-//! manages. Contains the requesting and the probing side.
+//! manages. The managing conductor calls `request_probe`, and the probing conductor calls `run`.
 
 use crate::shared::Shared;
 use crate::sync_pool::{Forget, Probe};
@@ -23,7 +23,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout of the request to the other conductor: the BMC call plus a margin for the network.
 const REQUEST_TIMEOUT: Duration = CALL_TIMEOUT.saturating_add(Duration::from_secs(5));
 
-/// Asks another conductor to probe the node's BMC. Returns `None` if there is no such conductor.
+/// Asks another conductor to probe the node's BMC. Returns `None` if there is no conductor to ask.
 pub(crate) async fn request_probe(
     shared: &Shared,
     node: NodeId,

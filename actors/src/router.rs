@@ -3,7 +3,7 @@
 //!
 //! The owner is looked up in the replicated state. A conductor that no longer owns the node
 //! responds with `NotOwner`, and the request is sent to the new owner. While the node is moving to
-//! another conductor, the router retries for as long as such a takeover takes.
+//! another conductor, the router keeps retrying, up to `OWNER_SEARCH_TIMEOUT`.
 
 use crate::conductor::Registry;
 use crate::node::effects::{READ_TIMEOUT, WALK_TIMEOUT};
@@ -19,9 +19,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a request is retried to find an owner: two seconds for a takeover, and one for the new
-/// actor to respond. Retries are idempotent, because the request keeps its id and the executing
-/// conductor deduplicates by it.
+/// How long a request is retried to find the node's owner: two seconds for another conductor to
+/// take the node over, and one second for the node's new actor to respond. Retries are safe,
+/// because the request keeps its id and the owner uses the id to detect duplicates.
 const OWNER_SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Interval for looking up the owner again.
@@ -31,7 +31,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// margin includes a second for committing a Raft log entry.
 const RESPONSE_MARGIN: Duration = Duration::from_secs(5);
 
-/// How long a BMC may be busy before it accepts a synchronous command
+/// How long a busy BMC can take to accept a command whose result the caller waits for
 /// (`power_state_change_timeout`).
 const BUSY: Duration = Duration::from_secs(60);
 
@@ -88,18 +88,19 @@ impl Router {
         }
     }
 
-    /// Returns the conductor that must handle the request, and the node revision on which that
-    /// choice is based. That conductor is normally the owner. A request that concerns running work
-    /// (such as a deployment) goes to the conductor that holds the node's lock instead, which may
-    /// be a previous owner.
+    /// Returns the conductor that must handle the request, and the revision of the node record on
+    /// which that choice is based. The conductor is normally the owner. A request that concerns a
+    /// running operation (such as a deployment) goes to the conductor that holds the node's lock
+    /// instead. That conductor can be a previous owner.
     fn route(&self, request: &Forwarded) -> Result<(Option<ConductorId>, Revision), Refused> {
         let state = self.state.read();
         let record = state.node(request.node);
         let record = record.ok_or_else(|| Refused::no_such_node(request.node))?;
         let concerns_work = match &request.request {
             NodeRequest::Heartbeat(_) | NodeRequest::Seen(_) | NodeRequest::Inspect => true,
-            // Work that is waiting for the machine gives up its lock for the following requests, so
-            // they must go to the conductor that runs the work.
+            // An operation that only waits for the machine (as in `clean wait`) still holds the
+            // node's lock, but does not block the request types below. They must go to the
+            // conductor that runs the operation.
             NodeRequest::Provision { .. } => record.waits_with_lock(),
             NodeRequest::Power { .. }
             | NodeRequest::PacedPower(_)
@@ -190,8 +191,8 @@ impl NodeGateway for Router {
                         .is_none_or(|former| former != now)
                 };
                 if is_first_failure_there || started.elapsed() > OWNER_SEARCH_TIMEOUT {
-                    // The request may have waited for the lock at a conductor that has since lost
-                    // the node, so restart the search timeout.
+                    // Restart the search timeout. The request might have used it up by waiting for
+                    // the node's lock, at a conductor that no longer owns the node.
                     deadline = (Instant::now() + OWNER_SEARCH_TIMEOUT).min(last);
                 }
                 match response {
@@ -355,8 +356,8 @@ mod tests {
         assert_eq!(answer, Ok(NodeResponse::Accepted));
         let five_times = vec![(owner, id); 5];
         assert_eq!(*peers.requests.lock().unwrap(), five_times);
-        // An owner that has not applied the revision that the caller has seen does not handle the
-        // request.
+        // `has_revision` is false for a revision of the node record that the owner has not applied
+        // yet. The owner does not handle a request whose caller has seen such a revision.
         let revision = view.read().node(node).unwrap().revision;
         let registry = Registry::new(view);
         assert!(

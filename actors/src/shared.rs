@@ -29,9 +29,9 @@ use tokio::sync::mpsc::{self, Receiver, Sender};
 /// Further reports are dropped while the channel is full.
 const ENDED_MAX: usize = 1000;
 
-/// The lease of this conductor: its current session (its right to manage nodes, renewed at the Raft
-/// leader), and the deadline until which it is allowed to act. The state machine of each node
-/// checks the lease, and the lease is checked again just before a call is sent to a BMC.
+/// The lease of this conductor: its current session, and the deadline until which it is allowed to
+/// act. A session is the right to manage nodes, and is renewed at the Raft leader. The lease is
+/// checked twice: by the state machine of each node, and again just before a call is sent to a BMC.
 pub struct Lease {
     env: Env,
     state: StateView,
@@ -69,7 +69,7 @@ impl Lease {
         }
     }
 
-    /// Returns the deadline until which this conductor may act.
+    /// Returns the deadline until which this conductor is allowed to act.
     #[must_use]
     pub fn until(&self) -> Mono {
         Mono(self.until.load(Ordering::Acquire))
@@ -153,7 +153,8 @@ pub struct Shared {
     sensors: Mutex<BTreeMap<NodeId, SensorDigest>>,
     sensor_counts: Mutex<SensorCounts>,
     pub(crate) sensor_sink: OnceLock<Arc<dyn SensorSink>>,
-    /// How often power sync has switched a machine back to its recorded power state.
+    /// How many times power sync has powered a machine on or off to restore its recorded power
+    /// state.
     pub(crate) corrected: AtomicU64,
     gateway: OnceLock<Arc<dyn NodeGateway>>,
     provisioner: OnceLock<Arc<dyn Provisioner>>,
@@ -216,8 +217,9 @@ impl Shared {
         self.gateway.get().cloned()
     }
 
-    /// Sets the provisioner. It sends its observations to the node actors, so it is set after them.
-    /// Only the first call has an effect.
+    /// Sets the provisioner, which makes the calls that do not go to a BMC. The provisioner sends
+    /// its observations to the node actors, so it cannot be passed to `new`. Only the first call
+    /// has an effect.
     pub fn set_provisioner(&self, provisioner: Arc<dyn Provisioner>) {
         drop(self.provisioner.set(provisioner));
     }
@@ -228,8 +230,8 @@ impl Shared {
         self.provisioner.get().cloned()
     }
 
-    /// Returns a receiver for all work that ends from now on. Only the first caller's receiver gets
-    /// reports.
+    /// Returns a channel that reports each operation, such as a power action, that ends from now
+    /// on. If this method is called again, the later channels get no reports.
     #[must_use]
     pub fn ended(&self) -> Receiver<EndedWork> {
         let (sender, receiver) = mpsc::channel(ENDED_MAX);
@@ -237,8 +239,8 @@ impl Shared {
         receiver
     }
 
-    /// Reports finished work. `work` is called only if there is a receiver and its channel is not
-    /// full.
+    /// Reports a finished operation. The closure `work` builds the report, and is called only if
+    /// there is a receiver and its channel is not full.
     pub fn report_ended(&self, work: impl FnOnce() -> EndedWork) {
         if let Some(Ok(permit)) = self.ended.get().map(Sender::try_reserve) {
             permit.send(work());
@@ -254,15 +256,15 @@ impl Shared {
             .clone()
     }
 
-    /// Locks the data on how recently the power states of this conductor's nodes were confirmed.
-    /// Hold the lock for about a microsecond only.
+    /// Locks the data on how recently the power states of this conductor's nodes were confirmed by
+    /// their BMCs. The caller must not keep the guard for longer than about a microsecond.
     pub fn freshness(&self) -> MutexGuard<'_, Freshness> {
         self.freshness
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The last periodic sensor readings of the nodes owned here.
+    /// Locks the latest periodic sensor readings of the nodes that this conductor manages.
     pub fn sensors(&self) -> MutexGuard<'_, BTreeMap<NodeId, SensorDigest>> {
         self.sensors.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -274,7 +276,8 @@ impl Shared {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Locks the statistics of boot durations. Hold the lock for about a microsecond only.
+    /// Locks the statistics of boot durations. The caller must not keep the guard for longer than
+    /// about a microsecond.
     pub fn boot_times(&self) -> MutexGuard<'_, BootTimes> {
         self.boot_times
             .lock()

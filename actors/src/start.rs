@@ -1,9 +1,9 @@
 //! Assembles a conductor: its actors, the router that finds the conductor of a node, and the
-//! reports on the freshness of power states. The binary and the simulation both use this code, and
+//! reports on the freshness of power states. The binary and the simulation both use this code. They
 //! differ only in the ports (implementations of the I/O traits) and settings that they pass.
 //!
-//! The Raft member, which sends the changes of the replicated state to the [`Feeds`], is started
-//! before the conductor; the HTTP listeners are started after the conductor.
+//! The startup order is: first the Raft member, which sends the changes of the replicated state to
+//! the [`Feeds`], then the conductor, then the HTTP listeners.
 
 use crate::conductor::{ConductorActor, Drain, Placement, Profile, Registry, Reloaded, Stop};
 use crate::console::{Consoles, Copies};
@@ -45,16 +45,16 @@ use tokio::sync::mpsc::Receiver;
 /// Timeout for closing the BMC sessions at shutdown.
 const LOGOUT_BUDGET: Duration = Duration::from_secs(3);
 
-/// How long a drain (the handover of all nodes at shutdown) waits for the power events being sent
-/// to Nova to be delivered or handed over. If they are not, the conductor that takes over must wait
-/// until the requests have timed out.
+/// How long a drain (the handover of all nodes at shutdown) waits until the pending power events
+/// are delivered to Nova or handed over. If the drain gives up, the conductor that takes over must
+/// wait until this conductor's requests to Nova have timed out.
 const EVENTS_WITHIN: Duration = Duration::from_secs(5);
 
 /// Interval for checking whether the notifier is idle.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The change feeds of a conductor's actors. The cluster member has to be started with their
-/// [`Feeds::sinks`].
+/// The queues that tell a conductor's actors which records have changed. The Raft member must be
+/// started with the sinks from [`Feeds::sinks`].
 #[derive(Default)]
 pub struct Feeds {
     nodes: Arc<ChangeFeed>,
@@ -87,7 +87,8 @@ pub struct Parts {
     pub vitals: Vitals,
     /// This conductor's right to act.
     pub lease: Arc<Lease>,
-    /// Checked just before a command is sent to a BMC: the lease, or a wrapper that observes it.
+    /// The check that runs just before a command is sent to a BMC. It is either `lease` itself, or
+    /// a wrapper around `lease` that observes the checks.
     pub last_check: Arc<dyn LeaseCheck>,
     /// The BMC client.
     pub bmc: Arc<dyn Machines>,
@@ -97,10 +98,10 @@ pub struct Parts {
     pub periods: SessionPeriods,
     /// The prefix lengths by which BMC addresses are grouped into blocks (subnets).
     pub prefix: BlockPrefix,
-    /// How long a power request from Nova may be refused because it contradicts a power change that
-    /// Nova has not received yet.
+    /// A power request from Nova is refused if it contradicts a power change that Nova has not been
+    /// told about yet. This field limits how long such requests are refused.
     pub race_window: Duration,
-    /// The options of serial consoles; without them, none is opened.
+    /// The options of serial consoles. With `None`, no console is opened.
     pub consoles: Option<ConsoleSection>,
     /// The threads of node actors.
     pub placement: Placement,
@@ -121,7 +122,7 @@ pub struct Settings {
     pub outbox: OutboxSettings,
     /// The data that the conductor registers with the cluster.
     pub profile: Profile,
-    /// Past this age a power state counts as stale.
+    /// A power state counts as stale if it was last read longer ago than this.
     pub stale_after: Duration,
 }
 
@@ -286,7 +287,7 @@ impl Conductor {
         self.router.clone()
     }
 
-    /// Lets the actors of nodes make the calls that do not go to a BMC.
+    /// Sets the provisioner, through which node actors make the calls that do not go to a BMC.
     pub fn set_provisioner(&self, provisioner: Arc<dyn Provisioner>) {
         self.shared.set_provisioner(provisioner);
     }
@@ -296,8 +297,8 @@ impl Conductor {
         drop(self.shared.sensor_sink.set(sink));
     }
 
-    /// Returns a receiver for all work that ends from now on. Only the first caller's receiver gets
-    /// reports.
+    /// Returns a channel that reports each operation, such as a power action, that ends from now
+    /// on. If this method is called again, the later channels get no reports.
     #[must_use]
     pub fn ended(&self) -> Receiver<EndedWork> {
         self.shared.ended()
@@ -321,7 +322,7 @@ impl Conductor {
         &self.shared.lease
     }
 
-    /// Whether the node has its actor here.
+    /// Whether this conductor runs an actor for the node.
     #[must_use]
     pub fn has_actor(&self, node: NodeId) -> bool {
         self.registry.get(node).is_some()
@@ -347,8 +348,8 @@ impl Conductor {
     }
 
     /// Hands all nodes and the pending power events over to other conductors. `grace_period` limits
-    /// the wait for work that no other conductor could finish. Node requests are still accepted,
-    /// and forwarded to the conductors that took over.
+    /// the wait for operations that no other conductor could finish. Node requests are still
+    /// accepted, and forwarded to the conductors that took over.
     pub fn drain(&self, grace_period: Duration) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if let Err(error) = self.actor.send(Drain { grace_period }).await {
@@ -367,7 +368,7 @@ impl Conductor {
         })
     }
 
-    /// Ends the conductor session and closes the BMC sessions.
+    /// Ends this conductor's session (its right to manage nodes) and logs out of the BMCs.
     pub fn stop(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if let Err(error) = self.actor.send(Stop).await {
@@ -396,7 +397,8 @@ impl PeerHandler for PeerRequestHandler {
             seen,
         } = forwarded;
         if !self.nodes.has_revision(node, seen) {
-            // This conductor lags behind the caller, which retries shortly.
+            // This conductor has not yet applied the revision of the node record that the caller
+            // has seen. `NotOwner` makes the caller retry shortly.
             return Box::pin(std::future::ready(Err(NodeError::NotOwner(None))));
         }
         if let NodeRequest::Probe(is_urgent) = request {

@@ -69,7 +69,7 @@ impl Entropy for TestEnv {
 pub struct TestCluster {
     /// The state that all conductors of the test share.
     pub state: StateView,
-    /// Supplies the timestamps of entries. If unset, the log index is used as the timestamp.
+    /// Supplies the timestamps of log entries. If unset, the log index is used as the timestamp.
     pub env: OnceLock<Env>,
     index: Mutex<u64>,
     sinks: Mutex<Vec<Arc<dyn ChangeSink>>>,
@@ -85,7 +85,7 @@ impl TestCluster {
         Arc::new(Self::default())
     }
 
-    /// Notifies `sink` of every entry applied from now on.
+    /// Notifies `sink` of every log entry applied from now on.
     pub fn subscribe(&self, sink: Arc<dyn ChangeSink>) {
         self.sinks
             .lock()
@@ -129,8 +129,8 @@ impl TestCluster {
         })
     }
 
-    /// Returns the vital tasks (those that must run as long as the process) that have ended. A real
-    /// process would have exited for each.
+    /// Returns the vital tasks (those that must run as long as the process) that have ended. In
+    /// production, the end of any such task makes the process exit.
     #[must_use]
     pub fn ended(&self) -> Vec<String> {
         self.ended
@@ -139,7 +139,7 @@ impl TestCluster {
             .clone()
     }
 
-    /// The ports of one conductor.
+    /// Returns the fake `Proposer` and `Sessions` of the conductor with this id.
     #[must_use]
     pub fn member(self: &Arc<Self>, conductor: u64) -> Arc<TestMember> {
         let conductor = ConductorId(conductor);
@@ -251,7 +251,7 @@ pub struct TestMachine {
     pub power: PowerReading,
     /// Whether the BMC ignores all requests.
     pub silent: bool,
-    /// Whether the BMC refuses to end the sessions of other clients.
+    /// Whether the BMC refuses to let one client end the BMC session of another client.
     pub keeps_sessions: bool,
     /// The only password that the BMC accepts. `None` accepts any password.
     pub password: Option<Box<str>>,
@@ -266,7 +266,7 @@ pub struct TestMachine {
     pub fenced_off: Vec<PowerAction>,
     /// The number of power reads.
     pub reads: u64,
-    /// The open sessions.
+    /// The ids of the open BMC sessions.
     pub sessions: BTreeSet<u32>,
     next_session: u32,
 }
@@ -295,14 +295,14 @@ impl Default for TestMachine {
 #[derive(Default)]
 pub struct TestBmc {
     machines: Arc<Mutex<BTreeMap<Box<str>, TestMachine>>>,
-    /// The sessions of this client.
+    /// This client's BMC session at each address.
     own: Mutex<BTreeMap<Box<str>, u32>>,
     writes_held: watch::Sender<bool>,
 }
 
 impl TestBmc {
-    /// Returns another client of the same machines with separate sessions, as another conductor
-    /// would have.
+    /// Returns another client of the same machines, to simulate a second conductor. The new client
+    /// has its own BMC sessions.
     #[must_use]
     pub fn another_client(&self) -> Self {
         Self {
@@ -311,8 +311,8 @@ impl TestBmc {
         }
     }
 
-    /// While `held` is true, commands block just before they are sent, as in a process suspended at
-    /// that point.
+    /// While `held` is true, commands block just before they are sent. This simulates a process
+    /// that is suspended at that point.
     pub fn hold_writes(&self, held: bool) {
         self.writes_held.send_replace(held);
     }
@@ -328,7 +328,7 @@ impl TestBmc {
         own.get(address).copied()
     }
 
-    /// Opens a session for this client, unless it has an open session.
+    /// Opens a BMC session for this client, unless the client already has one at `address`.
     fn open(&self, address: &str) {
         let own = self.own(address);
         let session = self.with(address, |machine| match own {

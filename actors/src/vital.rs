@@ -4,8 +4,8 @@ use actix::dev::channel;
 use actix::{Actor, Addr, Context};
 use baton_model::port::vital::Vitals;
 
-/// Starts `actor` on this thread, with a mailbox that has the capacity `mailbox` from the start.
-/// The process exits if the actor ends.
+/// Starts `actor` on this thread. Its mailbox has the capacity `mailbox` even before the actor
+/// first runs. The process exits if the actor ends.
 pub(crate) fn start<A: Actor<Context = Context<A>>>(
     vitals: &Vitals,
     name: &'static str,

@@ -28,7 +28,8 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 const OLD_FILES_MAX: u32 = 8;
 /// Number of characters of a request body that are logged. A body with a config drive has millions.
 const BODY_CHARS_MAX: usize = 2000;
-/// The field with console input, which may be a password.
+/// The field of a request body that contains console input. It is masked, because the input can be
+/// a password.
 pub(crate) const KEYSTROKES: &str = "keystrokes";
 /// The `previous` hash of the very first line.
 const FIRST: &str = "none";
@@ -59,7 +60,7 @@ impl AuditLog {
     pub(crate) fn open(path: &Path, clock: Arc<dyn Clock>) -> io::Result<Self> {
         let file = append(path)?;
         let mut written = std::fs::read(path)?;
-        // A crash may have cut the last line.
+        // Drop the last line if a crash has left it incomplete.
         let whole = written.iter().rposition(|byte| *byte == b'\n');
         written.truncate(whole.map_or(0, |end| end + 1));
         let bytes = written.len() as u64;
@@ -94,8 +95,8 @@ impl AuditLog {
         line.as_object().cloned()
     }
 
-    /// Writes the line. A failed write, such as on a full disk, is logged as an error and does not
-    /// fail the request.
+    /// Completes `line` (from `before`) with the response, and writes it. A failed write, such as
+    /// on a full disk, is logged as an error and does not fail the request.
     pub(crate) fn after(&self, mut line: Map<String, Value>, response: &Response) {
         let mut set = |key: &str, value: Value| line.insert(key.to_owned(), value);
         set("at", json!(time(self.clock.wall())));
@@ -154,7 +155,7 @@ fn append(path: &Path) -> io::Result<File> {
     options.create(true).append(true).open(path)
 }
 
-/// Hashes a line. Keys are sorted, so the serialization is canonical.
+/// Hashes a line. The JSON keys are sorted, so the same content always gives the same text.
 fn hash_of(line: &Map<String, Value>) -> String {
     let text = Value::Object(line.clone()).to_string();
     HEXLOWER.encode(&Sha256::digest(text.as_bytes()))

@@ -112,10 +112,10 @@ pub enum ListenError {
 }
 
 /// Handles a request to the admin listener, which also serves the Bare Metal API. `is_open` means
-/// that this API needs no authentication.
+/// that the Bare Metal API needs no authentication.
 ///
-/// With Keystone and without a configured token, callers log in as at the API. Cross-site browser
-/// requests are refused.
+/// If Keystone is used and no token is configured for the admin endpoint, callers authenticate as
+/// they do at the Bare Metal API. Cross-site browser requests are refused.
 pub async fn handle_admin_request<B>(
     operators: &AdminApi,
     api: &PublicApi,
@@ -166,7 +166,8 @@ where
 {
     move |mut request: Request<Incoming>| {
         let log = log.clone();
-        // A bulk action writes a line for each of its nodes.
+        // The request carries the log, because the handler of a bulk action writes a line for each
+        // node that it acts on.
         if let Some(log) = &log {
             request.extensions_mut().insert(Arc::clone(log));
         }

@@ -23,7 +23,8 @@ pub enum Auth {
 }
 
 impl Auth {
-    /// Whether callers may be users of projects, who are not trusted with the cluster.
+    /// Whether a caller can be a user of a Keystone project (a tenant). Such users are not trusted
+    /// to administer the cluster.
     pub(crate) const fn has_projects(&self) -> bool {
         matches!(self, Self::Keystone(_))
     }
@@ -32,7 +33,8 @@ impl Auth {
 /// The options of the public API. Defaults are Ironic's where Ironic has the option.
 #[derive(Clone, Debug)]
 pub struct ApiOptions {
-    /// `[api]public_endpoint`: the base of every link. Unset: what the client used to get here.
+    /// `[api]public_endpoint`: the base URL of every link. If unset, the base is the URL that the
+    /// client used for the request.
     pub public_endpoint: Option<Box<str>>,
     /// `[oslo_middleware]enable_proxy_headers_parsing`: believe `X-Forwarded-Proto` and
     /// `X-Forwarded-Host`.
@@ -62,8 +64,8 @@ pub struct ApiOptions {
     pub agent_networks: Vec<String>,
     /// The defaults that the configuration provides for nodes that do not set their own.
     pub provided: Provided,
-    /// `[auto_discovery]driver`, if that is enabled: machines without a node get one of this
-    /// hardware type.
+    /// `[auto_discovery]driver`, if auto-discovery is enabled: the hardware type of the node that
+    /// is created for an unknown machine.
     pub discovery_driver: Option<Box<str>>,
     /// The options of `[inspector]`.
     pub inspection: InspectionOptions,
@@ -121,7 +123,7 @@ impl From<&Config> for ApiOptions {
             host_ip: _,
             port: _,
             key_file: _,
-            // Only checked, together with `host_ip`.
+            // Used only when the configuration is validated, together with `host_ip`.
             authenticating_proxy: _,
             ramdisk_heartbeat_timeout,
             restrict_lookup,
@@ -163,7 +165,8 @@ impl From<&Config> for ApiOptions {
                 .map(Box::from),
             require_tls: config.agent.require_tls,
             bios_bootloader: config.agent.enable_bios_bootloader_install,
-            // Nova needs no special handling if baton sends it no power events.
+            // Requests from Nova's user need special handling only if baton notifies Nova of power
+            // changes.
             compute_user: config
                 .notifier
                 .compute_user

@@ -1,7 +1,9 @@
-//! Exports traces of the work on nodes to an OpenTelemetry collector. Each deployment, cleaning or
-//! power change is a trace, and the entries of its timeline are spans.
+//! Exports traces of operations on nodes ("work") to an OpenTelemetry collector. Each deployment,
+//! cleaning or power change is a trace. Each entry in the operation's timeline (its list of
+//! timestamped events) is a span.
 //!
-//! OTLP in JSON is one request with one document, which needs no library.
+//! With OTLP's JSON encoding, an export is one HTTP request with one JSON document, so no
+//! OpenTelemetry library is needed.
 
 use baton_config::{Config, tls};
 use baton_http::{Transport, json_request};
@@ -15,14 +17,14 @@ use tokio::sync::mpsc::Receiver;
 /// Traces in one request.
 const BATCH: usize = 100;
 
-/// Timeout of one request. It can be long, because no work waits for the collector.
+/// Timeout of one request. It can be long, because no operation on a node waits for the collector.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Maximum size of a response; far more than the short status that a collector sends.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
-/// Sends finished work to the collector until the channel closes. Traces that the collector does
-/// not accept are dropped, so that tracing never delays work.
+/// Sends the traces of finished operations to the collector until the channel closes. Traces that
+/// the collector does not accept are dropped, so that tracing never delays an operation.
 pub async fn export(config: Config, mut ended: Receiver<EndedWork>) {
     let Some(base) = config.log.otlp_endpoint.clone() else {
         return;
@@ -41,7 +43,7 @@ pub async fn export(config: Config, mut ended: Receiver<EndedWork>) {
             Some(status) => Some(format!("it responded with {status}")),
             None => Some(format!("POST {url} got no response")),
         };
-        // Once for each outage.
+        // Logs only the first failure of each outage.
         if let Some(error) = failure.as_deref().filter(|_| was_ok) {
             tracing::warn!(%error, "the collector of `log.otlp_endpoint` does not accept traces");
         }
@@ -68,10 +70,11 @@ fn document(host: &str, ended: &[EndedWork]) -> Value {
     }]})
 }
 
-/// Returns a root span for the work, and a child span for each timeline entry that lasts until the
-/// next entry.
+/// Returns a root span for the operation, and a child span for each timeline entry. A child span
+/// lasts until the next entry.
 fn spans(work: &EndedWork) -> Vec<Value> {
-    // Node and start time are unique: a node never starts two operations at once.
+    // The trace id is made of the node and the start time. This pair is unique, because a node
+    // never starts two operations at the same time.
     let trace = format!("{:032x}", work.node.0.as_u128() ^ u128::from(work.since.0));
     let span = |id: usize, name: &str, since: WallMs, until: WallMs| {
         json!({
@@ -87,8 +90,9 @@ fn spans(work: &EndedWork) -> Vec<Value> {
     let uuid = work.node.to_string();
     let name = work.name.as_deref().unwrap_or(&uuid);
     whole["attributes"] = json!([attribute("node.uuid", &uuid), attribute("node.name", name)]);
-    // Span names omit the variable details. Console output is left out, because only operators may
-    // see it.
+    // A timeline entry has the form `name: detail`, and only the name becomes the span's name.
+    // Entries with console output are left out, because only operators are allowed to see that
+    // output.
     let seen = work.seen.iter().map(|(at, what)| {
         let (name, detail) = what.split_once(": ").unwrap_or((what, ""));
         (*at, name, detail)

@@ -60,8 +60,8 @@ impl Machines for BmcClient {
         match target {
             BmcTarget::Redfish(target) => Box::pin(self.redfish.call(target, call, budget)),
             BmcTarget::Ipmi(target) => Box::pin(self.ipmi.call(target, call, budget)),
-            // A node with `fake-hardware` has no BMC. The actors handle its calls themselves, so
-            // this arm is not reached.
+            // A node with `fake-hardware` has no BMC. The conductor answers the calls for such a
+            // node without this client, so this arm is not reached.
             BmcTarget::Fake => Box::pin(async {
                 Err(BmcError::Misconfigured {
                     bmc: "fake-hardware".into(),
@@ -79,9 +79,10 @@ impl Machines for BmcClient {
         match target {
             ConsoleTarget::Ipmi(target) => Box::pin(self.ipmi.console(target, terminal)),
             ConsoleTarget::Graphical(bmc, _) => Box::pin(async {
-                // `Logins` counts failed logins per `ConsoleTarget`. The VNC settings are removed
-                // from the target here, so that a wrong VNC password does not block the Redfish
-                // login.
+                // `Logins` counts failed logins per `ConsoleTarget`, and the target includes the
+                // VNC settings. Finding the viewer needs only a Redfish login, so use a target
+                // without those settings. Then failures from a wrong VNC password are counted
+                // separately, and do not block the Redfish login.
                 let target = ConsoleTarget::Graphical(bmc.clone(), None);
                 viewer::find(&self.redfish, bmc, self.logins.of(&target), terminal).await;
             }),

@@ -1,6 +1,6 @@
-//! The hash ("mark") that identifies an entry of a BMC's event log, or the state of the whole log.
-//! Marks are stored in node records, so the hash function must not change between versions of
-//! baton.
+//! A "mark" is a hash that identifies either one entry of a BMC's event log, or the state of the
+//! whole event log. Marks are stored in node records, so the hash function must not change between
+//! versions of baton.
 
 use sha2::{Digest as _, Sha256};
 

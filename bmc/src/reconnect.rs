@@ -10,8 +10,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// Maximum delay: short compared to the minutes that a BMC takes to restart.
 const PAUSE_MAX: Duration = Duration::from_secs(20);
 
-/// Runs `session` repeatedly, until it succeeds or fails with an error that only an operator can
-/// correct.
+/// Calls `session`, which connects to the console and runs it, and calls it again after each
+/// failure. Stops when `session` returns `Ok`, or an error that only an operator can correct.
 pub(crate) async fn keep_connected<T, F: Future<Output = Result<T, BmcError>>>(
     terminal: &dyn Terminal,
     session: impl Fn() -> F,

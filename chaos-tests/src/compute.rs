@@ -1,8 +1,8 @@
 //! The simulated Nova, which records the power events of each instance with their order and sender.
 //!
-//! Requests and responses are delayed. While the service is down, a request is lost or gets an
-//! error. While it is slow, the response may come after the client's timeout although the events
-//! were received.
+//! Requests and responses are delayed. While Nova is down, a request is lost or gets an error.
+//! While Nova is slow, it still receives the events, but its response can arrive after the client's
+//! timeout.
 
 use crate::farm::ProcessId;
 use crate::plant::Plant;
@@ -24,8 +24,8 @@ use uuid::Uuid;
 /// Usual delay of a request or a response, in milliseconds.
 const DELAY_MS: (u64, u64) = (3, 60);
 
-/// The delay while the service is slow. A request arrives within the client's timeout; its response
-/// may not.
+/// The delay while the service is slow. A request always arrives within the client's timeout, but
+/// the response can be too late.
 const SLOW_MS: (u64, u64) = (200, 1900);
 
 /// A power event that the service has received.
@@ -40,7 +40,7 @@ pub struct ReceivedEvent {
     pub state: PowerState,
     /// The process that sent the event.
     pub from: ProcessId,
-    /// Whether the response reached the sender before it timed out or died.
+    /// Whether the response reached the sender before the sender timed out or died.
     pub is_acknowledged: bool,
 }
 
@@ -192,13 +192,13 @@ impl Inner {
     }
 }
 
-/// The service as one conductor process sees it.
+/// One conductor process's client for the simulated Nova.
 pub struct NovaPort {
     nova: Nova,
     me: ProcessId,
     state: StateView,
     plant: Plant,
-    /// For the planted bug that loses events.
+    /// Counts the batches of events, for the deliberate bug `Plant::LoseEvents`.
     count: Mutex<u64>,
 }
 

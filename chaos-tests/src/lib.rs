@@ -1,11 +1,12 @@
 //! A deterministic simulation of baton in one thread, with simulated time, disks, network and
 //! machines, from one seed.
 //!
-//! The conductors run the production code: actors, consensus core, log and storage formats. Only
-//! the ports are simulated. A [`scenario`] runs in a [`world`]. The [`world::nemesis`] injects
-//! faults, clients send a [`workload`], machines are switched in a [`farm`] or run [`flows`], an
-//! [`oracle`] records all commits, and the [`invariants`] are checked at the end. The same seed
-//! gives the same [`trace`]. `docs/develop/chaos.md` explains the usage.
+//! The conductors run the production code: actors, consensus core, Raft log and storage formats.
+//! Only their I/O is simulated. A [`scenario`] runs in a [`world`]. The [`world::nemesis`] injects
+//! faults, and clients send a [`workload`] of requests. The machines of the [`farm`] are only
+//! powered on and off, while other machines run provisioning [`flows`]. An [`oracle`] records all
+//! commits, and the [`invariants`] are checked at the end. The same seed gives the same [`trace`].
+//! `docs/develop/chaos.md` explains the usage.
 
 mod bad_days;
 pub mod blackbox;

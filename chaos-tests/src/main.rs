@@ -48,7 +48,7 @@ struct Arguments {
     /// Run this script instead of random failures; use it with `--machines 40`.
     #[arg(long, value_enum)]
     bad_day: Option<BadDay>,
-    /// A bug to plant.
+    /// A deliberate bug to enable, to show that the checks detect it.
     #[arg(long, value_enum, default_value_t = Plant::None)]
     plant: Plant,
     /// How many lines of the trace to show for a run with violations.
@@ -72,7 +72,8 @@ struct Arguments {
 /// Alternatives to the simulation.
 #[derive(Subcommand, Debug)]
 enum Kind {
-    /// Real processes, real disks, real sockets, each member in a network namespace of its own.
+    /// Test with real processes, disks and sockets. Each cluster member runs in its own network
+    /// namespace.
     Blackbox(blackbox::Arguments),
 }
 

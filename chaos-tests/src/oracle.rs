@@ -1,8 +1,9 @@
 //! The oracle records the committed Raft log entries in order, as reported by the first member that
 //! applies each entry.
 //!
-//! It also cross-checks the members: when another member, or the same one after a restart, applies
-//! an entry of the same index, both must have changed the same records to the same values.
+//! It also cross-checks the members. An entry is later applied again, by another member or by the
+//! same member after a restart. Each time, the entry must change the same records to the same
+//! values.
 
 use crate::plant::Plant;
 use crate::trace::{Trace, hash, hash_of};
@@ -19,10 +20,10 @@ use baton_model::state::{Change, ClusterState, ConductorStatus, StateView};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-/// A node's record as one entry left it.
+/// A node's record after one Raft log entry was applied.
 #[derive(Clone, Debug)]
 pub struct Version {
-    /// When the first member had applied it, in the world's milliseconds.
+    /// When the first member applied the entry, in simulated milliseconds.
     pub at: u64,
     /// The log index of the entry.
     pub index: u64,
@@ -45,13 +46,14 @@ pub struct Disagreement {
 
 #[derive(Default)]
 struct Inner {
-    /// By log index and position of the proposal in its entry: the host that applied it first, and
-    /// a hash of its changes.
+    /// For each proposal, the host that applied it first and a hash of its changes. A Raft log
+    /// entry can hold several proposals, so the key is the log index and the position in the entry.
     entries: BTreeMap<(u64, u64), (Host, u64)>,
     nodes: BTreeMap<NodeId, Vec<Version>>,
     disagreements: Vec<Disagreement>,
     served_though_drained: Vec<(u64, Box<str>)>,
-    /// The last session of each conductor, and whether it is over.
+    /// The last session of each conductor (its right to manage nodes), and whether that session has
+    /// ended.
     sessions: BTreeMap<ConductorId, (Incarnation, bool)>,
     /// The host of each current or past member.
     members: BTreeMap<ConductorId, Host>,
@@ -78,7 +80,7 @@ impl Oracle {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The highest index seen.
+    /// The highest Raft log index that any member has applied.
     #[must_use]
     pub fn last_index(&self) -> u64 {
         self.inner()
@@ -133,7 +135,7 @@ impl Oracle {
         self.inner().members.get(&id).copied()
     }
 
-    /// Conductors that became owners although their host name was drained, and when.
+    /// When a conductor was given nodes although it was drained, with the conductor's host name.
     #[must_use]
     pub fn served_though_drained(&self) -> Vec<(u64, Box<str>)> {
         self.inner().served_though_drained.clone()
@@ -233,7 +235,7 @@ fn describe(node: NodeId, record: Option<&NodeRecord>) -> String {
     )
 }
 
-/// Reports the changes that one process applies to the oracle.
+/// Tells the oracle which changes one process applies.
 pub struct Observer {
     host: Host,
     oracle: Oracle,
@@ -256,8 +258,8 @@ impl Observer {
         }
     }
 
-    /// Starts reporting changes. The entries that a start replays before this call were already
-    /// reported by the previous process.
+    /// Starts reporting changes. Before this call, a starting process replays its Raft log; the
+    /// previous process of the host has already reported those entries.
     pub fn attach(&self, state: StateView) {
         // `attach` is called only once, right after the start, so `set` cannot fail.
         self.state.set(state).ok();

@@ -2,7 +2,7 @@
 
 use crate::plant::Plant;
 
-/// The kinds of faults that the nemesis injects.
+/// The kinds of faults that the fault injector (`Nemesis`) chooses from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
 pub enum FaultMix {
     /// All kinds of faults.
@@ -23,15 +23,17 @@ pub enum BadDay {
     PlannedWork,
     /// The rack loses its power for some seconds.
     ShortOutage,
-    /// The rack loses its power until all nodes have a fault.
+    /// The rack loses its power for so long that every node's `fault` field is set.
     LongOutage,
-    /// The cluster is restored from a backup in which running machines are free.
+    /// The cluster is restored from a backup that lists machines as unused although they are
+    /// running now.
     Restore,
     /// One conductor reaches no BMC for a while.
     BrokenRoute,
     /// No conductor reaches any BMC for a while.
     DeadRack,
-    /// All BMC passwords change: half of them in baton first, half of them on the BMC first.
+    /// All BMC passwords change. For half of the machines, the password changes in baton first; for
+    /// the other half, on the BMC first.
     Rotation,
 }
 
@@ -50,9 +52,9 @@ pub struct Plan {
     pub faults_ms: u64,
     /// The kinds of faults to inject.
     pub fault_mix: FaultMix,
-    /// A bug to plant.
+    /// The deliberate bug to enable, which the checks should detect.
     pub plant: Plant,
-    /// The script that takes the place of random failures and requests.
+    /// A scripted event that replaces the random faults and requests.
     pub bad_day: Option<BadDay>,
 }
 
@@ -82,7 +84,7 @@ impl Plan {
         }
     }
 
-    /// A bad day for a rack of forty machines.
+    /// Returns a plan in which the event `day` hits a rack of forty machines.
     #[must_use]
     pub const fn on(day: BadDay, seed: u64) -> Self {
         Self {
@@ -92,7 +94,8 @@ impl Plan {
         }
     }
 
-    /// Whether conductors have `fast_track`: in runs with flows and an even seed.
+    /// Whether the conductors' option `fast_track` is on. It is on if the run has flows and the
+    /// seed is even.
     #[must_use]
     pub const fn has_fast_track(&self) -> bool {
         self.flow_machines > 0 && self.seed.is_multiple_of(2)

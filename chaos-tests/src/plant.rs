@@ -9,12 +9,13 @@ pub enum Plant {
     /// No bug.
     #[default]
     None,
-    /// Conductors act without a lease: both lease checks see a lease that never expires.
+    /// Conductors keep acting after their lease (their time-limited right to manage nodes) has
+    /// expired: every check of the lease passes.
     SkipLeaseCheck,
     /// Disks acknowledge a sync while the data is only in their buffers; most of the data becomes
     /// durable later.
     AckBeforeSync,
-    /// A conductor switches a machine off without an intent, now and then.
+    /// Now and then, a conductor powers a machine off without having locked its node.
     StrayCommand,
     /// Reads are served from local memory, without getting the commit index from the leader.
     StaleReads,
@@ -24,15 +25,18 @@ pub enum Plant {
     DeafFeed,
     /// Power sync is disabled.
     NoSync,
-    /// Some power events are reported as delivered although they were never sent.
+    /// Some power events for Nova are reported as delivered although they were never sent.
     LoseEvents,
-    /// Every batch of power events is sent twice, as by two independent notifiers.
+    /// Every batch of power events is sent to Nova twice, as if there were two independent senders.
     TwoNotifiers,
-    /// In flows: the deploy agent gets another step in place of the one that erases disks.
+    /// In provisioning flows: the deploy agent is told to run another step instead of the one that
+    /// erases disks.
     SkipErase,
-    /// In flows: networks and volumes are not cleaned up after an early end or a late request.
+    /// In provisioning flows: networks and volumes are not cleaned up after a flow has ended early,
+    /// or after a delayed request of the node's previous conductor has changed them.
     SkipCleanUp,
-    /// Power sync corrects every machine at once.
+    /// Power sync ignores the limit on how many machines it switches back to their recorded power
+    /// state.
     NoBrake,
 }
 

@@ -1,7 +1,7 @@
 //! Random numbers from one seed: splitmix64 (Steele, Lea, Flood, 2014), split into named streams.
 //!
-//! Every part of the world has a stream of its own, so that an extra draw in one part does not
-//! affect the others.
+//! Every part of the simulation has its own stream, so that drawing an extra number in one part
+//! does not affect the other parts.
 
 /// A stream of random numbers.
 #[derive(Clone, Debug)]

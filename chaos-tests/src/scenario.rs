@@ -11,21 +11,24 @@ use crate::world::nemesis::Nemesis;
 use baton_model::node::provision::ProvisionState;
 use std::collections::BTreeMap;
 
-/// How long the first election and the first sessions may take.
+/// The time limit for the first leader election and for all conductors to open their sessions with
+/// the cluster.
 const FOUNDING_LIMIT_MS: u64 = 20_000;
 
 /// How long the enrolment of all machines may take.
 const ENROLMENT_LIMIT_MS: u64 = 30_000;
 
-/// How long everything may take to heal: sessions, takeovers, a power fault's recovery and a power
-/// change after it.
+/// The time limit for healing after the faults have ended. It is enough for conductors to open new
+/// sessions and take over nodes, for a node to recover from a power fault, and for one power change
+/// after that recovery.
 const HEALING_LIMIT_MS: u64 = 90_000;
 
-/// How long flows may take after the healing to reach a stable state: a callback timeout, and a
-/// clean-up that pauses for 120 s.
+/// The time limit for provisioning flows to reach a stable state after the cluster has healed. It
+/// is enough for one callback timeout plus a clean-up that pauses for 120 s.
 const SETTLING_LIMIT_MS: u64 = 180_000;
 
-/// How long the world must then stay healed: two rounds of power sync.
+/// How long the cluster must stay healthy after the flows have settled: enough for power sync to
+/// read every machine twice.
 const STEADY_MS: u64 = 7_000;
 
 /// The results of a run.
@@ -41,7 +44,7 @@ pub struct Report {
     pub digest: u64,
     /// Simulated milliseconds.
     pub lasted_ms: u64,
-    /// Entries committed.
+    /// The number of committed Raft log entries.
     pub entries: u64,
     /// Commands that reached machines.
     pub commands: usize,
@@ -53,9 +56,11 @@ pub struct Report {
     pub completed: BTreeMap<&'static str, u64>,
     /// The flows that have ended early, by kind.
     pub ended_early: BTreeMap<&'static str, u64>,
-    /// The other requests of their users that have succeeded, by kind.
+    /// The number of successful requests, other than flows, by the users of the machines that run
+    /// flows, by kind.
     pub user_requests: BTreeMap<&'static str, u64>,
-    /// Requests for networks and volumes that arrived after their sender had lost the lock.
+    /// The number of requests for networks and volumes that arrived after the sending conductor had
+    /// lost the node's lock.
     pub late_requests: usize,
 }
 

@@ -10,7 +10,7 @@ use baton_model::session::SessionPeriods;
 use baton_model::settings::{NodeSettings, PoolSettings, Safeguards};
 use std::time::Duration;
 
-/// The production default.
+/// The lifetime of a conductor's session with the cluster, the same as the production default.
 pub const SESSIONS: SessionPeriods = SessionPeriods {
     ttl: Duration::from_millis(500),
 };
@@ -22,20 +22,22 @@ pub const SNAPSHOT_EVERY: u64 = 60;
 /// The number of Raft log entries that are kept although a snapshot covers them.
 pub const LOGS_KEPT: u64 = 20;
 
-/// Between two reads of a machine.
+/// The interval at which power sync reads the power state of a machine.
 pub const SYNC_INTERVAL: Duration = Duration::from_secs(3);
 
 /// How long a request to the compute service may take.
 pub const COMPUTE_LIMIT: Duration = Duration::from_secs(2);
 
-/// The timeout of each waiting provision state: enough for several boots, even if another conductor
-/// takes over during each.
+/// The timeout of each waiting provision state, such as `clean wait`. It is enough for several
+/// boots of the machine, even if another conductor takes over the node during each boot.
 const CALLBACK_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// With fast track, an agent is used again if it has called within this time.
+/// With `fast_track`, a running deploy agent is reused if it has contacted the conductor within
+/// this time.
 const FAST_TRACK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// For how long a refused login counts: a fifth of the default.
+/// How long a login that a BMC refused is counted as a recent failure: a fifth of the production
+/// default.
 const LOGIN_WINDOW: Duration = Duration::from_secs(180);
 
 /// The settings of the conductor of `host`.
@@ -56,9 +58,9 @@ pub fn conductor(name: &str, host: Host, plant: Plant, fast_track: bool) -> Sett
     }
 }
 
-/// Returns the settings for sending power events to the compute service. A new sender waits for
-/// `handover_wait`, because a request of the previous sender can still arrive until that sender's
-/// lease and the request's timeout have expired.
+/// Returns the settings for sending power events to the compute service. A conductor that takes
+/// over the sending first waits for `handover_wait`. The reason is that the previous sender can
+/// start a request until its session expires, and that request can then take until its timeout.
 fn outbox() -> OutboxSettings {
     OutboxSettings {
         backoff_max: Duration::from_secs(2),

@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Timeout of one provision action. The timeout is long because erasing disks takes many hours. It
-/// need not be short, because the conductor itself ends an operation that hangs.
+/// Timeout of one provision action. The timeout is long because erasing disks takes many hours. A
+/// long timeout does no harm, because the conductor itself ends an operation that hangs.
 const LIMIT: Duration = Duration::from_secs(24 * 3600);
 
 /// Number of BMCs that are read concurrently, the same as the default of `baton power --at-once`.
@@ -37,7 +37,7 @@ pub struct BaselineArgs {
     #[arg(long)]
     read: bool,
     /// Read the current values, show the differences, and run this runbook on the machines that
-    /// differ. They reboot.
+    /// differ. These machines are rebooted.
     #[arg(long, value_name = "RUNBOOK", conflicts_with_all = ["runbook", "json", "output"])]
     apply: Option<String>,
     /// Include active machines that are selected by a pattern or filter.
@@ -160,7 +160,7 @@ impl AdminClient {
     }
 
     /// Runs the runbook on one machine, checks the result, and returns the node to its previous
-    /// state. `steps` are the steps that the user confirmed.
+    /// provision state. `steps` are the runbook's steps that the user confirmed.
     async fn conform(&self, node: &Node, runbook: &str, steps: &Value) -> Result<(), ClientError> {
         // Hours may have passed since the confirmation, so check the node again.
         let now = self.get(&format!("/v1/nodes/{}", node.name)).await?;

@@ -57,7 +57,8 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    /// Parses the last line of a conductor's response to a bulk action.
+    /// Parses the last line of a conductor's response to a bulk action (one request for many
+    /// machines).
     pub(super) fn of(line: &Value) -> Self {
         let count = |key: &str| line[key].as_u64().unwrap_or(0);
         Self {

@@ -1,4 +1,5 @@
-//! A JSON client for the admin endpoint, an Ironic, or a server of boot files.
+//! An HTTP client with JSON bodies. It talks to a conductor's admin endpoint, to Ironic, or to a
+//! server of boot files.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -19,7 +20,7 @@ use tokio::time::timeout;
 /// Maximum size of a response.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
-/// Timeout of one request: enough for a failover or a membership change.
+/// Timeout of one request: enough for the cluster to elect a new leader or to change its members.
 const LIMIT: Duration = Duration::from_secs(20);
 
 type Cause = Box<dyn Error + Send + Sync>;
@@ -74,8 +75,8 @@ impl Client {
         Self::trusting(base, authorities, None)
     }
 
-    /// Creates a client that trusts these authorities. The certificate must be valid for `name`, or
-    /// else for the host in `base`.
+    /// Creates a client that trusts these certificate authorities. The server's certificate must be
+    /// valid for `name` or, if `name` is `None`, for the host in `base`.
     pub(crate) fn trusting(
         base: String,
         authorities: RootCertStore,

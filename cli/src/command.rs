@@ -22,7 +22,7 @@ pub enum FleetCommand {
     Status(ReportArgs),
     /// List nodes with their states.
     Nodes {
-        /// The conductor.
+        /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
         /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as
@@ -35,7 +35,7 @@ pub enum FleetCommand {
     },
     /// Show the state, the running operation and the recent events of a node.
     Node {
-        /// The conductor.
+        /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
         /// Name, UUID, BMC address or MAC address of the node.
@@ -50,7 +50,7 @@ pub enum FleetCommand {
     },
     /// Attach to the serial console of a machine, or search its history.
     Console {
-        /// The conductor.
+        /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
         /// Name, UUID, BMC address or MAC address of the node.
@@ -62,24 +62,25 @@ pub enum FleetCommand {
     },
     /// Show the fleet status and the running operations, refreshed every second.
     Top(AdminArgs),
-    /// Diagnose this host or nodes. Without a node, check the certificates, disk, ports and
-    /// services that a conductor needs. With nodes, check their BMCs and boot files.
+    /// Diagnose this host, or the given nodes. Without a node, check the certificates, disk, ports
+    /// and services that a conductor needs. With nodes, check their BMCs and boot files.
     Doctor {
-        /// The conductor.
+        /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
         /// Names or UUIDs of nodes.
         #[arg(add = ArgValueCompleter::new(names))]
         nodes: Vec<String>,
         /// Record the Redfish resources of the node's BMC in this new directory, with serial
-        /// numbers, addresses, names and passwords redacted. `baton bmc-sim --tree` replays them.
+        /// numbers, addresses, names and passwords redacted. `baton bmc-sim --tree` replays the
+        /// recording.
         #[arg(long, value_name = "FOLDER", requires = "nodes")]
         record: Option<PathBuf>,
     },
     /// Write diagnostic data to a new file. It contains names, addresses and console output, but
     /// none of baton's passwords.
     SupportBundle {
-        /// The conductor.
+        /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
         /// The file to create.
@@ -90,15 +91,15 @@ pub enum FleetCommand {
     Lock(LockCommand),
     /// Change the power state of the selected machines.
     Power {
-        /// The conductor.
+        /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
         /// The action and the machines.
         #[command(flatten)]
         args: PowerArgs,
     },
-    /// Show, hold, resume or accept power corrections, with which power sync switches machines back
-    /// to their expected power state.
+    /// Show and control power corrections, in which power sync switches machines back to their
+    /// expected power state.
     #[command(args_conflicts_with_subcommands = true)]
     Corrections {
         /// The conductor and the output format.
@@ -120,7 +121,7 @@ pub enum FleetCommand {
     },
     /// Compare BIOS settings and firmware versions with a baseline, or apply it.
     Baseline {
-        /// The conductor.
+        /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
         /// The options of the comparison.
@@ -132,7 +133,7 @@ pub enum FleetCommand {
     },
     /// Import nodes from a running Ironic. Without `--move` or `--undo`, this is a dry run.
     Import {
-        /// The conductor.
+        /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
         /// How to connect to Ironic.
@@ -140,8 +141,8 @@ pub enum FleetCommand {
         ironic: IronicArgs,
         /// Names or UUIDs of nodes. Default: all.
         nodes: Vec<String>,
-        /// File with the passwords, which Ironic's API masks. Create it with `mysql -BNr -e 'SELECT
-        /// uuid, driver_info FROM nodes' ironic`.
+        /// File with the BMC passwords, which Ironic's API masks. Create it with `mysql -BNr -e
+        /// 'SELECT uuid, driver_info FROM nodes' ironic`.
         #[arg(long, value_name = "FILE")]
         driver_info: Option<PathBuf>,
         /// Move the nodes to baton.
@@ -153,7 +154,8 @@ pub enum FleetCommand {
         /// Maximum number of nodes that are moved concurrently.
         #[arg(long, value_name = "N", default_value_t = 10)]
         at_once: usize,
-        /// Skip the confirmation prompt for machines whose switch ports baton would not manage.
+        /// Skip the confirmation prompt that appears if baton would not manage the switch ports of
+        /// some machines.
         #[arg(long, short)]
         yes: bool,
     },
@@ -164,11 +166,11 @@ pub enum FleetCommand {
 pub enum LockCommand {
     /// List locked nodes with the running operation and step, the oldest lock first.
     List(ReportArgs),
-    /// Break the lock of a node, which fails its running operation. A firmware or RAID job
-    /// continues in the BMC: the node then goes to maintenance, and baton does not change the power
-    /// state until you end the maintenance.
+    /// Break the lock of a node, which makes its running operation fail. If a firmware or RAID job
+    /// is running, it continues in the BMC. In that case the node goes into maintenance, and baton
+    /// does not change the power state until you end the maintenance.
     Break {
-        /// The conductor.
+        /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
         /// Name, UUID, BMC address or MAC address of the node.
@@ -240,7 +242,8 @@ impl FleetCommand {
                         print(&doctor::record(&operator, node, &folder, warn).await?);
                         return Ok(());
                     }
-                    // Without a configuration file, nothing is known of the conductor's settings.
+                    // Without `--config`, the loaded configuration might not be the conductor's, so
+                    // the checks do not use it.
                     let known = admin.config.is_some().then_some(&config);
                     return doctor::examine_nodes(&operator, known, &nodes, print).await;
                 }
@@ -319,14 +322,14 @@ impl FleetCommand {
 /// The subcommands of `baton cluster` that send requests to a running conductor.
 #[derive(Debug, Subcommand)]
 pub enum MembersCommand {
-    /// Show the members with their versions, the leader, the feature level, the log positions and
-    /// the disk usage.
+    /// Show the members with their versions, the leader, the feature level (the version of the
+    /// cluster's data format), the Raft log positions and the disk usage.
     Status(ReportArgs),
     /// Remove this conductor from the cluster. It hands over its nodes and exits.
     Leave(AdminArgs),
     /// Remove a failed conductor from the cluster.
     Remove {
-        /// The conductor.
+        /// The conductor that receives the request.
         #[command(flatten)]
         admin: AdminArgs,
         /// Host name or ID of the conductor.
@@ -335,8 +338,8 @@ pub enum MembersCommand {
         #[arg(long)]
         force: bool,
     },
-    /// Move all nodes of a conductor to the others. It gets no nodes until `undrain`, even after a
-    /// restart.
+    /// Move all nodes of a conductor to the other conductors. The drained conductor gets no nodes
+    /// until `undrain`, even after a restart.
     Drain {
         /// The conductor that receives the request.
         #[command(flatten)]
@@ -354,7 +357,7 @@ pub enum MembersCommand {
     },
     /// Make another conductor the leader.
     TransferLeader {
-        /// The conductor.
+        /// The conductor that receives the request.
         #[command(flatten)]
         admin: AdminArgs,
         /// Host name or ID of a voting member. Default: any suitable one.
@@ -362,7 +365,7 @@ pub enum MembersCommand {
     },
     /// Back up all records of the cluster to a file.
     Backup {
-        /// The conductor.
+        /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
         /// The file to create.

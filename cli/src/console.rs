@@ -20,7 +20,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const READ_INTERVAL: Duration = Duration::from_millis(30);
 /// Maximum bytes of input in one request: a quarter of a second at 9600 baud.
 const KEYS_AT_ONCE: usize = 256;
-/// Maximum bytes of queued input. The escape key still works after a paste of up to this size.
+/// Maximum bytes of queued input. When the queue is full, standard input is no longer read. So the
+/// escape key works after a paste of up to this size.
 const KEYS_WAITING_MAX: usize = 64 << 10;
 /// Resets the terminal settings that a machine may have changed: scroll region, colours, cursor
 /// keys, line wrap, hidden cursor.
@@ -39,7 +40,7 @@ pub struct ConsoleArgs {
     /// matches every line.
     #[arg(long, value_name = "TEXT")]
     search: Option<String>,
-    /// Escape key: Ctrl and this key detach from the console.
+    /// Escape key: press Ctrl together with this key to detach from the console.
     #[arg(long, value_name = "KEY", default_value = "]", value_parser = control_key)]
     escape: u8,
 }
@@ -68,7 +69,8 @@ impl RawMode {
 
 impl Drop for RawMode {
     fn drop(&mut self) {
-        // The rest of a paste must not reach the local shell.
+        // `Flush` discards unread input, so that the rest of a paste does not reach the local
+        // shell.
         tcsetattr(io::stdin(), OptionalActions::Flush, &self.0).unwrap_or_default();
     }
 }
@@ -88,7 +90,8 @@ fn notice(text: &str) {
 /// no conductor responds.
 fn keyboard(escape: u8) -> (mpsc::Receiver<u8>, oneshot::Receiver<()>) {
     let ((press, keys), (leave, left)) = (mpsc::channel(KEYS_WAITING_MAX), oneshot::channel());
-    // A read of tokio's stdin cannot be cancelled, and would keep the program from ending.
+    // Use a thread, because a read of tokio's stdin cannot be cancelled and would keep the program
+    // from exiting.
     std::thread::spawn(move || {
         let mut typed = io::stdin().lock().bytes().map_while(Result::ok);
         if typed.any(|key| key == escape || press.blocking_send(key).is_err()) {
@@ -168,7 +171,8 @@ impl AdminClient {
         Ok(())
     }
 
-    /// Prints the output in `last` and all later output, until standard output is closed.
+    /// Prints the console output in the response `last` and all later output, until standard output
+    /// is closed.
     async fn follow(&self, path: &str, last: &RefCell<Value>) -> io::Result<()> {
         let mut problem = Value::Null;
         loop {

@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 /// `baton corrections`
 #[derive(Debug, Subcommand)]
 pub enum CorrectionsCommand {
-    /// Show whether power sync corrects machines, and which ones wait for a decision. This is the
-    /// default.
+    /// Show whether power sync corrects machines, and which uncorrected machines wait for `resume`
+    /// or `accept`. This is the default.
     List(ReportArgs),
     /// Stop all power corrections in the cluster, ahead of planned work. Power states are still
     /// read and recorded.
@@ -32,11 +32,12 @@ pub enum CorrectionsCommand {
         #[arg(long = "for", value_name = "DURATION")]
         duration: Option<String>,
     },
-    /// Switch the machines that wait for a decision to their expected power state. Power-ons are
-    /// rate-limited per rack. Without a selector, also end the hold.
+    /// Switch the uncorrected machines that wait for an operator's decision to their expected power
+    /// state. Power-ons are rate-limited per rack. Without a selector, also end the hold.
     Resume(DecisionArgs),
-    /// Keep the present power state of the machines that wait for a decision. Machines whose power
-    /// state differs from the one in a restored backup are included only if you give a selector.
+    /// Keep the present power state of the uncorrected machines that wait for an operator's
+    /// decision. After a restore, machines whose power state differs from the backup are included
+    /// only if you give a selector.
     Accept(DecisionArgs),
 }
 

@@ -42,14 +42,14 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio::try_join;
 
-/// How long a leaving conductor may take to hand over its nodes and exit.
+/// How long to wait for a conductor that leaves the cluster to hand over its nodes and exit.
 const LEAVE_LIMIT: Duration = Duration::from_secs(90);
 
 /// Advice that is appended to the error for a 401 response.
 const NEEDS_LOGIN: &str = " Run `baton` on the host of this conductor, with its configuration and as the same user, or set `[admin] token`.";
 
-/// How long `poll_until` tolerates failed requests. An operation on a node continues while the
-/// polled conductor restarts, and a restart takes less than this time.
+/// How long `poll_until` tolerates failed requests. The polled conductor might be restarting, which
+/// takes less than this time and does not stop the operation on the node.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -66,12 +66,12 @@ struct AdminClient {
 }
 
 impl AdminClient {
-    /// Creates a client for the conductor of this configuration, or for the admin endpoint at
-    /// `other`.
+    /// Creates a client for the admin endpoint at `other` or, if `other` is `None`, for the
+    /// conductor of this configuration.
     fn new(config: &Config, other: Option<&str>) -> Result<Self, ClientError> {
         let admin = &config.admin;
         let address = match other {
-            // Also accept a URL, as `baton dev` prints it.
+            // Also accept a URL, because `baton dev` prints the address as one.
             Some(address) => {
                 let address = address.trim_end_matches('/');
                 let bare = address.strip_prefix("http://");
@@ -83,7 +83,8 @@ impl AdminClient {
         let own = admin.cert_file.as_deref();
         let signers: Vec<&Path> = match admin.ca_file.as_deref() {
             Some(file) => vec![file],
-            // The certificate is self-signed, or signed by the CA of the cluster.
+            // Without `[admin] ca_file`, the admin endpoint's certificate is assumed to be
+            // self-signed or signed by the CA of the cluster.
             None => own
                 .into_iter()
                 .chain(config.cluster.ca_file.as_deref().filter(|_| own.is_some()))
@@ -109,7 +110,8 @@ impl AdminClient {
             [] => Client::new(format!("http://{address}")),
         };
         let token = match other {
-            // Never send the token that the local conductor generated to another conductor.
+            // Use only a configured token. The token that the local conductor has generated must
+            // never be sent to another conductor.
             Some(_) => admin.token.clone(),
             None => admin.configured_token().or_else(|| {
                 let generated = std::fs::read_to_string(config.admin_token_file());
@@ -164,7 +166,8 @@ impl AdminClient {
         let deadline = Instant::now() + self.lock_wait;
         loop {
             let (status, response) = self.send(method.clone(), path, body.clone()).await?;
-            // Other conflicts, such as a duplicate name, are permanent and are not retried.
+            // Retry only if the node is locked. Other conflicts, such as a duplicate name, are
+            // permanent.
             let is_locked = status == 409 && response.to_string().contains("is locked by");
             if !is_locked || Instant::now() >= deadline {
                 return self.checked(status, response);
@@ -246,7 +249,7 @@ impl AdminClient {
         Ok(format!("{fleet:#}"))
     }
 
-    /// Formats the fleet status and the running work, for `baton top`.
+    /// Formats the fleet status and the running operations, for `baton top`.
     async fn overview(&self) -> Result<String, ClientError> {
         let (fleet, locks) = (self.fleet(false).await?, self.locks(false).await?);
         Ok(format!("{fleet}\n\nrunning operations\n{locks}"))
@@ -276,7 +279,8 @@ impl AdminClient {
         })
     }
 
-    /// Breaks the lock of a node, with a warning if its BMC may still be running a job.
+    /// Breaks the lock of a node, which makes its running operation fail. Warns if the node's BMC
+    /// might still be running a firmware or RAID job.
     async fn break_lock(
         &self,
         node: &str,
@@ -319,7 +323,8 @@ impl AdminClient {
         Ok(format!("removed conductor {removed} from the cluster"))
     }
 
-    /// Begins or ends the drain of a conductor.
+    /// Drains a conductor (moves its nodes to the others) or undrains it. `verb` is `drain` or
+    /// `undrain`.
     async fn drain(&self, conductor: &str, verb: &str) -> Result<(), ClientError> {
         let path = format!("/admin/v1/conductors/{conductor}/{verb}");
         self.post(&path, json!({})).await.map(drop)
@@ -336,8 +341,8 @@ impl AdminClient {
         Ok(format!("conductor {leader} is the leader now"))
     }
 
-    /// Writes the replicated state to a new file. With `stale`, uses the conductor's local copy,
-    /// which may be out of date.
+    /// Writes a backup of the cluster's records to a new file. With `stale`, uses the conductor's
+    /// local copy of the records, which can be out of date.
     async fn backup(&self, file: &Path, stale: bool) -> Result<String, ClientError> {
         let path = format!("/admin/v1/cluster/backup?stale={stale}");
         let bytes = self.client.download(&path, file).await?;
@@ -345,7 +350,7 @@ impl AdminClient {
     }
 }
 
-/// Whether the admin endpoint does not have the path of a request.
+/// Whether the response says that the admin endpoint does not know the requested URL path.
 fn is_unknown_path(status: u16, body: &Value) -> bool {
     status == 404 && body["error"] == "Unknown path."
 }
@@ -373,8 +378,8 @@ mod tests {
     use super::*;
     use std::io::{BufRead as _, BufReader, Write as _};
 
-    /// Returns a client of a test server that sends these responses in order. Status 0 closes the
-    /// connection instead.
+    /// Returns a client of a test server that sends these responses in order. For status 0, the
+    /// server closes the connection without a response.
     fn client_with_responses(responses: &'static [(u16, &str)]) -> AdminClient {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();

@@ -1,4 +1,5 @@
-//! `baton nodes`: lists nodes. Also resolves selectors for other commands.
+//! `baton nodes`: lists nodes. For other commands, this module also finds the nodes that match a
+//! selector (names, patterns and filters).
 
 use super::status::columns;
 use super::{AdminClient, ClientError, list};
@@ -16,8 +17,9 @@ pub(super) struct Node {
     pub(super) is_protected: bool,
 }
 
-/// Parses the response of `/admin/v1/fleet` and sorts the nodes by name. The response is
-/// column-oriented, and its cells are indexes into string tables.
+/// Parses the response of `/admin/v1/fleet` and sorts the nodes by name. The response has one array
+/// per field, with one element per node. For a text field, the element is an index into an array of
+/// strings.
 pub(super) fn read(fleet: &Value) -> Vec<Node> {
     let cell = |key: &str, row: usize| fleet[key].get(row).and_then(Value::as_u64).unwrap_or(0);
     let word = |strings: &str, key: &str, row: usize| {

@@ -1,8 +1,9 @@
 //! `baton power`: asks the user for confirmation, requests a bulk action from a conductor, and
 //! prints the results.
 //!
-//! A bulk action is one request that switches all selected machines. Before it, the conductor
-//! returns a preview, which lists the machines that the action would affect.
+//! A bulk action is one request that changes the power state of all selected machines. The command
+//! first fetches a preview from the conductor, which lists the machines that the action would
+//! affect.
 
 mod legacy;
 
@@ -51,8 +52,8 @@ impl PowerAction {
 pub struct PowerArgs {
     /// The power action.
     action: PowerAction,
-    /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as
-    /// `rack=r12` or `power=off`. Nodes in maintenance are skipped unless they are named.
+    /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as `rack=r12`
+    /// or `power=off`. Nodes in maintenance are skipped unless you give their exact names.
     #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
     select: Vec<String>,
     /// List the selected machines and change nothing.
@@ -62,7 +63,7 @@ pub struct PowerArgs {
     /// after failures.
     #[arg(long, conflicts_with_all = ["at_once", "failures"])]
     emergency: bool,
-    /// Skip the confirmation prompt, which appears for more than one machine. There is none if
+    /// Skip the confirmation prompt, which appears for more than one machine. There is no prompt if
     /// standard input is not a terminal, as in a pipe or with `ssh HOST baton power`.
     #[arg(long, short)]
     yes: bool,
@@ -154,7 +155,7 @@ fn question_of(what: &str, preview: &Value) -> String {
 }
 
 impl AdminClient {
-    /// Carries out a args, and prints each failure and the result.
+    /// Carries out the power action in `args`, and prints each failure and the result.
     pub(super) async fn power(
         &self,
         args: PowerArgs,
@@ -179,10 +180,10 @@ impl AdminClient {
         if !args.review(&preview, print, warn)? {
             return Ok(());
         }
-        // The digest identifies the list of machines in the preview. Sending it ensures that
-        // exactly those machines are switched, so it is sent only if a person confirmed the list.
-        // It is not sent for an emergency power-off, which must not fail because the list has
-        // changed.
+        // The digest identifies the list of machines in the preview. If the request has a digest,
+        // the conductor acts only if the selector still matches exactly those machines. That
+        // matters only if a person has confirmed the list, so the digest is sent only then. An
+        // emergency power-off never sends it, because a changed list must not prevent that action.
         let is_confirmed = !args.yes && !args.emergency && std::io::stdin().is_terminal();
         let body = json!({
             "select": args.selector(),

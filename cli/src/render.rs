@@ -21,7 +21,8 @@ fn span(ms: &Value) -> String {
     }
 }
 
-/// Formats the first few of `names`, and how many of the total `all` are not shown.
+/// Formats the first few of `names`, followed by the number of omitted names. `all` is the total
+/// number of names.
 pub(super) fn names(names: &[Value], all: u64) -> String {
     let mut shown: Vec<String> = names.iter().take(NAMES_MAX).map(display_text).collect();
     let others = all.saturating_sub(u64::try_from(shown.len()).unwrap_or(u64::MAX));
@@ -31,7 +32,7 @@ pub(super) fn names(names: &[Value], all: u64) -> String {
     shown.join(", ")
 }
 
-/// `3 on, 2 off`
+/// Formats a JSON object of counts, such as `3 on, 2 off`.
 fn counts(map: &Value) -> String {
     let counts = map.as_object().into_iter().flatten();
     let counts: Vec<String> = counts.map(|(name, n)| format!("{n} {name}")).collect();

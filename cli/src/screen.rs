@@ -11,8 +11,8 @@ const EVERY: Duration = Duration::from_secs(1);
 /// Moves the cursor to the top left, and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[2J";
 
-/// Prints the output of `fetch` every second until interrupted, or once if standard output is not a
-/// terminal. Later errors are displayed and do not end the loop.
+/// Prints the output of `fetch` every second until interrupted, or only once if standard output is
+/// not a terminal. After the first call, errors of `fetch` are displayed and do not end the loop.
 ///
 /// # Errors
 /// The first call of `fetch` failed, for example because of a wrong address.
@@ -22,8 +22,8 @@ pub(super) async fn repeat(
 ) -> Result<(), ClientError> {
     let mut text = fetch().await?;
     while io::stdout().is_terminal() {
-        // Written directly, because `print` would escape the control sequence. A write error is
-        // reported by the following `print`.
+        // Write the control sequence directly, because `print` would escape it. A write error is
+        // ignored here, because the following `print` reports it.
         drop(write!(io::stdout(), "{CLEAR}"));
         print(&cut_to_screen(&for_terminal(&text)));
         tokio::time::sleep(EVERY).await;

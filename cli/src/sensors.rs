@@ -30,7 +30,8 @@ impl AdminClient {
     }
 }
 
-/// Formats the highest values, each sensor that is not OK, and the reason for missing readings.
+/// Formats the highest current sensor value per unit of measurement, each sensor that is not OK,
+/// and the reason why readings are missing, if any.
 pub(super) fn lines(response: &Value) -> Vec<String> {
     let amount = |of: &Value, unit: &Value| {
         Some(format!("{} {}", of["value"].as_f64()?, display_text(unit)))

@@ -37,8 +37,8 @@ pub(super) fn table(status: &Value) -> String {
         text.push('\n');
     };
     line(format!("cluster   {}", display_text(&status["cluster"])));
-    // The feature level is the number that says which features the cluster may use. Conductors
-    // before version 0.3.0 do not report it.
+    // The feature level is the version of the cluster's data format, which limits the features that
+    // the cluster can use. Conductors before version 0.3.0 do not report it.
     if let Some(level) = status["feature_level"].as_u64() {
         line(format!("features  level {level}"));
     }

@@ -33,8 +33,8 @@ const NODES_MAX: usize = 50;
 /// Maximum number of nodes per problem whose details are included.
 const NODES_EACH: usize = 3;
 
-/// Fetches all reports and writes them to a new file. A failed request is recorded in place of its
-/// report.
+/// Fetches all reports and writes them to a new file. If a request fails, its error is written
+/// instead of the report.
 pub(super) async fn write(
     operator: &AdminClient,
     config: &Config,

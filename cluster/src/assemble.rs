@@ -37,8 +37,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
-/// Maximum of entries in one `AppendEntries` request. Even 64 concurrent writers produce only 64
-/// entries at a time; the limit is higher so that a lagging follower catches up quickly.
+/// Maximum number of entries in one `AppendEntries` request. In normal operation far fewer are
+/// pending: 64 concurrent writers produce at most 64 entries at a time. The limit is higher so that
+/// a lagging follower catches up quickly.
 const MESSAGE_ENTRIES_MAX: u64 = 1024;
 
 fn raft_config(
@@ -52,15 +53,15 @@ fn raft_config(
         election_timeout_min: millis(timing.election_min),
         election_timeout_max: millis(timing.election_max),
         enable_pre_vote: Some(true),
-        // A restarted leader must win a new election, because entries that it had applied may not
-        // have reached its disk.
+        // A restarted leader must win a new election, because log entries that it had applied might
+        // not have reached its own disk.
         enable_leader_restore: Some(false),
         allow_log_reversion: Some(false),
         max_payload_entries: MESSAGE_ENTRIES_MAX,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(compaction.snapshot_every),
         max_in_snapshot_log_to_keep: compaction.keep,
-        // A member that lags by more entries than this gets a snapshot. The log is normally
-        // compacted before it grows that long, except under load.
+        // A member that lags by more entries than this gets a snapshot. Except under load, the log
+        // is compacted before it has this many entries.
         replication_lag_threshold: compaction.snapshot_every + compaction.keep,
         install_snapshot_timeout: millis(INSTALL_LIMIT),
         // Reconnect to a restarted peer within half a second.
@@ -75,9 +76,10 @@ fn raft_config(
         })
 }
 
-/// Returns a function that gives the minimum that this member expects of a peer: the feature level
-/// (version of the data format) of the cluster, the peer's last known start count, and the last log
-/// index that the peer acknowledged.
+/// Returns a function that gives this member's minimum requirements for a peer. The peer must
+/// support the cluster's feature level (version of the data format). Its start count (how often it
+/// was started) must not be below the last known one. And its log must reach the last index that it
+/// acknowledged.
 fn peer_requirements(
     raft: Raft,
     view: StateView,
@@ -157,8 +159,8 @@ pub(crate) async fn assemble(
         tasks: tasks.clone(),
         stop: stop.clone(),
     });
-    // The start count goes in the upper 32 bits, so that the ids of snapshot transfers differ from
-    // those that earlier processes of this conductor used.
+    // The id of the first snapshot transfer. Its upper 32 bits are the number of times that this
+    // conductor was started, so the ids differ from those that its earlier processes used.
     let first_transfer = identity.starts.0 << 32;
     let lease = Arc::new(LeaderLease::new(timing.election_max, env.clone()));
     let peers = Peers::new(dialer.clone(), first_transfer, lease.clone());
@@ -253,8 +255,8 @@ pub(crate) async fn assemble(
 }
 
 impl Cluster {
-    /// If `founders` is not empty, writes the initial membership unless it exists. Then starts an
-    /// election at once if this member is the only voter.
+    /// If `founders` is not empty, writes them as the initial Raft membership, unless the log
+    /// already has one. Then, if this member is the only voter, starts an election immediately.
     async fn initialize_membership(
         &self,
         founders: BTreeMap<RaftId, Member>,
@@ -277,8 +279,8 @@ impl Cluster {
             // A new member receives the membership, including itself, from the leader.
             return Ok(());
         }
-        // The metrics lag behind the Raft state. Wait for the membership to appear in them, because
-        // callers rely on it.
+        // openraft's metrics lag behind the Raft state. Wait until the metrics show the membership,
+        // because callers read it from there.
         let mut metrics = raft.metrics();
         let alone = loop {
             let voters: Vec<RaftId> = {

@@ -1,15 +1,15 @@
-//! Backups: writes the replicated state at one log index as a stream of checksummed frames, and
-//! restores a store from such a stream.
+//! Backups: writes the replicated state at one Raft log index as a stream of checksummed frames,
+//! and restores a store from such a stream.
 //!
 //! A backup consists of these frames:
 //!
-//! - `Head`: the cluster, the last log entry included, and the time
+//! - `Head`: the cluster id, the last log entry included, and the time
 //! - any number of `Part` frames with the records
 //! - `End`: the numbers of parts and records, and a checksum over all records
 //!
-//! A restored cluster is a new cluster: it has a new id, and its member has an id that the old
-//! cluster never assigned. Its log continues after the last entry of the backup, so no number
-//! derived from a log index is reused.
+//! A restored cluster is a new cluster: it has a new id, and its only member has an id that the old
+//! cluster never assigned. Its log indexes continue after the last entry of the backup. So ids that
+//! baton derives from log indexes do not collide with those in the restored records.
 
 use crate::codec::blob::Blob;
 use crate::codec::raft::LogIdRec;
@@ -44,7 +44,7 @@ pub enum BackupRec {
     Head {
         /// The id of the cluster that was backed up.
         cluster: Uuid,
-        /// The last entry that the records include.
+        /// The last Raft log entry that was applied to the records.
         last_applied: Option<LogIdRec>,
         /// When the backup was taken, by the wall clock of the member that took it. Informational
         /// only.
@@ -79,8 +79,8 @@ pub struct Backup {
     ended: bool,
 }
 
-/// The associated data (AAD) for encrypting records in a backup. The store uses each record's
-/// storage key as the AAD instead.
+/// The associated data (AAD) for encrypting records in a backup. On a member's disk, by contrast,
+/// the AAD is each record's storage key.
 const BACKUP_AAD: &[u8] = b"backup";
 
 impl Backup {
@@ -91,8 +91,8 @@ impl Backup {
             at_ms: env.clock.wall().0,
             host,
         };
-        // Leave out the stored replies. They serve to deduplicate retried proposals, and the
-        // proposals of this cluster are never retried in a restored cluster.
+        // Leave out the stored replies to proposals. They only serve to detect that a proposal is a
+        // retry, and the proposals of this cluster are never retried in a restored cluster.
         let image = snapshot.snapshot.0;
         let places: Vec<_> = image
             .all_stored()
@@ -256,9 +256,9 @@ fn read(mut from: impl Read, keys: &Keys, rules: &dyn WorkRules) -> Result<Conte
     if from.read(&mut rest).map_err(BackupError::Read)? != 0 {
         return damaged("something follows its end");
     }
-    // Drop the records of the old cluster's conductors and of which ones were drained, because the
-    // new cluster has other conductors. Also drop the power events not yet sent to Nova, which are
-    // out of date.
+    // Drop the records about the old cluster's conductors, including their drain marks, because the
+    // new cluster has other conductors. Also drop the power events that were not yet sent to Nova
+    // (`Outbox`), because they are out of date.
     let records = records.into_iter().filter_map(|record| match record {
         Stored::Conductor(..) | Stored::Drained(_) | Stored::Outbox(_) => None,
         Stored::Node(mut node) => {
@@ -276,8 +276,8 @@ fn read(mut from: impl Read, keys: &Keys, rules: &dyn WorkRules) -> Result<Conte
 }
 
 impl Cluster {
-    /// Creates a new single-member cluster from a backup, in an empty storage. The cluster runs
-    /// from the next start on.
+    /// Creates a new single-member cluster from a backup, in an empty storage. This only writes the
+    /// data; the cluster runs when the conductor is started next.
     ///
     /// # Errors
     /// [`ClusterError::Backup`], [`ClusterError::NotEmpty`], or an error from opening the storage.

@@ -1,9 +1,11 @@
-//! Bootstraps a new cluster. The founders are the conductors listed as initial members. Each stores
-//! a random number in its data directory ([`Founder::seat`]). They create the cluster only after
-//! all have exchanged these numbers, and derive the cluster id from them.
+//! Bootstraps a new cluster. The founders are the conductors listed as initial members. Each
+//! founder stores a random number in its data directory ([`Founder::seat`]). The founders create
+//! the cluster only after all of them have exchanged these numbers, and derive the cluster id from
+//! the numbers.
 //!
-//! A founder that loses its disk gets a new number and no longer counts as a founder. So that
-//! conductor can neither create the cluster again nor vote twice; it joins under a new id.
+//! A founder that loses its disk gets a new random number, and therefore no longer counts as a
+//! founder. This keeps it from creating the cluster again, and from voting twice in one term. It
+//! joins the cluster under a new id instead.
 
 use crate::codec::peer::{
     Founder, FounderInfo, Hello, HelloResponse, Process, Purpose, Refusal, Request, Response,
@@ -27,16 +29,17 @@ use uuid::Uuid;
 /// Delay between two rounds of polling the other founders.
 const FOUNDERS_PAUSE: Duration = Duration::from_millis(200);
 
-/// Rounds between two warnings about missing founders: five seconds. The first warning comes after
-/// one second, because founders never start at the same moment.
+/// The number of polling rounds between two warnings about missing founders; 25 rounds take five
+/// seconds. The first warning is delayed by `FIRST_REPORT` rounds (one second), because founders
+/// never start at the same moment.
 const REPORT_EVERY: u32 = 25;
 const FIRST_REPORT: u32 = 5;
 
 /// The UUID namespace for the ids of bootstrapped clusters.
 const NAMESPACE: Uuid = Uuid::from_u128(0x6261_746f_6e00_4000_8000_636c_7573_7465);
 
-/// The result of polling all founders: the cluster is founded, or it already exists without this
-/// conductor.
+/// The result of polling all founders: either they create the cluster now, or it already exists
+/// without this conductor.
 enum BootstrapOutcome {
     Founded(Uuid, BTreeMap<RaftId, Founder>),
     AlreadyExists,
@@ -83,8 +86,9 @@ impl RequestHandler for BootstrapService {
     }
 }
 
-/// Waits until all founders are running, and returns the identity that `me` has in the new cluster,
-/// or `None` if the cluster already exists without `me`. Also returns the listener.
+/// Waits until all founders are running. Returns the identity (cluster id and conductor id) that
+/// `me` has in the new cluster, or `None` if the cluster already exists without `me`. Also returns
+/// the listener.
 pub(crate) async fn agree(
     transport: Arc<dyn Transport>,
     first: &FirstMembers,

@@ -60,7 +60,7 @@ impl Peers for Cluster {
     }
 
     fn set_handler(&self, answers: Arc<dyn PeerHandler>) {
-        // Set once, when the conductor is assembled.
+        // This is called only once, when the conductor starts, so `set` cannot fail.
         self.inner().service.handler.set(answers).ok();
     }
 }

@@ -24,8 +24,8 @@ pub enum ClusterError {
         #[source]
         source: KvError,
     },
-    /// The store is damaged, missing, outdated or belongs to another conductor, and the other
-    /// members could not rebuild it yet.
+    /// The store is damaged, missing or outdated, or belongs to another conductor, and this member
+    /// could not yet get the data from the other members.
     #[error(
         "the data in {} cannot be used: {detail}. Nothing was changed. Start a majority of the other conductors, then \
          start this one again: it gets the current data from them. If this is the only conductor, move its data \
@@ -38,7 +38,7 @@ pub enum ClusterError {
         /// What is wrong with it.
         detail: String,
     },
-    /// The leader's log lacks entries that this member had applied.
+    /// The leader's Raft log lacks entries that this member had already applied.
     #[error(
         "the cluster has lost changes that this conductor had confirmed; they may exist only in {}. Keep this \
          directory, and follow the runbook `overruled`. To start this conductor again, move its data directory away \
@@ -56,8 +56,8 @@ pub enum ClusterError {
          cluster join`"
     )]
     NotAMember,
-    /// The data directory belonged to a cluster, but its store is missing and it lists no other
-    /// member.
+    /// The data directory belonged to a cluster, but the store in it is missing, and the directory
+    /// names no other member that could supply the data.
     #[error(
         "the data directory {} belongs to cluster {cluster}, but its data is missing, and no other member is known. \
          Restore a backup with `baton cluster restore`. To start without the old records, empty the directory",
@@ -106,7 +106,7 @@ pub enum ClusterError {
         /// The cluster of that conductor.
         cluster: Uuid,
     },
-    /// The storage belongs to another cluster than the one to be founded.
+    /// The storage belongs to a different cluster than the one that the options say to create.
     #[error(
         "this conductor's data belongs to cluster {found}, not to {wanted}; give it an empty data directory"
     )]
@@ -148,8 +148,8 @@ pub enum ClusterError {
     /// A backup cannot be restored.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// No leader confirmed the change in time. It may or may not have been made;
-    /// `baton cluster status` shows which.
+    /// No leader confirmed the change in time, so it is unknown whether the change was made.
+    /// `baton cluster status` shows the outcome.
     #[error("the cluster did not confirm the change in time: {detail}")]
     Unconfirmed {
         /// The error of the last attempt.
@@ -171,7 +171,8 @@ impl ClusterError {
         )
     }
 
-    /// Whether the store could not be opened. It was left as it was, and another start may succeed.
+    /// Whether the store could not be opened. In that case the store is unchanged, and another
+    /// start might succeed.
     #[must_use]
     pub const fn is_about_the_store(&self) -> bool {
         matches!(

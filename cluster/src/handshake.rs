@@ -36,7 +36,8 @@ impl PeerService {
                 "conductor {} is no member of the cluster",
                 hello.from
             )),
-            // A lagging follower may not know the newest members yet.
+            // Accept an unknown caller too, because a lagging follower might not know the newest
+            // members yet.
             Some(_) | None => Ok(()),
         }
     }
@@ -97,8 +98,8 @@ impl PeerService {
         if let Err(reason) = self.check_member(hello) {
             return refuse(reason);
         }
-        // If this host called from another cluster earlier, it has now joined this cluster, so stop
-        // listing it as a foreign caller.
+        // `foreign_caller` remembers a host that called as a member of another cluster. If that is
+        // this caller's host, it has now joined this cluster, so forget it.
         self.foreign_caller
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -106,9 +107,9 @@ impl PeerService {
         match self.processes.greet(hello.from, hello.process) {
             Handshake::Accepted => None,
             Handshake::Refused(denied) => {
-                // If the established process is still running, restarting the caller does not help.
-                // In that case respond with `Twin` (exit and do not restart) instead of the
-                // original refusal.
+                // Check whether the established process of this conductor is still running. If it
+                // is, a restart of the caller would be refused again. So respond with `Twin` (exit
+                // and do not restart) instead of the original refusal.
                 let found = self.probe_address(hello.from).await;
                 let judged = found.judge(hello.from, hello.process.nonce, Duration::ZERO);
                 let twin = judged.err().filter(|one| one.refusal == Refusal::Twin);
@@ -127,7 +128,8 @@ impl PeerService {
     async fn probe_address(&self, id: RaftId) -> AddressProbe {
         let address = self.raft.get().and_then(|raft| address_of(raft, id));
         let Some(address) = address else {
-            // The conductor is not a member yet, or not in the local membership.
+            // The address is unknown: the conductor is not a member yet, or this member has not yet
+            // learned that it is.
             return AddressProbe::Unreachable;
         };
         let join_client = JoinClient::new(self.peers.transport(), &self.host);
@@ -137,7 +139,8 @@ impl PeerService {
     }
 
     /// Whether this member has the authority to decide which process of conductor `id` is the
-    /// legitimate one. It has if it is the leader, or if `id` is the leader that it follows.
+    /// legitimate one. That is the case if this member is the leader, or if `id` is its current
+    /// leader.
     fn is_authoritative_for(&self, id: RaftId) -> bool {
         self.raft.get().is_some_and(|raft| {
             let metrics = raft.metrics();

@@ -4,17 +4,18 @@
 //! The directory contains:
 //!
 //! - `LOCK`: locked while a process runs
-//! - `member.json`: the identity, the start count, and the anchor, a number that the store must
-//!   also contain
-//! - `seat.json`: the random number generated for this directory before a cluster was founded
+//! - `member.json`: the identity, the number of starts, and the anchor. The anchor is a number that
+//!   is also written into the store, to show that the two belong together.
+//! - `seat.json`: a random number, generated before a cluster is founded, that distinguishes this
+//!   directory from a replacement
 //! - `peers.json`: the cluster id and the last known member addresses; survives a damaged store
 //! - `store/`: the Raft log and the replicated state
 //! - `damaged-…/`: an unusable store, with its identity
 //!
-//! Invariant: a conductor never votes if its store is missing, damaged, outdated or belongs to
-//! another identity, because its stored vote may be lost and it could vote twice. When the other
-//! members are able to supply the data again, store and identity are moved aside, and the conductor
-//! joins as a new member.
+//! Invariant: a conductor never votes if its store is missing, damaged or outdated, or belongs to
+//! another identity. Its stored Raft vote could be lost in these cases, so it could vote twice in
+//! one term. When the other members are able to supply the data again, store and identity are moved
+//! aside, and the conductor joins as a new member.
 
 use crate::codec::peer::Founder;
 use crate::kv::sled::sync_dir;
@@ -32,18 +33,21 @@ use uuid::Uuid;
 /// The format of `member.json`.
 const FORMAT: u32 = 1;
 
-/// Attempts to take the lock: half a second in total, for a previous process that is just exiting.
+/// Attempts to take the lock. They take half a second in total, which gives a previous process time
+/// to finish exiting.
 const LOCK_ATTEMPTS: u32 = 25;
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
 
-/// The mode of a data directory: it holds the passwords of all BMCs.
+/// The file mode of a data directory. Only its owner has access, because it holds the passwords of
+/// all BMCs.
 const PRIVATE: u32 = 0o700;
 
 const LOCK_FILE: &str = "LOCK";
 const IDENTITY_FILE: &str = "member.json";
 const STORE_DIR: &str = "store";
-/// The copy of the store that is made before the store is opened. It remains if that start is
-/// killed; see [`crate::kv::safety_copy`].
+/// The directory of the safety copy, a copy of the store that is made before the store is opened.
+/// The copy is left behind if the process is killed during that start; see
+/// [`crate::kv::safety_copy`].
 const COPY_DIR: &str = "store.before";
 const SEAT_FILE: &str = "seat.json";
 const PEERS_FILE: &str = "peers.json";
@@ -51,12 +55,12 @@ const PEERS_FILE: &str = "peers.json";
 /// The directory name prefix for the data of a conductor that has left its cluster.
 pub const LEFT: &str = "left";
 
-/// The content of `member.json`. Earlier versions reject unknown fields, so a new field must be
-/// omitted while it has its default value, like the last fields here.
+/// The content of `member.json`. Earlier versions of baton reject unknown fields. So a new field
+/// must be left out of the file while it has its default value, as `founders` and `retired` are.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Identity {
-    /// [`FORMAT`] when written.
+    /// The value of [`FORMAT`] at the time the file was written.
     pub format: u32,
     /// The cluster.
     pub cluster: Uuid,
@@ -73,7 +77,7 @@ pub struct Identity {
     /// cluster together.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub founders: BTreeMap<RaftId, Founder>,
-    /// Set once this member must no longer participate in Raft.
+    /// Set if this member must no longer participate in Raft.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retired: Option<Retired>,
 }
@@ -82,11 +86,11 @@ pub struct Identity {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Retired {
-    /// The data was restored from an old copy, and lacks what this conductor has already
-    /// acknowledged to its peers. The conductor gets the current data from the peers.
+    /// The data directory was restored from an old copy, and lacks data that this conductor has
+    /// already acknowledged to its peers. The conductor gets the current data from the peers.
     Outdated,
-    /// The leader's log lacks entries that this member had applied. They may exist nowhere else, so
-    /// an operator must decide.
+    /// The leader's Raft log lacks entries that this member had applied. These entries might exist
+    /// nowhere else, so an operator must decide what to do with this member's data.
     Overruled,
 }
 
@@ -265,8 +269,9 @@ impl DataDir {
         self.sync()
     }
 
-    /// Returns the random number that distinguishes this directory from a replacement. The first
-    /// call creates it with `generate`.
+    /// Returns the random number that distinguishes this data directory from a new one that
+    /// replaces it, for example after a disk loss. The first call creates the number with
+    /// `generate`.
     ///
     /// # Errors
     /// [`IdentityError`].
@@ -346,11 +351,12 @@ impl DataDir {
             .find(|path| !path.exists())
             .unwrap_or_else(|| self.dir.join(prefix));
         fs::create_dir(&aside).map_err(self.io("create a directory"))?;
-        // After damage, the peer addresses are needed to rejoin. A conductor that has left does not
-        // need them.
+        // Move `peers.json` only if the conductor has left the cluster. After damage to the store,
+        // the file stays, because its addresses are needed to rejoin.
         let also = (prefix == LEFT).then_some(PEERS_FILE);
-        // Move the safety copy first. If the process died midway and left the copy behind, a new
-        // member would restore the old store from it.
+        // Move the safety copy (`COPY_DIR`) first. Otherwise, if the process died between two
+        // moves, the copy could stay behind, and the next start would restore the old store from
+        // it.
         for name in [COPY_DIR, IDENTITY_FILE, STORE_DIR, SEAT_FILE]
             .into_iter()
             .chain(also)
@@ -367,8 +373,8 @@ impl DataDir {
     }
 }
 
-/// Removes the permissions of other users from a data directory. A failure is only logged, because
-/// the directory may be on a file system without permissions, or belong to root.
+/// Removes the permissions of the group and of other users from a data directory. A failure is only
+/// logged, because the directory might be on a file system without permissions, or belong to root.
 fn keep_private(dir: &Path) {
     let mode = match fs::metadata(dir) {
         Ok(metadata) => metadata.permissions().mode() & 0o777,

@@ -1,5 +1,6 @@
-//! The client side of joining: discovers members, reserves an id and requests admission, as a
-//! non-member. `start.rs` decides when to join, and `membership/admit.rs` is the leader's side.
+//! The client side of joining a cluster. A conductor that is not yet a member discovers members,
+//! reserves an id and requests admission. `start.rs` decides when to join, and
+//! `membership/admit.rs` is the leader's side.
 
 use crate::codec::peer::{
     ClusterInfo, FounderInfo, LeaderError, Process, Purpose, Request, Response,
@@ -25,10 +26,12 @@ const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for opening a TCP connection: enough for a round trip and one lost packet.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// How long one member may take to admit a newcomer: the leader writes one or two entries for it.
+/// Timeout of one admission request to one member. It must be enough for the leader to write one or
+/// two Raft log entries for the new member.
 const ADMIT_LIMIT: Duration = Duration::from_secs(15);
 
-/// Pause between two rounds over all addresses; an election takes about a second.
+/// The pause after all addresses have been tried, before trying them again. The cluster might be
+/// electing a leader, which takes about a second.
 const ROUND_PAUSE: Duration = Duration::from_millis(500);
 
 /// A client that calls other conductors as a non-member. `close` ends its connections.
@@ -72,8 +75,8 @@ impl JoinClient {
         link.request(request, limit).await
     }
 
-    /// Asks the conductor at `address` to identify itself. A founder passes its own `FounderInfo`
-    /// as `card`.
+    /// Asks the conductor at `address` to identify itself. A caller that is a founder (an initial
+    /// member of a new cluster) passes its own `FounderInfo` as `card`.
     pub(crate) async fn discover(
         &self,
         address: &str,
@@ -112,7 +115,7 @@ impl JoinClient {
         }
     }
 
-    /// Asks for an id under which `member` can join, through any of `via`.
+    /// Asks for an id under which `member` can join. `via` has the addresses of the members to try.
     pub(crate) async fn reserve(
         &self,
         member: &Member,
@@ -176,7 +179,8 @@ impl JoinClient {
     }
 }
 
-/// The response to a discovery request: from a founder before the cluster exists, or from a member.
+/// The response to a discovery request. It comes from a founder (an initial member) if the cluster
+/// does not exist yet, and otherwise from a member.
 pub(crate) enum Discovered {
     Founder(FounderInfo),
     Member(ClusterInfo),

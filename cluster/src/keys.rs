@@ -2,8 +2,10 @@
 //!
 //! The records contain BMC passwords and tokens of deploy agents. Each value is encrypted as a
 //! whole with XChaCha20-Poly1305 and a random nonce. The value's storage key (its name in the
-//! key-value store) is the associated data, so that values cannot be swapped. The first encryption
-//! key encrypts, and any of the keys can decrypt, so keys can be rotated without downtime.
+//! key-value store) is the associated data, so that values cannot be swapped.
+//!
+//! The key file can list several encryption keys. The first one is used to encrypt, and all are
+//! used to decrypt, so keys can be rotated without downtime.
 
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{Key, XChaCha20Poly1305, XNonce};
@@ -20,8 +22,8 @@ const MAGIC: [u8; 4] = *b"\0bk1";
 const ID_LEN: usize = 4;
 const NONCE_LEN: usize = 24;
 const KEY_LEN: usize = 32;
-/// Spare capacity, so that the store can append its two-byte count of chunks to the value without
-/// reallocating.
+/// Spare capacity in the buffer of an encrypted value. The store splits values into chunks and
+/// appends a two-byte chunk count, which then needs no reallocation.
 const SPARE: usize = 2;
 
 /// Why keys or a value cannot be used.
@@ -68,7 +70,7 @@ struct CipherKey {
     cipher: XChaCha20Poly1305,
 }
 
-/// The keys of a conductor; without any, nothing is encrypted. Cheap to clone.
+/// The encryption keys of a conductor. If there are none, nothing is encrypted. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Keys(Arc<[CipherKey]>);
 
@@ -117,8 +119,9 @@ impl Keys {
             let key = key.and_then(|key| <[u8; KEY_LEN]>::try_from(key).ok());
             let key = key.ok_or(KeyError::NoKey { line: number + 1 })?;
             let cipher = XChaCha20Poly1305::new(&Key::from(key));
-            // The key id is the first bytes of the ciphertext of a fixed text. The all-zero nonce
-            // is used for nothing else, so the id reveals nothing about the key.
+            // The key id consists of the first bytes of a fixed text encrypted with this key. The
+            // all-zero nonce is safe here, because it is used for nothing else. The id reveals
+            // nothing about the key.
             let mark = cipher.encrypt(&XNonce::from([0; NONCE_LEN]), &b"id"[..]);
             let mut id = [0; ID_LEN];
             id.copy_from_slice(&mark.map_err(|_| KeyError::Changed)?[..ID_LEN]);
@@ -150,8 +153,8 @@ impl Keys {
         Ok(bytes)
     }
 
-    /// Decrypts a value from [`Keys::seal`] with the key that it names. An unencrypted value is
-    /// returned unchanged.
+    /// Decrypts a value from [`Keys::seal`], with the encryption key whose id is at the start of
+    /// the value. An unencrypted value is returned unchanged.
     pub(crate) fn open<'a>(&self, aad: &[u8], bytes: &'a [u8]) -> Result<Cow<'a, [u8]>, KeyError> {
         let Some(sealed) = bytes.strip_prefix(&MAGIC) else {
             return Ok(bytes.into());

@@ -1,14 +1,15 @@
-//! The leader lease from the voters' side: for one election timeout after a message from the
-//! leader, a voter votes for no other candidate.
+//! The leader lease from the voters' side: for one election timeout (the lease period) after a
+//! message from the leader, a voter votes for no other candidate.
 //!
-//! A new leader relies on this. The quorum that elected it had no contact with the previous leader
-//! for a whole lease period. So the previous leader cannot have confirmed its leadership during
-//! that time (see `crate::sessions`).
+//! A new leader relies on this rule. The quorum that elected the new leader had no contact with the
+//! previous leader for a whole lease period. Confirming leadership also takes a quorum, and any two
+//! quorums overlap. So the previous leader cannot have confirmed its leadership during that period
+//! (`crate::sessions` uses this).
 //!
-//! Two kinds of voter cannot give this guarantee; they *waive* the lease. In a leadership transfer,
-//! openraft lets a voter vote immediately. And a voter that has just restarted does not know when
-//! its previous process last heard from a leader. Each vote response therefore states whether the
-//! voter kept the lease.
+//! In two cases a voter cannot give this guarantee; it *waives* the lease. In a leadership
+//! transfer, openraft lets a voter vote immediately. And a voter that has just restarted does not
+//! know when it last heard from a leader before the restart. Each vote response therefore states
+//! whether the voter kept the lease.
 
 use baton_model::env::{Env, Mono};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -39,15 +40,16 @@ impl LeaderLease {
         self.period
     }
 
-    /// Records that this member, or a voter that responded to it, took part in an election without
-    /// waiting for the lease to expire.
+    /// Records that a vote was cast without waiting for the lease to expire, either by this member
+    /// or by a voter that answered this member's vote request.
     pub(crate) fn waive(&self) {
         let now = self.env.clock.now().0;
         self.waived.fetch_max(now, Ordering::AcqRel);
     }
 
-    /// Whether the last waiver is at least one lease period old. If so, and this voter has voted
-    /// for a new leader, it has not acknowledged the previous leader for a whole lease period.
+    /// Whether the lease was not waived during the last lease period. In that case, a vote of this
+    /// member for a new leader proves that this member has not acknowledged the previous leader for
+    /// a whole lease period.
     pub(crate) fn kept(&self) -> bool {
         let waived = Mono(self.waived.load(Ordering::Acquire));
         self.env.clock.now().since(waived) >= self.period

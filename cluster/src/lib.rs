@@ -2,8 +2,8 @@
 //!
 //! Only this crate uses openraft, sled and bincode. `baton_model` defines the replicated state and
 //! how commands change it; this crate stores the state, replicates it and provides it to readers.
-//! The central invariant: a proposal is acknowledged only after a majority has written and fsynced
-//! it.
+//! The central invariant: a proposal (a requested change of the state) is acknowledged only after a
+//! majority of the voters has written and fsynced its log entry.
 
 mod assemble;
 pub mod backup;

@@ -1,11 +1,12 @@
-//! Detects whether one cluster was restored from a backup of another. Each restore adds one to the
-//! first 64 bits of the cluster id, so every member can check this by comparing two ids, without
-//! further stored data.
+//! Detects whether one cluster was restored from a backup of another. A restored cluster gets a new
+//! id, whose first 64 bits are those of the old id plus one. So comparing two cluster ids is
+//! enough, and no other data has to be stored.
 
 use uuid::Uuid;
 
-/// The maximum of consecutive restores that is recognised. The first 64 bits of two unrelated ids
-/// differ by 1 to 1000 with a probability of about 1 in 10^16.
+/// The longest chain of restores (a restore of a restored cluster, and so on) that `replaces`
+/// recognises. The chance of a false match, in which the first 64 bits of two unrelated ids differ
+/// by 1 to 1000, is about 1 in 10^16.
 const GENERATIONS_MAX: u64 = 1000;
 
 /// Returns the id for a cluster that is restored from a backup of `previous`.

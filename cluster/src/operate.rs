@@ -1,4 +1,4 @@
-//! The operator actions on a running cluster, available on any member.
+//! The actions that an operator can request on a running cluster, through any member.
 
 use crate::codec::peer::{MembershipChange, Request};
 use crate::error::ClusterError;
@@ -14,7 +14,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Timeout of a leadership transfer. It takes about 16 ms, plus an election if it fails.
+/// Timeout of a leadership transfer. A transfer takes about 16 ms; a failed transfer also needs an
+/// election.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(5);
 
 /// How long a leaving member retries the request to be removed.
@@ -100,9 +101,9 @@ impl Cluster {
         }
     }
 
-    /// Leaves the cluster permanently, shuts down, and moves the data aside. Returns the new path
-    /// of the data. The conductor must already have ended its session, that is, handed its nodes
-    /// over.
+    /// Leaves the cluster permanently, shuts down, and moves this member's stored data aside.
+    /// Returns the new path of the data. The conductor must already have handed its bare-metal
+    /// nodes over to other conductors.
     ///
     /// # Errors
     /// [`ClusterError`] if the removal was not confirmed in time; the member is shut down

@@ -23,11 +23,12 @@ use std::time::Duration;
 /// member is this value plus a Raft log index, so that no id is reused.
 pub const FOUNDING_ID_MAX: u64 = 16;
 
-/// Timeout of a proposal or read barrier: enough for an election and the commit.
+/// Timeout of a proposal (a write through Raft) or of a read barrier (the wait before a
+/// linearizable read). It is enough for an election and a commit.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a new member retries joining. An earlier member with the same host name blocks the join
-/// until its conductor session has expired, which takes only seconds.
+/// How long a new member retries joining. A dead member with the same host name blocks the join
+/// until the leader has marked that member as down, which takes only seconds.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Where the Raft log, the replicated state and the identity (cluster id and conductor id) are
@@ -59,7 +60,7 @@ pub struct FirstMembers {
     pub addresses: BTreeMap<ConductorId, String>,
 }
 
-/// How a conductor without an identity founds or joins a cluster.
+/// How a conductor founds or joins a cluster when it has no stored cluster id and conductor id yet.
 #[derive(Clone, Debug)]
 pub struct Entry {
     /// The founding members, if this conductor is one of them. If the cluster already exists
@@ -68,7 +69,7 @@ pub struct Entry {
     /// The addresses of members through which to join.
     pub via: Vec<String>,
     /// How long to retry joining. A dead member with the same host name blocks the join until the
-    /// leader has ended its conductor session for lack of renewals.
+    /// leader has marked that member as down.
     pub join_timeout: Duration,
 }
 
@@ -93,12 +94,14 @@ pub struct Timing {
     pub heartbeat: Duration,
     /// The minimum election timeout.
     pub election_min: Duration,
-    /// The maximum election timeout; also the duration of the leader lease.
+    /// The maximum election timeout. It is also the duration of the leader lease: for this long
+    /// after a message from the leader, a voter votes for no other candidate.
     pub election_max: Duration,
 }
 
 impl Default for Timing {
-    /// Measured on 2 busy cores: failover takes about 0.9 s, and there are no spurious elections.
+    /// Measured with these values on 2 busy CPU cores: failover takes about 0.9 s, and there are no
+    /// spurious elections.
     fn default() -> Self {
         Self {
             heartbeat: Duration::from_millis(80),
@@ -111,11 +114,12 @@ impl Default for Timing {
 /// The settings for snapshots and log compaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Compaction {
-    /// The number of log entries between snapshots. After each snapshot the log is purged, which
-    /// stalls it: for 390 ms if 20,000 entries are removed, for 30 ms if 2000 are.
+    /// The number of log entries between snapshots. After each snapshot, old entries are purged,
+    /// and log writes stall meanwhile: for 390 ms if 20,000 entries are purged, and for 30 ms if
+    /// 2000 are.
     pub snapshot_every: u64,
-    /// The number of entries kept after a snapshot includes them, so that a briefly absent member
-    /// needs no snapshot.
+    /// The number of log entries that are kept although a snapshot already covers them. A briefly
+    /// absent member can then catch up from the log, without a snapshot.
     pub keep: u64,
 }
 
@@ -128,13 +132,13 @@ impl Default for Compaction {
     }
 }
 
-/// A file that `[cluster]` names cannot be used.
+/// A file named in the `[cluster]` section of the configuration cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum SetupError {
-    /// A certificate.
+    /// A TLS certificate or its private key cannot be used.
     #[error(transparent)]
     Certificate(#[from] CertificateError),
-    /// The encryption keys.
+    /// The file with the encryption keys cannot be used.
     #[error(transparent)]
     Keys(#[from] KeyError),
 }
@@ -143,11 +147,11 @@ pub enum SetupError {
 pub struct Options {
     /// This conductor's host name, unique in the cluster.
     pub host_name: String,
-    /// Where the log, the state and the identity are stored.
+    /// Where the Raft log, the replicated state, the cluster id and the conductor id are stored.
     pub storage: Storage,
     /// The keys that encrypt the storage.
     pub keys: Keys,
-    /// Opens and accepts streams.
+    /// Opens and accepts the connections between conductors.
     pub transport: Arc<dyn Transport>,
     /// The `host:port` on which to listen for peers.
     pub listen: String,
@@ -159,10 +163,11 @@ pub struct Options {
     pub timing: Timing,
     /// Snapshots and log compaction.
     pub compaction: Compaction,
-    /// How long a conductor's session (its right to manage nodes) lasts after a renewal; the same
-    /// on every member.
+    /// How long a conductor's session (its right to manage nodes) lasts after a renewal. The value
+    /// must be the same on every member.
     pub sessions: SessionPeriods,
-    /// How long a proposal or a read barrier is tried before it fails.
+    /// How long a proposal (a write through Raft) or the wait before a linearizable read is retried
+    /// before it fails.
     pub request_timeout: Duration,
     /// A voter that is unreachable for this long is replaced by a learner. `None`, for tests,
     /// disables all automatic maintenance of the membership, including the removal of the records

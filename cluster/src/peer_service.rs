@@ -43,29 +43,32 @@ pub(crate) struct PeerService {
     lease: Arc<LeaderLease>,
     /// Snapshots that are being received.
     pub(crate) snapshots: SnapshotReceiver,
-    /// Tracks the current process of each peer.
+    /// Tracks which process of each peer is accepted, so that a duplicate or outdated process is
+    /// refused.
     pub(crate) processes: Arc<PeerProcesses>,
     confirmed: AppliedGuard,
     /// The cluster id and host name of the last caller from another cluster, and the time of its
     /// call.
     pub(crate) foreign_caller: Mutex<Option<(Uuid, String, Instant)>>,
-    /// Serializes membership changes, so that each admission of a new member sees the member that
-    /// the previous admission added.
+    /// Makes membership changes run one at a time, so that the checks for a joining member see the
+    /// member that joined just before.
     changing: tokio::sync::Mutex<()>,
 }
 
-/// Detects a leader whose log conflicts with entries that this member has already applied. Such
-/// entries may have been acknowledged to a client. openraft does not detect this: it trusts any
-/// leader, and would assume that the leader's entries are the ones that this member has applied.
+/// Detects a leader whose log conflicts with log entries that this member has already applied. The
+/// applied entries may have been acknowledged to a client. openraft does not detect such a
+/// conflict: it trusts any leader, and would assume that the leader's entries are the ones that
+/// this member has applied.
 pub(crate) struct AppliedGuard {
-    /// The last entry applied when this process started.
+    /// The last log entry that had been applied before this process started.
     pub(crate) before: Option<LogId>,
     pub(crate) retirement: Retirement,
 }
 
 impl AppliedGuard {
-    /// If the leader has different entries at indexes that this member has applied, retires this
-    /// member: it exits and no longer takes part in Raft, even after a restart.
+    /// Retires this member if the leader's log ids, `theirs`, show different entries at indexes
+    /// that this member has applied. A retired member exits and no longer takes part in Raft, even
+    /// after a restart.
     fn check(&self, raft: &Raft, theirs: impl IntoIterator<Item = LogId>) -> Result<(), String> {
         let applied = raft.metrics().borrow_watched().last_applied;
         let Some(applied) = applied.max(self.before) else {
@@ -122,7 +125,7 @@ impl PeerService {
         }
     }
 
-    /// Handles a request from this member itself, for the case that it is the leader.
+    /// Handles a request that this member, as the leader, sends to itself.
     pub(crate) async fn handle_local(&self, request: Request) -> Response {
         let caller = Caller {
             id: self.local.id,
@@ -197,10 +200,11 @@ impl PeerService {
                 .map_or_else(failed, |voted| {
                     Response::Vote(VoteResult::new(voted, self.lease.kept()))
                 }),
-            // A leadership transfer to another member is not passed to openraft. Its only effect
-            // there would be that this voter drops the leader lease and so can vote at once. That
-            // is unnecessary, because the candidate's vote requests are marked as a leadership
-            // transfer, which has the same effect.
+            // Do not tell openraft about a leadership transfer to another member. openraft would
+            // only drop the leader lease (the time after a leader's message in which a voter
+            // refuses other candidates), so that this voter can vote at once. That is unnecessary:
+            // the candidate marks its vote requests as part of a transfer, and voters ignore the
+            // lease for such requests.
             Request::Transfer(transfer) if transfer.to != self.local.id => {
                 Response::Transfer(TransferResult::Accepted)
             }
@@ -237,8 +241,8 @@ impl PeerService {
                 Some(answers) => handle_call(&**answers, caller.id, &body.0).await,
                 None => failed("this conductor is starting"),
             },
-            // Do not wait for the lock: the change could otherwise be made after the caller has
-            // given up.
+            // Fail instead of waiting for the lock. After a wait, the change could be made although
+            // the caller has already given up.
             Request::Membership(change) => match self.changing.try_lock() {
                 Ok(_one_at_a_time) => changed(membership::change(raft, change).await),
                 Err(_) => Response::NotDone(change_in_progress()),
@@ -295,7 +299,8 @@ impl PeerService {
                 cluster: self.local.cluster,
                 id,
             },
-            // Forward at most once: a request that came from a member gets `NotLeader` instead.
+            // Forward only a request that came from the joining conductor itself, so that no
+            // request is forwarded twice. A request that another member forwarded gets `NotLeader`.
             Err(LeaderError::NotLeader(Some(leader)))
                 if caller.purpose == Purpose::Join && leader != self.local.id =>
             {
@@ -335,8 +340,8 @@ fn changed(done: Result<u64, LeaderError>) -> Response {
 }
 
 async fn propose(raft: &Raft, bytes: Blob) -> Response {
-    // Every member must apply a committed entry, so a proposal that cannot be decoded must not
-    // enter the log.
+    // Every member must be able to apply every committed log entry. So a proposal (a requested
+    // change of the state) that cannot be decoded must not enter the log.
     if let Err(error) = decode_proposals(&bytes.0) {
         return Response::NotDone(LeaderError::Refused(error.to_string()));
     }

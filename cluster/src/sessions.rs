@@ -3,8 +3,9 @@
 //! renewing it. Each session has a unique number, its incarnation.
 //!
 //! The leader grants a renewal only after a quorum has confirmed its leadership. So a leader that
-//! was deposed without noticing cannot renew any session, and the new leader can calculate how long
-//! existing sessions may still be valid (`model::session`).
+//! was deposed without noticing cannot renew any session. Every renewal by an earlier leader
+//! therefore dates from before the election, and the new leader can calculate the latest time at
+//! which a session expires (`model::session`).
 
 use crate::codec::peer::{LeaderError, Response};
 use crate::lease::LeaderLease;
@@ -21,9 +22,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Maximum of sessions that one process can start. An incarnation number is the conductor's start
-/// count times this value, plus a counter. Each refused attempt to start a session uses up a
-/// number. At two attempts a second, the numbers last for nine hours of refusals; then the process
-/// must be restarted.
+/// count (how often it has been started) times this value, plus a counter. Even a refused attempt
+/// to start a session increments the counter. At two refused attempts a second, the 65,536 numbers
+/// last nine hours; then the process must be restarted.
 const SESSIONS_PER_PROCESS: u64 = 1 << 16;
 
 /// Allocates this process's incarnation numbers and, on the leader, tracks the sessions of all
@@ -64,7 +65,8 @@ impl SessionBook {
         }
     }
 
-    /// The number of this process's next session; `None` once it has used them all.
+    /// Returns the incarnation number for this process's next session; `None` if the process has
+    /// used all of its numbers.
     pub(crate) fn next_incarnation(&self, starts: StartCount) -> Option<Incarnation> {
         let number = self.sessions_started.fetch_add(1, Ordering::Relaxed);
         // The start count is durable, so incarnation numbers also increase across restarts.
@@ -82,9 +84,10 @@ impl SessionBook {
         self.view.clone()
     }
 
-    /// Handles a renewal on the leader. The session is extended from the arrival of the request,
-    /// even if a slow disk or quorum delays the response. That is safe, because the renewing
-    /// conductor counts its own deadline from an even earlier time: when it sent the request.
+    /// Handles a renewal on the leader. The session's new lifetime counts from the arrival of the
+    /// request, even if a slow disk or quorum delays the response. That is safe, because the
+    /// renewing conductor counts from an even earlier time, when it sent the request. So the
+    /// conductor stops acting before the leader considers the session expired.
     pub(crate) async fn renew(&self, raft: &Raft, session: Session) -> Response {
         let arrived = self.env.clock.now();
         if let Some(leadership) = &mut *self.leadership() {
@@ -94,7 +97,8 @@ impl SessionBook {
             Ok(index) => index,
             Err(not_done) => return Response::NotDone(not_done),
         };
-        // A previous leader may have ended the session in an entry that is not applied here yet.
+        // Wait until all committed log entries are applied here, because one of them, from a
+        // previous leader, may have ended the session.
         let mut applied = self.applied.clone();
         if applied.wait_for(|applied| *applied >= index).await.is_err() {
             return Response::NotDone(LeaderError::NotLeader(None));
@@ -104,13 +108,14 @@ impl SessionBook {
         }
         let term = term_of(raft);
         match &mut *self.leadership() {
-            // Record the renewal again, because it may have arrived before this term's tracker
-            // existed.
+            // `grant` records the renewal again. The first attempt above had no effect if this
+            // term's tracker did not exist yet.
             Some(leadership) if leadership.term == term => {
                 if leadership.tracker.grant(session, arrived) {
                     Response::Renewed
                 } else {
-                    // The session has expired, and the `ConductorDown` entry is pending.
+                    // The session has expired, but the log entry that ends it (`ConductorDown`) is
+                    // not applied yet.
                     Response::SessionOver
                 }
             }
@@ -146,11 +151,13 @@ impl SessionBook {
     pub(crate) fn start_leading(&self, term: u64, previous: Option<RaftId>) {
         let now = self.env.clock.now();
         let mut tracker = SessionTracker::new(self.periods);
-        // The previous leader's own session can expire early, which speeds up the takeover of its
-        // nodes. If the leader lease was kept, the voters that elected this member had no contact
-        // with the previous leader for a whole lease period. Renewing a session needs a quorum, and
-        // every quorum includes at least one of those voters. So the previous leader's last renewal
-        // is at least one lease period old.
+        // Let the previous leader's own session expire early, so that other conductors take over
+        // its nodes sooner.
+        //
+        // This is safe if the voters kept the leader lease, that is, if they had no contact with
+        // the previous leader for a whole lease period before they elected this member. Renewing a
+        // session needs a quorum, and every quorum includes at least one of those voters. So the
+        // previous leader's last renewal is at least one lease period old.
         let previous = previous.filter(|_| self.lease.kept());
         for session in self.live() {
             if Some(session.conductor.0) == previous {
@@ -173,8 +180,8 @@ impl SessionBook {
         let Some(leadership) = &mut *leadership else {
             return (Vec::new(), tick);
         };
-        // If this check is late, the process was stalled and could not receive renewals either, so
-        // extend the sessions by the delay.
+        // If this check is late, this process was stalled and could not receive renewals either. So
+        // extend all sessions by the length of the stall.
         let stalled = now.since(leadership.last_check).saturating_sub(tick * 2);
         if !stalled.is_zero() {
             leadership.tracker.extend_all(stalled, now);

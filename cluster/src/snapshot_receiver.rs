@@ -10,8 +10,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// An incomplete snapshot is dropped if no part arrives for this long, because it may take as much
-/// memory as the whole state. By then its sender has given up: the sender waits at most
+/// An incomplete snapshot is dropped if no part arrives for this long, because it can take as much
+/// memory as the whole replicated state. By then its sender has given up: the sender waits at most
 /// [`PART_LIMIT`] for a response, and then starts a new transfer.
 const STALLED_AFTER: Duration = PART_LIMIT.saturating_mul(3);
 

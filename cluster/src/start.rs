@@ -1,6 +1,6 @@
 //! Starts a member in one of three ways: with the identity (cluster id and conductor id) that it
-//! has stored, as one of the founders of a new cluster ([`agree`]), or by joining an existing
-//! cluster.
+//! has stored, as one of the founders (initial members) of a new cluster ([`agree`]), or by joining
+//! an existing cluster.
 
 use crate::assemble::assemble;
 use crate::bootstrap::{agree, cluster_id_of};
@@ -24,13 +24,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Obtains a member id from an existing cluster, and checks an existing identity.
+/// Obtains a new member id from an existing cluster, or checks that the stored identity can still
+/// be used.
 struct Joiner {
     join_client: JoinClient,
     member: Member,
     /// The addresses of members through which to join.
     via: Vec<String>,
-    /// The cluster that the storage belonged to.
+    /// The id and peer addresses of the cluster that this conductor belonged to before, if they are
+    /// stored.
     known: Option<KnownPeers>,
     join_timeout: Duration,
 }
@@ -95,8 +97,8 @@ impl Joiner {
         Ok(())
     }
 
-    /// Opens the storage of an existing member. An unusable store is moved aside once the other
-    /// members have granted a new id.
+    /// Opens the storage of an existing member. If the store is unusable, asks the other members
+    /// for a new member id, and moves the store aside after they have granted one.
     async fn reopen(
         &self,
         vault: LockedStorage,
@@ -112,9 +114,9 @@ impl Joiner {
             }
             Err(unusable @ ClusterError::Unusable { .. }) => {
                 tracing::error!(error = %unusable, "requesting a new identity and current data from the other conductors");
-                // A new id must be committed by a majority, and this member cannot vote. So getting
-                // an id proves that the other members have the data. Until then the store is not
-                // moved.
+                // A majority of the voters must commit a new id, and this member is not running
+                // Raft, so it is not part of that majority. Getting an id therefore proves that the
+                // other members have all committed data. Only then is the store moved aside.
                 let newcomer = match self.reserve_id(options.storage.path()).await {
                     Ok(newcomer) => newcomer,
                     Err(error) => {
@@ -156,8 +158,9 @@ impl Cluster {
                 known,
                 join_timeout: options.entry.join_timeout,
             };
-            // `check` probes this member's own address for another running process. Do that before
-            // listening, because otherwise the probe would reach this process itself.
+            // `check` connects to this member's own address to see whether another process of this
+            // conductor runs there. Do that before listening, because otherwise this process would
+            // connect to itself.
             if let Some(identity) = &identity {
                 joiner.check(identity).await?;
             }
@@ -170,7 +173,8 @@ impl Cluster {
                 joiner.reopen(vault, &options, &env).await?
             } else {
                 let mut newcomer = None;
-                // A conductor that was once a member must not found a new cluster.
+                // A conductor that knows of an earlier cluster (`joiner.known`) was a member
+                // before, and must not found a new cluster.
                 if let (Some(first), None) = (&options.entry.first, &joiner.known) {
                     let seat = vault.seat(&env)?;
                     let transport = options.transport.clone();
@@ -200,7 +204,8 @@ impl Cluster {
         })
     }
 
-    /// Requests admission if the local membership is still empty. Idempotent.
+    /// Asks the leader to add this conductor as a member, if this conductor's copy of the Raft
+    /// membership is still empty. Idempotent.
     async fn ensure_admitted(&self, joiner: &Joiner) -> Result<(), ClusterError> {
         let alone = {
             let metrics = self.raft().metrics();
@@ -218,8 +223,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Reserves an id through the addresses in `options.entry` and stores it. The next start
-    /// requests admission.
+    /// Reserves a member id from the cluster at the addresses in `options.entry`, and stores the
+    /// id. At its next start, the conductor asks to be added as a member.
     ///
     /// # Errors
     /// [`ClusterError`]; the storage must be empty.
@@ -251,8 +256,8 @@ impl Cluster {
         })
     }
 
-    /// Creates the storage for a new cluster with this conductor as its only member. The cluster
-    /// runs from the next start on.
+    /// Creates the storage for a new cluster with this conductor as its only member. This does not
+    /// start the cluster; the next `Cluster::start` does.
     ///
     /// # Errors
     /// [`ClusterError`]; the storage must be empty.

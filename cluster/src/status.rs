@@ -13,7 +13,8 @@ use openraft::{Instant as _, ServerState};
 use std::sync::PoisonError;
 use std::time::Duration;
 
-/// A member without contact for this long, about twenty heartbeats, is not reported as the leader.
+/// If there was no contact with the leader for this long (about twenty heartbeats), the status no
+/// longer shows it as the leader.
 const STALE: Duration = Duration::from_secs(2);
 
 /// How long the status shows that a conductor of another cluster has tried to connect. Such a
@@ -52,8 +53,8 @@ impl ClusterStatus for Cluster {
         let here =
             |id: RaftId| id == metrics.id || since_contact(id).is_some_and(|ago| ago < STALE);
         // After all contact is lost, openraft keeps reporting the last leader, even on that leader
-        // itself. So report another member as the leader only if it was heard recently, and this
-        // member only if it hears from a majority.
+        // itself. So show another member as the leader only if a message from it arrived recently.
+        // Show this member as the leader only if it is in contact with a majority of the voters.
         let leads = |id: &RaftId| {
             let voters: Vec<RaftId> = membership.voter_ids().collect();
             let majority = voters.iter().filter(|voter| here(**voter)).count() * 2 > voters.len();
@@ -84,8 +85,8 @@ impl ClusterStatus for Cluster {
             let log_id = replication.get(&id).copied().flatten()?;
             Some(LogIndex(log_id.index))
         };
-        // Followers do not contact each other while there is a leader, so their silence must not be
-        // shown as a problem.
+        // Followers do not contact each other while there is a leader. So on a follower, the
+        // silence of another follower must not be shown as a problem.
         let expects_contact =
             |id: RaftId| leader.is_none_or(|leader| leader == metrics.id || leader == id);
         let heard_ms = |id: RaftId| {
@@ -112,7 +113,9 @@ impl ClusterStatus for Cluster {
                     feature_level: if *id == metrics.id {
                         Some(LEVEL)
                     } else {
-                        // A follower's information about another follower may predate an upgrade.
+                        // Show the supported feature level (data format version) only for members
+                        // that this one is in contact with. What a follower knows about another
+                        // follower may date from before an upgrade.
                         self.inner()
                             .service
                             .processes

@@ -1,6 +1,6 @@
 //! Opens a member's storage: the directory lock, the identity (cluster id and conductor id) and the
-//! store with the Raft log and state. The order of the writes ensures that after a crash the
-//! storage either has no identity or is complete.
+//! store with the Raft log and state. The identity is written last, so after a crash the storage
+//! either has no identity or is complete.
 
 use crate::codec::peer::Founder;
 use crate::error::ClusterError;
@@ -34,13 +34,14 @@ pub(crate) struct Base {
 pub(crate) struct NewIdentity {
     pub(crate) cluster: Uuid,
     pub(crate) conductor: ConductorId,
-    /// See [`Identity::founders`].
+    /// The initial members of the cluster, if this conductor is one of them. See
+    /// [`Identity::founders`].
     pub(crate) founders: BTreeMap<RaftId, Founder>,
 }
 
 type Loaded = (Opening, log_store::LoadedLog, state_machine::LoadedState);
 
-/// A storage that this process has locked exclusively until the value is dropped.
+/// A member's storage, locked exclusively by this process until this value is dropped.
 pub(crate) struct LockedStorage {
     backend: StorageBackend,
     keys: Keys,
@@ -51,7 +52,7 @@ enum StorageBackend {
     Memory(MemDisk),
 }
 
-/// A storage that has been read.
+/// A storage whose Raft log and state have been loaded.
 pub(crate) struct Opened {
     pub(crate) identity: Identity,
     pub(crate) log: log_store::LoadedLog,
@@ -86,8 +87,8 @@ impl LockedStorage {
         matches!(self.backend, StorageBackend::Memory(_))
     }
 
-    /// Moves the store and the identity aside, because the conductor rejoins as a new member or has
-    /// left.
+    /// Moves the store and the identity aside. Used when the conductor rejoins as a new member or
+    /// has left the cluster.
     pub(crate) fn set_aside(&self, prefix: &str, env: &Env) -> Result<PathBuf, IdentityError> {
         match &self.backend {
             StorageBackend::Directory(data) => data.set_aside(prefix, env.clock.wall()),
@@ -116,7 +117,8 @@ impl LockedStorage {
         }
     }
 
-    /// See [`DataDir::seat`].
+    /// Returns the random number that distinguishes this storage from a replacement. See
+    /// [`DataDir::seat`].
     pub(crate) fn seat(&self, env: &Env) -> Result<u64, IdentityError> {
         match &self.backend {
             StorageBackend::Directory(data) => data.seat(|| env.entropy.next_u64()),
@@ -176,8 +178,8 @@ impl LockedStorage {
                 Ok(anchor)
             });
             let anchor = written.map_err(|error| self.failed(error))?;
-            // The identity is written last: a store without an identity is unfinished and gets
-            // moved aside.
+            // Write the identity last. After a crash, a store without an identity is recognised as
+            // unfinished and is moved aside.
             self.set_identity(&Identity::new(
                 newcomer.cluster,
                 newcomer.conductor,
@@ -189,8 +191,8 @@ impl LockedStorage {
         .await
     }
 
-    /// Loads the storage and increments the start count. A storage without an identity gets the
-    /// identity `newcomer`.
+    /// Loads the storage and increments the stored count of the conductor's starts. If the storage
+    /// has no identity, it gets the identity `newcomer`.
     pub(crate) async fn open(
         self,
         newcomer: Option<NewIdentity>,
@@ -242,8 +244,8 @@ impl LockedStorage {
     }
 
     /// Reads the store. Opening can modify the store, so a safety copy is made first. After a
-    /// failure, restores the copy and tries once more. A transient fault thus does no harm, and
-    /// damage is reported only if the same bytes fail twice.
+    /// failure, restores the copy and tries once more. A transient fault thus does no harm: damage
+    /// is reported only if both attempts fail on the same unmodified files.
     fn read(&self, known: Option<&Identity>) -> Result<Loaded, KvError> {
         let StorageBackend::Directory(data) = &self.backend else {
             return self.read_once(known);
@@ -343,8 +345,8 @@ impl LockedStorage {
         }
     }
 
-    /// Converts a storage error. A damaged store is not moved aside here, because that is safe only
-    /// when the other members are known to be able to supply the data again.
+    /// Converts a storage error. A damaged store is not moved aside here. That is safe only after
+    /// the other members have shown that they can supply the data again.
     fn failed(&self, error: KvError) -> ClusterError {
         let dir = self.dir();
         match error {
@@ -380,9 +382,9 @@ impl Opened {
         self.log.end().max(applied)
     }
 
-    /// Closes a storage that was only prepared.
+    /// Closes a storage that was opened only to create it, without starting a member.
     pub(crate) async fn close(self) -> Result<(), ClusterError> {
-        // The locked storage must outlive the store, because it holds the directory lock.
+        // Keep `_vault` until the store is closed, because `_vault` holds the directory lock.
         let (store, _, _, _vault) = self.start(FatalSender::default())?;
         store.close().await;
         Ok(())
@@ -414,7 +416,8 @@ type Started = (
     Arc<LockedStorage>,
 );
 
-/// Stops this member, and ensures that no later start votes or leads with the same data.
+/// Retires this member: stops it, and ensures that it never again votes or leads with the same
+/// data, even after a restart.
 #[derive(Clone)]
 pub(crate) struct Retirement {
     vault: Weak<LockedStorage>,
@@ -429,17 +432,19 @@ impl Retirement {
         }
     }
 
-    /// Ends this process without marking its data as unusable. This is for a cluster that was
-    /// replaced by a restored backup: an operator may still decide to keep the old cluster.
+    /// Ends this process without marking its data as unusable. Used when this member's cluster was
+    /// replaced by a new cluster restored from a backup. The data stays usable because an operator
+    /// might still decide to go back to the old cluster.
     pub(crate) fn stop(&self, reason: String) {
         self.fatal.expel(reason);
     }
 
-    /// Durably marks the member as retired, and only then publishes the fatal error, after which
-    /// the process may exit at any moment. `for_good` means that a restart does not help.
+    /// Durably marks the member as retired, and then publishes the fatal error. The order matters,
+    /// because the process can exit as soon as the error is published. `for_good` means that a
+    /// restart does not help.
     pub(crate) fn retire(&self, retired: Retired, reason: String, for_good: bool) {
-        // If this member is shutting down, the storage is already closed and nothing is recorded.
-        // The peers then refuse the member again at its next start.
+        // If this member is shutting down, the storage is already closed and the retirement is not
+        // recorded. In that case the peers refuse the member again at its next start.
         let stored = self.vault.upgrade().map(|vault| vault.retire(retired));
         if let Some(Err(error)) = stored {
             tracing::error!(%error, "could not record that this conductor must not use its data again");

@@ -2,10 +2,10 @@
 //! tokio's watch channel so that simulations are reproducible.
 //!
 //! tokio's channel spreads waiters over eight lists at random, and its random number generator
-//! cannot be seeded in a stable build. Two runs of a simulation would then wake a leader's
-//! replication tasks, or the proposers that wait for one log entry, in different orders, and
-//! diverge. tokio's channel would be the only unseeded randomness in a conductor's dependencies
-//! (ADR 11).
+//! cannot be seeded without `tokio_unstable`. Two runs of the same simulation would then wake tasks
+//! in different orders, and diverge. This would affect a leader's replication tasks, and the
+//! callers that wait for the same log entry. No other dependency of a conductor uses unseeded
+//! randomness (ADR 11).
 
 use openraft_rt::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
 use openraft_rt::{OptionalSend, OptionalSync};
@@ -65,7 +65,7 @@ impl<T> Sender<T> {
         }))
     }
 
-    /// A receiver that has seen the present value.
+    /// Returns a receiver for which the current value counts as already seen.
     #[must_use]
     pub fn subscribe(&self) -> Receiver<T> {
         self.0.receivers.fetch_add(1, Ordering::AcqRel);
@@ -269,8 +269,8 @@ mod tests {
                 woken.lock().unwrap().push(number);
             }));
         }
-        // One yield lets all spawned tasks run before this task continues, because tokio's
-        // scheduler polls up to 61 tasks per round, and there are fewer.
+        // One yield is enough for all 40 spawned tasks to start waiting, because tokio's scheduler
+        // polls up to 61 tasks before it returns to this task.
         tokio::task::yield_now().await;
         sender.send_replace(1);
         for task in tasks {

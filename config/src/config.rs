@@ -9,7 +9,8 @@ use crate::sections::*;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// Where each explicitly configured option was set, by `(section, key)`.
+/// For each option that was set explicitly, the file line or environment variable that set it. The
+/// map key is `(section, key)`.
 pub(crate) type Origins = BTreeMap<(&'static str, &'static str), ConfigLocation>;
 
 macro_rules! sections {
@@ -19,7 +20,7 @@ macro_rules! sections {
         pub struct Config {
             $($(#[$doc])* pub $field: $Section,)+
             pub(crate) origins: Origins,
-            /// A warning for each option that was given with a former name.
+            /// A warning for each option that was set under its old name.
             pub(crate) former_names: Vec<String>,
         }
 
@@ -147,7 +148,8 @@ impl Config {
     /// - API users send their passwords without encryption.
     /// - Automated cleaning is enabled but cannot work.
     /// - Anyone who reaches `deploy.listen` can get the token of a deploy agent.
-    /// - Nova would refuse power events because of the scope of baton's Keystone token.
+    /// - Nova would refuse power events (`power-update`), because baton's Keystone token would not
+    ///   be scoped to a project.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let unencrypted = self.default.auth_strategy != AuthStrategy::NoAuth

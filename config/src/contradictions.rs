@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 
 type Key = (&'static str, &'static str);
 
-/// One rule. It is skipped if one of its options is invalid by itself.
+/// One rule. It is skipped if one of its options already has an invalid value.
 struct Contradiction {
-    /// The options that the rule reads. The error is reported at the location (file line or
-    /// environment variable) of the last option in this list that is set explicitly.
+    /// The options that the rule reads. Of these, the last one that the operator has set explicitly
+    /// gives the error its location (a file line or an environment variable).
     keys: &'static [Key],
     /// The error text, if the options contradict each other.
     find: fn(&Config) -> Option<String>,
@@ -410,8 +410,9 @@ pub(crate) fn find(config: &Config, invalid: &BTreeSet<Key>) -> Vec<Problem> {
     broken.chain(hardware(config, invalid)).collect()
 }
 
-/// Checks the enabled hardware types and interfaces. Reports each `default_*_interface` that is not
-/// enabled; if there is none, reports the errors that the crate `model` finds.
+/// Checks the enabled hardware types and interfaces. Reports each `default_*_interface` option that
+/// names an interface that is not enabled. If all of those options are fine, reports the errors
+/// that the crate `model` finds instead.
 fn hardware(config: &Config, invalid: &BTreeSet<Key>) -> Vec<Problem> {
     let keys: Vec<Key> = config
         .specs()

@@ -10,7 +10,7 @@ use crate::option::raw::Raw;
 use crate::option::spec::Spec;
 use crate::show::push;
 
-/// The sample file: every option, commented out at its default.
+/// Returns the sample file, in which every option is commented out and shows its default.
 #[must_use]
 pub fn sample() -> String {
     let mut out = String::from(
@@ -136,7 +136,7 @@ fn default(spec: &Spec, before: &str) -> String {
     }
 }
 
-/// A doc comment's lines without the space that follows `///`.
+/// Returns the non-empty lines of a doc comment, trimmed.
 fn lines(doc: &str) -> impl Iterator<Item = &str> {
     doc.lines().map(str::trim).filter(|line| !line.is_empty())
 }

@@ -6,7 +6,7 @@ macro_rules! pages {
     };
 }
 
-/// Code and page, in the order of the codes.
+/// Each error code with the text of its page, sorted by code.
 const PAGES: &[(&str, &str)] = pages!(
     "CFG-101" "CFG-102" "CFG-103" "CFG-104" "CFG-105" "CFG-106" "CFG-201"
 );
@@ -20,7 +20,7 @@ pub fn page(code: &str) -> Option<&'static str> {
         .map(|(_, page)| *page)
 }
 
-/// The titles of all pages, which begin with their codes.
+/// Returns the titles of all pages, one per line. Each title begins with the error code.
 #[must_use]
 pub fn list() -> String {
     let titles = PAGES.iter().filter_map(|(_, page)| page.lines().next());

@@ -1,7 +1,7 @@
 //! `baton config from-ironic`: converts `ironic.conf` files to a configuration of baton.
 //!
-//! An unsupported option becomes a comment with the reason. Its value is omitted, because it may be
-//! a password and is not needed.
+//! An unsupported option becomes a TOML comment that says why it was not converted. The option's
+//! value is omitted, because it is not needed and could be a password.
 
 pub(crate) mod ini;
 
@@ -28,7 +28,8 @@ pub struct FromIronic {
     pub left: usize,
 }
 
-/// One option of the result: its line of TOML if it was converted, and a comment about it.
+/// The output for one option: its line of TOML if the option was converted, and an optional
+/// comment.
 struct Row {
     assignment: Option<String>,
     note: Option<String>,
@@ -138,10 +139,12 @@ fn row(config: &mut Config, files: &Files, line: &Line, section: &str, key: &str
     }
 }
 
-/// Replaces vendor-specific hardware types and interfaces in an option's value with the generic
-/// ones, because nodes that are imported from Ironic get the generic ones. A list also keeps the
-/// vendor-specific names that baton supports, because clients enrol nodes with those names. Returns
-/// the new value, and notes about the replacements.
+/// Replaces vendor-specific hardware types and interfaces in an option's value with their generic
+/// equivalents, such as `redfish` for `idrac`. Nodes that are imported from Ironic are converted in
+/// the same way, so they need the generic names.
+///
+/// In a list, a vendor-specific name that baton supports also stays, because clients enrol new
+/// nodes with that name. Returns the new value, and notes about the replacements.
 fn general(spec: &Spec, raw: Raw) -> (Raw, Vec<String>) {
     let slot = Slot::ALL.into_iter().find(|slot| {
         let name = slot.as_str();
@@ -170,9 +173,9 @@ fn general(spec: &Spec, raw: Raw) -> (Raw, Vec<String>) {
         own.into_iter().chain(found).map(Raw::from)
     };
     let raw = match raw {
-        // A single name is a `default_*_interface`. A default must also work with the generic
-        // hardware types, so a vendor-specific name is not kept here. Only `redfish-https` may keep
-        // its name.
+        // A single name is the value of a `default_*_interface` option. A default must also work
+        // with the generic hardware types, so a vendor-specific name is always replaced here. The
+        // only exception is `redfish-https`.
         Raw::Text(name) => find(&name, name == "redfish-https")
             .next()
             .unwrap_or(Raw::Unset),

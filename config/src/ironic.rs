@@ -1,6 +1,6 @@
-//! Options that Ironic has and baton refuses, each with a text that names the alternative.
+//! Ironic options that baton refuses, each with a text that says what to use instead.
 //!
-//! They are listed in `config/ironic-options.txt`, whose first lines explain its format.
+//! They are listed in `config/ironic-options.txt`. The first lines of that file explain its format.
 
 const TABLE: &str = include_str!("../ironic-options.txt");
 
@@ -14,8 +14,8 @@ pub fn refused() -> impl Iterator<Item = (&'static str, impl Iterator<Item = &'s
         .map(|(text, names)| (text, names.split_whitespace()))
 }
 
-/// What to use instead of this option of Ironic; `None` if Ironic has no such option, or baton has
-/// it too.
+/// Returns the text that says what to use instead of this Ironic option. `None` if the option is
+/// not refused, because Ironic does not have it or because baton supports it.
 pub(crate) fn instead_of(section: &str, key: &str) -> Option<&'static str> {
     let text_of = |wanted: String| {
         refused().find_map(|(text, mut names)| names.any(|name| name == wanted).then_some(text))

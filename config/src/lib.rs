@@ -1,13 +1,13 @@
 //! Configuration: one typed section per component, read from a TOML file and the environment.
 //!
-//! The option table is in `sections/`, one file per section. An option is one line with its
-//! description, type, default and bounds. The checks, `baton config show`, the sample file,
-//! `docs/reference/configuration.md` and the decision whether an option can change without a
-//! restart are all derived from this table. Options have the same names and sections as in Ironic.
-//! baton refuses options of Ironic that it does not support, and says what to use instead
-//! ([`ironic`]).
+//! The options are declared in `sections/`, one file per section; these declarations are called the
+//! option table. Each gives an option's description, type, default and bounds. The checks,
+//! `baton config show`, the sample file, `docs/reference/configuration.md` and the decision whether
+//! an option can change without a restart are all derived from this table. Options have the same
+//! names and sections as in Ironic. baton refuses options of Ironic that it does not support, and
+//! says what to use instead ([`ironic`]).
 //!
-//! [`tls`] reads the certificates that options name.
+//! [`tls`] reads the certificate files whose paths are given in options.
 //!
 //! This crate does not know what an option does; that is decided where the option is used. No other
 //! crate reads environment variables. Invariant: in a [`Config`] that [`Config::load`] returned,

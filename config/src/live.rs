@@ -17,7 +17,7 @@ pub struct Change {
     pub to: String,
 }
 
-/// A change that needs no restart.
+/// A change of the configuration that can be applied without a restart.
 #[derive(Clone, Debug)]
 pub struct LiveChange {
     /// The changed options; may be empty.
@@ -47,8 +47,8 @@ impl NotLive {
     }
 }
 
-/// Returns the changes from `old` to `new`. If any changed option needs a restart, the whole change
-/// is refused.
+/// Returns the options that differ between `old` and `new`. If any of them needs a restart, the new
+/// configuration is refused as a whole.
 ///
 /// # Errors
 /// Every changed option that needs a restart, with the reason.

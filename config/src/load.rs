@@ -62,8 +62,9 @@ impl Loading {
         let (in_file, problems) = file::parse(file, text);
         self.problems = problems;
         for mut source in [in_file, env.given().collect()] {
-            // Sort the options with old names first. If an option is set under both its old and its
-            // current name, the value under the current name is then applied last and wins.
+            // Apply the options that are set under an old name first. If an option is set under
+            // both its old and its current name, the value under the current name is then applied
+            // last and wins.
             source.sort_by_key(|given| self.current_name(given).is_none());
             for given in source {
                 self.take(given);

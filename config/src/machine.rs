@@ -1,9 +1,9 @@
-//! Values that come from the machine if the configuration does not set them.
+//! Defaults that are read from the host on which baton runs.
 
 /// Where Linux keeps the host name (`proc_sys_kernel(5)`).
 const HOSTNAME: &str = "/proc/sys/kernel/hostname";
 
-/// The machine's host name; `localhost` where it has none.
+/// Returns the name of this host, or `localhost` if it has none.
 pub(crate) fn host_name() -> String {
     let name = std::fs::read_to_string(HOSTNAME).unwrap_or_default();
     let name = name.trim();

@@ -1,5 +1,5 @@
-//! The errors that a configuration can have, each with its location. All of them are reported
-//! together.
+//! The errors that a configuration can have, each with its location. Loading reports all errors
+//! together, not only the first.
 
 use baton_model::error_code::ErrorCode;
 use std::fmt;
@@ -84,7 +84,7 @@ pub enum Problem {
     /// Options that contradict each other.
     #[error("{place}: {reason}")]
     Contradiction {
-        /// Where the last of the options was set.
+        /// Where one of the contradicting options was set.
         place: ConfigLocation,
         /// A message that names the options and the condition that they must meet.
         reason: String,

@@ -1,7 +1,8 @@
 //! Options that were renamed or moved to another section. The old name keeps working, with a
 //! warning.
 
-/// Old and current name, as `section.option`. Never remove a row.
+/// The old and the current name of each renamed option, as `section.option`. Never remove a row, so
+/// that old configuration files keep working.
 const RENAMED: &[(&str, &str)] = &[];
 
 /// A table of old and current option names.

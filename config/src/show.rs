@@ -6,8 +6,8 @@ use crate::problem::ConfigLocation;
 use std::fmt::Write as _;
 
 impl Config {
-    /// The effective configuration as TOML. It parses to the same values, except that credentials
-    /// show as `***`.
+    /// Returns the effective configuration as TOML. Parsing that text gives the same values again,
+    /// except for credentials, which are printed as `***`.
     #[must_use]
     pub fn show(&self) -> String {
         let mut out = String::new();

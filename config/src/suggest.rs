@@ -2,8 +2,8 @@
 
 use strsim::osa_distance;
 
-/// The candidate with the smallest edit distance to `name`, if there is at most one edit per three
-/// characters.
+/// Returns the candidate with the smallest edit distance to `name`. Returns `None` if even that
+/// candidate needs more than one edit per three characters of `name`.
 #[must_use]
 pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let lower = name.to_lowercase();

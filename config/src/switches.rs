@@ -24,14 +24,14 @@ section! {
     username: String = "";
     /// The password of this user.
     password: Option<Secret<String>> = Nothing;
-    /// The MAC address that ports have as `switch_id`.
+    /// The MAC address by which Ironic ports refer to this switch, in their `switch_id`.
     mac_address: Option<String> = Nothing;
-    /// The VLAN of idle machines, if there is no `idle_network`.
+    /// The VLAN for machines that are not in use, if `idle_network` is not set.
     native_vlan: Option<u16> = Nothing, range(1, 4094);
     /// Overrides `[ironic_networking] allowed_vlans`.
     allowed_vlans: Option<Vlans> = Nothing;
-    /// CA certificates that the certificate of the switch is checked with. Unset: those of the
-    /// system.
+    /// File with the CA certificates that verify the switch's certificate. Unset: the CA
+    /// certificates of the operating system.
     cafile: Option<PathBuf> = Nothing;
     /// Accept any certificate.
     insecure: bool = false;
@@ -64,8 +64,8 @@ pub fn read(path: &Path) -> Result<BTreeMap<String, SwitchSection>, String> {
 
 fn set(switch: &mut SwitchSection, line: &Line) -> Result<(), String> {
     match (&*line.key, &*line.value.to_ascii_lowercase()) {
-        // Accept and ignore these settings. Ironic needs them for such a switch, so the same file
-        // works for Ironic and baton.
+        // Accept and ignore these settings. Ironic needs them for a RESTCONF switch, and accepting
+        // them lets Ironic and baton use the same file.
         ("driver_type", _) | ("device_type", "restconf_openconfig") | ("persist", "false") => {
             Ok(())
         }

@@ -1,8 +1,9 @@
-//! Reads certificates and keys from the files that options name, and builds the trust settings of
-//! TLS clients.
+//! Reads certificates and private keys from the files that configuration options name, and builds
+//! the trust settings of TLS clients.
 //!
-//! The code that makes a connection decides what each side verifies. rustls has only one crypto
-//! provider in this build, ring (`deny.toml` enforces that), so callers need not select one.
+//! What a client or server verifies is decided by the code that makes the connection, not here.
+//! rustls has only one crypto provider in this build, `ring` (`deny.toml` enforces that), so
+//! callers need not select one.
 
 use rustls::client::WantsClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -14,8 +15,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Where distributions keep the CA certificates that their administrator manages: Debian, Fedora,
-/// SUSE, Alpine.
+/// The paths of the operating system's CA bundle on Debian, Fedora, SUSE and Alpine, in that order.
 pub const SYSTEM_BUNDLES: &[&str] = &[
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -179,8 +179,9 @@ impl ServerCertVerifier for AnyCertificate {
     }
 }
 
-/// Leaves the server's certificate to a function, which gets it with the intermediate certificates
-/// and the time. The server's name is not checked. Handshake signatures are verified as usual.
+/// A verifier that calls the wrapped function to check the server's certificate. The function gets
+/// that certificate, the intermediate certificates and the current time. The server's name is not
+/// checked. Handshake signatures are verified as usual.
 pub struct CheckedBy<F>(pub F);
 
 impl<F> fmt::Debug for CheckedBy<F> {
@@ -234,7 +235,7 @@ pub fn algorithms() -> WebPkiSupportedAlgorithms {
     ring::default_provider().signature_verification_algorithms
 }
 
-/// Returns the URL scheme of a listener with or without a certificate.
+/// Returns the URL scheme of a listener: `https` if it has a certificate, otherwise `http`.
 #[must_use]
 pub const fn scheme(has_certificate: bool) -> &'static str {
     if has_certificate { "https" } else { "http" }

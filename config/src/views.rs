@@ -163,7 +163,7 @@ impl Config {
     }
 
     /// Returns the login for the network service, chosen as in `image_login`; `None` if `[neutron]`
-    /// has neither a login nor a network.
+    /// configures no login and names no network.
     #[must_use]
     pub fn network_login(&self) -> Option<Login> {
         let neutron = &self.neutron;
@@ -269,10 +269,11 @@ impl Config {
 
     /// Returns the settings for sending power events to Nova.
     ///
-    /// After a takeover, a request that the node's previous conductor sent can still be on its way
-    /// to Nova. So the new conductor waits for `handover_wait` before it sends such an event. That
-    /// time is the sum of the request timeout, the duration of a conductor's session (its lease on
-    /// its nodes), and 2 s for a Raft replica that is behind.
+    /// After another conductor has taken a node over, a power event from the previous conductor can
+    /// still be on its way to Nova. So the new conductor waits for `handover_wait` before it sends
+    /// the node's pending event. `handover_wait` is the sum of three times: the timeout of a
+    /// request to Nova, the duration of a conductor's session (its lease on its nodes), and 2 s in
+    /// case a Raft replica lags.
     #[must_use]
     pub fn outbox_settings(&self) -> OutboxSettings {
         let notifier = &self.notifier;

@@ -1,15 +1,16 @@
-//! Tracks how long machines take from boot until the deploy agent calls. A boot that takes much
-//! longer is considered hung.
+//! Tracks how long machines take from boot until the deploy agent first contacts the conductor. A
+//! boot that takes much longer than usual is considered hung.
 //!
-//! Machines with the same resource class and boot interface are one kind. Each conductor measures
-//! its own machines, in memory.
+//! Boot times are grouped by *kind* of machine: the combination of resource class and boot
+//! interface. Each conductor measures its own machines, and keeps the times only in memory.
 
 use baton_model::node::record::NodeRecord;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// The number of recent boots that are kept per kind of machine. It is small, so that after a
-/// change of the ramdisk one day's deployments replace all older boot times.
+/// The number of recent boot times that are kept per kind of machine. A new ramdisk can change the
+/// boot time. The number is small so that one day's deployments replace all times that were
+/// measured with the old ramdisk.
 const BOOTS: usize = 16;
 /// Minimum number of boots for an estimate.
 const BOOTS_MIN: usize = 3;

@@ -13,11 +13,11 @@ use baton_model::machine::{
     SensorId,
 };
 
-/// Limit of calls per read: enough for 4,096 IPMI entries on a BMC that can only be read from the
-/// first entry on.
+/// The maximum number of BMC calls in one read of the log. Some IPMI BMCs return their log only
+/// entry by entry from the start, and this limit is enough for 4,096 such entries.
 const CALLS_MAX: u16 = 4097;
-/// After this many malformed responses in a row, the log is not read until the next search, because
-/// the cause may be that the log is too large.
+/// After this many malformed responses in a row, the log is not read again until the next search.
+/// Responses can be malformed because the log is too large, and then retries do not help.
 const GARBLED_MAX: u8 = 3;
 /// How long a critical entry counts as recent, so that its alarm stays open: a day, so that each
 /// shift of operators sees the alarm.
@@ -33,7 +33,7 @@ pub(super) struct EventLog {
     /// The source that is polled to find out whether the log has changed; `None` if the BMC has no
     /// log.
     watch: Option<LogSource>,
-    /// When the log is searched for again.
+    /// When the next search is due.
     search_at: Mono,
     /// The accumulated result of the read in progress; `calls` counts its calls.
     read: LogPart,
@@ -53,8 +53,8 @@ impl EventLog {
         }
     }
 
-    /// Begins a read, unless one is in progress. If this read is a search, the next search is at
-    /// `search_at`.
+    /// Begins a read, unless one is in progress. If a search is due, this read is a search, and the
+    /// following search is scheduled for `search_at`.
     pub(super) fn begin(&mut self, now: Mono, search_at: Mono) {
         if self.source().is_some() {
             return;
@@ -132,9 +132,10 @@ impl EventLog {
             return counts;
         };
         let is_first = self.report.total.is_none();
-        // Entries that precede the first cached entry are old. From there on, each entry is checked
-        // separately. A cached mark late in the list does not prove that the entries before it are
-        // old: on a BMC without a clock, a repeated event has the same mark.
+        // The entries before the first one that is already cached are old, so skip them. Check each
+        // later entry separately. Skipping up to the last cached entry would be wrong: on a BMC
+        // without a clock, a repeated event has the same mark as the earlier event, so it looks
+        // cached although new entries can precede it.
         let old = read.entries.iter().position(|entry| self.has(entry.mark));
         for entry in read.entries.iter().skip(old.unwrap_or(0)) {
             if self.has(entry.mark) {
@@ -165,8 +166,8 @@ impl EventLog {
         self.report.total == Some(self.report.entries.len() as u64) && !self.has(mark)
     }
 
-    /// Returns the alarm that has to replace `recorded`, the alarm in the node record: either a new
-    /// alarm, or `recorded` closed. Returns `None` if nothing changes.
+    /// Returns the new value for `recorded`, the alarm in the node record: either a new alarm, or a
+    /// copy of `recorded` that is marked as closed. Returns `None` if nothing changes.
     pub(super) fn alarm(&self, recorded: Option<&LogAlarm>, wall: WallMs) -> Option<LogAlarm> {
         let age = |at: WallMs| wall.0.abs_diff(at.0);
         let mut later = self

@@ -1,10 +1,13 @@
 //! The inputs and outputs of the node core, the state machine that makes all decisions about one
-//! node: context, inputs, effects and log events.
+//! node. The core performs no I/O: the node's *actor* passes it inputs, and performs the *effects*
+//! that it returns.
 //!
-//! The *owner* of a node is the conductor that manages it. *Work* is anything that needs the node's
-//! lock, and an *intent* is that lock as it is stored in the node record. A *ticket* is a number
-//! that matches a response to the effect that asked for it. The *sync pool* schedules all calls to
-//! BMCs. In a *probe*, another conductor checks whether it can reach the node's BMC.
+//! - The *owner* of a node is the conductor that manages it.
+//! - *Work* is any operation that needs the node's lock. An *intent* is that lock as it is stored
+//!   in the node record.
+//! - A *ticket* is a number that matches a response to the effect that asked for it.
+//! - The *sync pool* schedules all calls to BMCs.
+//! - In a *probe*, another conductor checks whether it can reach the node's BMC.
 
 use super::relatives::{Parent, Relatives};
 use crate::pool::Priority;
@@ -49,7 +52,7 @@ pub struct Context<'a> {
     /// Whether another live conductor holds the node's lock. That conductor finishes the work, so
     /// this conductor must not claim the lock.
     pub is_locked_by_other: bool,
-    /// Whether this node is the parent of any node that has no power supply of its own.
+    /// Whether any child node takes its power from this node.
     pub has_children: bool,
     /// Whether the node's parent or one of its children has a firmware update in progress.
     pub relative_flashes: bool,
@@ -61,7 +64,7 @@ pub struct Context<'a> {
     /// How long similar machines usually take until the first heartbeat of their deploy agent, if
     /// known.
     pub usual_boot: Option<Duration>,
-    /// The objects that the current work reads: the
+    /// The stored objects that the current work reads: the
     /// [inputs](baton_model::inspection::report::inputs) of an inspection, or the runbook of
     /// automated cleaning.
     pub objects: &'a [Arc<Object>],
@@ -74,7 +77,8 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// Returns the part of the context that `end_early` needs.
+    /// Returns the part of the context that is needed by `end_early`, the function that ends a
+    /// provisioning operation prematurely.
     pub(super) const fn environment(&self) -> Environment {
         Environment {
             level: self.level,
@@ -91,9 +95,10 @@ impl Context<'_> {
         }
     }
 
-    /// Whether the safeguards are active that limit how many machines power sync switches. They
-    /// must be configured, and the cluster's feature level must be high enough to store a *hold*: a
-    /// correction of the power state that waits for an operator's decision.
+    /// Whether the safeguards of power sync are active. They limit how many machines power sync
+    /// powers on or off. They must be configured, and the cluster's feature level must be high
+    /// enough to store a *hold*: a correction of the power state that waits for an operator's
+    /// decision.
     pub(super) const fn has_safeguards(&self) -> bool {
         self.level >= corrections::LEVEL && self.settings.safeguards.limit.is_some()
     }
@@ -173,8 +178,8 @@ pub enum Input {
 /// Selects the conductor that probes the BMC.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Prober {
-    /// The conductor at this index of [`others`](baton_model::ownership::others), modulo its
-    /// length.
+    /// The conductor at this index in the list that [`others`](baton_model::ownership::others)
+    /// returns. The index wraps around at the end of the list.
     Other(usize),
     /// The conductor with this name.
     Host(Box<str>),
@@ -215,8 +220,9 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// Returns the HTTP status for a waiting caller: 400 if the operation is unsupported or has
-    /// a permanent `ProvisionError`, 503 for a transient one, and otherwise 500 as in Ironic.
+    /// Returns the HTTP status for a caller that waits for the result: 400 for an unsupported
+    /// operation or a permanent `ProvisionError`, 503 for a transient `ProvisionError`, and
+    /// otherwise 500 as in Ironic.
     #[must_use]
     pub const fn status(&self) -> u16 {
         match self {
@@ -244,7 +250,8 @@ impl CallError {
             .is_some_and(|error| matches!(error.class(), ErrorClass::Transient))
     }
 
-    /// Whether it is certain that nothing was carried out, so that any command may be sent again.
+    /// Whether the call certainly had no effect. If so, it is safe to send the command again, even
+    /// if the command is not idempotent.
     #[must_use]
     pub const fn had_no_effect(&self) -> bool {
         match self {
@@ -276,14 +283,15 @@ pub enum Effect {
         ticket: Ticket,
         /// The conductor that probes.
         prober: Prober,
-        /// Whether work waits for the result.
+        /// Whether a running operation on the node is waiting for the result.
         is_urgent: bool,
     },
-    /// Switch the parent or child nodes, and wait until they have reached the power state.
+    /// Power the parent or child nodes on or off, and wait until they have reached that power
+    /// state.
     SwitchRelatives {
         /// Identifies the response.
         ticket: Ticket,
-        /// The nodes to switch.
+        /// The nodes to power on or off.
         targets: Relatives,
         /// The request id to use for each of those nodes.
         id: RequestId,
@@ -315,7 +323,7 @@ pub enum Effect {
     WakeAt(Mono),
     /// Drop all cached state of the BMC, because its address or credentials have changed.
     ForgetBmc,
-    /// A round of reads of the sensors and the event log has ended.
+    /// Report that one pass of reading the BMC's sensors and event log has ended.
     SensorsRead {
         /// The counts to add to the metrics.
         counts: SensorCounts,
@@ -387,8 +395,8 @@ pub enum LogEvent {
     },
     Moved {
         from: ProvisionState,
-        /// The verb that caused the transition; `None` if this core did not propose the transition,
-        /// and no single verb leads from `from` to `to`.
+        /// The provision verb that caused the transition. `None` if the verb is unknown: this core
+        /// did not propose the transition, and no single verb leads from `from` to `to`.
         event: Option<Verb>,
         to: ProvisionState,
     },
@@ -436,7 +444,8 @@ pub enum LogEvent {
     NewPasswordWorks,
 }
 
-/// The inputs of `end_early` besides the record and the cause.
+/// What `end_early`, which ends a provisioning operation prematurely, needs to know about the
+/// cluster and the configuration.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Environment {
     /// The feature level of the cluster.

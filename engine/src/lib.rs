@@ -1,14 +1,15 @@
 //! The decisions that one conductor makes alone:
 //!
 //! - the node core, the state machine that manages one node;
-//! - work, which is anything that needs a node's lock, and its steps;
+//! - *work* (any operation that needs a node's lock) and the steps of that work;
 //! - the sync pool, which schedules all calls to BMCs;
 //! - the outbox, which delivers power events to Nova.
 //!
 //! `baton_model` has the records and rules that all conductors must agree on.
 //!
 //! Nothing here starts a thread, awaits, logs, opens a file or reads a clock. Every input of a
-//! decision is an argument, and every output is an effect that `baton_actors` performs.
+//! decision is an argument. Every output is an *effect*: a value that describes an action, which
+//! `baton_actors` then performs.
 
 pub mod boot_times;
 mod event_log;

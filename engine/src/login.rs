@@ -21,8 +21,9 @@ use baton_model::state::ClusterState;
 use std::borrow::Cow;
 use std::time::Duration;
 
-/// The longest time that a node waits for another node of the same BMC to try a new password. The
-/// attempt takes a second, but it never happens if nothing reads the other node's power state.
+/// The longest time that a node waits while another node with the same BMC tries a new password.
+/// That attempt takes only a second. The limit is needed because the attempt never happens if
+/// nothing reads the other node's power state.
 const TURN_MAX: Duration = Duration::from_secs(30);
 
 /// Returns the node record, with the previous password in `driver_info` if `previous` is set. Use
@@ -68,7 +69,7 @@ fn refusals(node: &NodeRecord) -> &[WallMs] {
     node.logins.as_ref().map_or(&[], |logins| &logins.refused)
 }
 
-/// A call that may begin with a login.
+/// A BMC call that might have to log in first.
 #[derive(Clone, Copy, Debug)]
 pub struct Attempt<'a> {
     /// The node that the call is made for.
@@ -86,8 +87,8 @@ pub struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    /// Checks whether the call may be made. For a BMC without refusals or a previous password, this
-    /// is one lookup in an index that is usually empty.
+    /// Checks whether the call is allowed. The check is cheap for a BMC without refusals or a
+    /// previous password: one lookup in an index that is usually empty.
     ///
     /// # Errors
     /// The error to return to the caller instead of making the call.
@@ -130,9 +131,10 @@ impl Attempt<'_> {
         })
     }
 
-    /// Returns an error if the BMC has recently refused a login of `other` with the credentials of
-    /// this attempt. `other` can be the attempt's own node. A refusal does not count if the
-    /// attempt's node has a newer reason to try again (`login_reason`), such as new credentials.
+    /// Returns an error if the BMC has recently refused a login for the node `other`, and that
+    /// login used the same credentials as this attempt. `other` can be the attempt's own node. The
+    /// refusal is ignored if the attempt's node has since got a reason to try again
+    /// (`login_reason`), such as new credentials.
     fn refused_to(&self, other: &NodeRecord) -> Option<CallError> {
         let (refusal, logins) = (other.login_refused.as_ref()?, other.logins.as_ref()?);
         let retry_in = self
@@ -158,9 +160,9 @@ impl Attempt<'_> {
         })
     }
 
-    /// Whether this attempt has to wait until the node `other` has tried its login. Nodes of one
-    /// BMC can have different conductors. Without an order, all of them would log in and be refused
-    /// before the first refusal is recorded.
+    /// Whether this attempt has to wait until the node `other` has tried its login. Nodes that
+    /// share a BMC can have different conductors. If the nodes did not take turns, all of them
+    /// would log in and be refused before the first refusal is recorded.
     fn waits_for(&self, other: &NodeRecord) -> bool {
         let (Some(mine), Some(theirs)) = (self.node.previous_password(), other.previous_password())
         else {

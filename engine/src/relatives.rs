@@ -1,10 +1,10 @@
 //! Machines that share a power supply. A child node (a DPU, a blade) without its own supply cannot
-//! be on while its parent is off. So before a user's request switches a child on, the parent is
-//! switched on. And before a parent is switched off hard, its children are switched off. Source:
+//! be on while its parent is off. So before a user's request powers a child on, the parent is
+//! powered on. And before a hard power-off of a parent, its children are powered off. Source:
 //! Ironic `conductor/utils.py:node_power_action`.
 //!
-//! Each *relative* (parent or child) is switched by the conductor that manages it, under its own
-//! lock. Power sync never switches a relative.
+//! The power of each *relative* (parent or child) is changed by the conductor that manages the
+//! relative, under the relative's own node lock. Power sync never changes the power of a relative.
 
 use baton_model::driver::python::flag;
 use baton_model::ids::{NodeId, RequestId};
@@ -22,12 +22,12 @@ pub(crate) fn has_own_supply(node: &NodeRecord) -> bool {
     flag(&node.driver_info.to_map(), OWN_SUPPLY) == Some(true)
 }
 
-/// The node that another one takes its power from.
+/// The state of the parent node that supplies a child with power.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Parent {
-    /// The parent is recorded as off, or is being switched.
+    /// The parent is recorded as off, or a change of its power state is pending.
     pub is_off: bool,
-    /// The parent is being switched on, or its power-on is queued.
+    /// The parent is being powered on, or its power-on is queued.
     pub is_starting: bool,
     /// The parent is in maintenance: somebody may be working on it.
     pub in_maintenance: bool,
@@ -52,8 +52,8 @@ impl Parent {
     }
 }
 
-/// Returns the refusal for a parent in maintenance, which is never switched on for the sake of a
-/// child.
+/// Returns the error for a child's power-on while its parent is off and in maintenance. Such a
+/// parent is never powered on for the sake of a child.
 pub(super) fn parent_in_maintenance(parent: NodeId) -> Refused {
     let text = format!(
         "The parent node {parent} is off and in maintenance. End its maintenance, or switch it on first."
@@ -69,10 +69,10 @@ pub fn dependents(state: &ClusterState, parent: NodeId) -> impl Iterator<Item = 
         .map(|child| child.id)
 }
 
-/// Selects the relatives that are switched together with a node.
+/// Selects the relatives whose power is changed together with that of a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Relatives {
-    /// The relatives that share the node's power supply: its parent if the node is to be switched
+    /// The relatives that share the node's power supply: its parent if the node is to be powered
     /// on, and otherwise its children.
     SamePower,
     /// All children, or only the listed ones. Used for a step that a user has requested on child
@@ -121,7 +121,8 @@ pub enum RelativeProgress {
     Failed(Box<str>),
 }
 
-/// Returns the progress of the request `request_id` at a relative, judging by its record.
+/// Returns the progress of the power request `request_id`, judging by the record of the relative
+/// that it was sent to.
 #[must_use]
 pub fn relative_progress(
     relative: &NodeRecord,

@@ -1,9 +1,9 @@
-//! The sensor readings of one machine, cached in the conductor's memory. A *round* refreshes them
-//! with one call to the BMC per *source*. A source is one place at the BMC that has sensors or
-//! lists further sources.
+//! The sensor readings of one machine, cached in the conductor's memory. A *round* refreshes the
+//! readings with one call to the BMC per *source*. A source is a Redfish resource, an IPMI sensor
+//! data record or an IPMI sensor. Reading a source yields sensors, further sources, or both.
 //!
-//! A *search* is a round that reads every source that the BMC lists. Later rounds read only the
-//! sources that had sensors, and continue the search at the sources that could not be read.
+//! A *search* is a round that discovers the sources: it reads every source that the BMC lists.
+//! Later rounds read only the sources that had sensors, and retry those that could not be read.
 
 use super::interface::CallError;
 use baton_model::env::Mono;
@@ -15,10 +15,11 @@ use baton_model::machine::{
 /// The maximum number of sensors that are kept. A server with eight GPUs has about 200 sensors of
 /// the kinds that baton reads.
 pub(super) const SENSORS_MAX: usize = 512;
-/// The maximum number of sources in one round. Over IPMI, each sensor has two sources.
+/// The maximum number of sources in one round. Over IPMI, each sensor takes two sources: its data
+/// record, and the sensor itself.
 pub(super) const SOURCES_MAX: usize = 2 * SENSORS_MAX;
 /// The number of rounds whose peak readings are kept. At Ironic's default interval of 10 minutes,
-/// that is a day, and takes 6 KiB.
+/// the history covers a day. It takes 6 KiB.
 pub(super) const HISTORY_MAX: usize = 144;
 /// After this many failed calls in a row, the fault is taken to lie with the whole BMC and not with
 /// a single source, so the round ends.
@@ -29,10 +30,11 @@ const INCOMPLETE_MAX: u8 = 3;
 /// One read of all sensors.
 #[derive(Clone, Debug, Default)]
 struct Round {
-    /// When the result of this search expires.
+    /// When the list of sources expires, so that a new search is needed.
     expires_at: Mono,
     sources: Vec<SensorSource>,
-    /// The number of leading `sources` that an earlier round has searched.
+    /// The number of sources at the start of `sources` that an earlier round has already read
+    /// successfully.
     known: usize,
     /// The number of `sources` that have been read.
     done: usize,
@@ -46,7 +48,8 @@ struct Round {
 }
 
 impl Round {
-    /// Whether the source that was read last has never responded before.
+    /// Whether the source that was read last is still being searched, which means that no earlier
+    /// round has read it successfully.
     const fn is_search(&self) -> bool {
         self.done > self.known
     }
@@ -76,9 +79,10 @@ pub(super) struct Readings {
     report: SensorReport,
     /// The summary of the last round, if it found any sensors.
     digest: Option<SensorDigest>,
-    /// The initial state of each round until the next search.
+    /// The sources that the last search has found, in the form of a `Round` that later rounds start
+    /// from.
     found: Option<Round>,
-    /// Rounds in a row that missed something, or found nothing.
+    /// The number of consecutive rounds that missed a sensor or source, or found no sensors.
     incomplete: u8,
     round: Option<Round>,
 }
@@ -196,9 +200,9 @@ impl Readings {
         self.digest
     }
 
-    /// Returns the worst health of all sensors. After an incomplete round the result is no better
-    /// than `recorded`, the health in the node record, because a sensor that the round missed may
-    /// be the cause of that health.
+    /// Returns the worst health of all sensors. `recorded` is the health in the node record. After
+    /// an incomplete round, the result is never better than `recorded`, because the round may have
+    /// missed the very sensor that is unhealthy.
     pub(super) fn worst(&self, recorded: Option<Health>) -> Option<Health> {
         let seen = self
             .digest
@@ -241,7 +245,8 @@ mod tests {
                         .more
                         .extend((0..20).map(described).chain([SensorSource::Record(1)])),
                     SensorSource::Described(_) => part.sensors.push(sensor.clone()),
-                    // Like a storage controller, it has a sensor and names another.
+                    // Like a storage controller, this source has a sensor and lists a further
+                    // source.
                     _ if is_repaired => {
                         part.sensors.push(sensor.clone());
                         part.more.push(described(20));

@@ -1,5 +1,5 @@
-//! The most recent actions on a machine and observations of it, which show operators why a node is
-//! waiting.
+//! A short log of what was recently done to a machine and observed about it. The log shows
+//! operators why a node is waiting.
 
 use super::interface::{Effect, LogEvent};
 use baton_model::ids::WallMs;
@@ -10,7 +10,8 @@ use std::collections::VecDeque;
 /// The number of entries that are kept. A deployment adds about thirty.
 const ENTRIES_MAX: usize = 64;
 
-/// The maximum length of a summary for the node's history: about 25 entries.
+/// The maximum length of the summary that is stored in the node's history. About 25 timeline
+/// entries fit.
 const SUMMARY_BYTES_MAX: usize = 1500;
 
 /// The number of activities that can be observed at the same time: the console, and two file

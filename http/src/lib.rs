@@ -25,7 +25,7 @@ use std::time::Duration;
 use tokio::time::error::Elapsed;
 
 /// How long an idle connection is kept. The client should close it before a server or load balancer
-/// does (Apache's default is 5 s, HAProxy's 10 s and more).
+/// does (after 5 s by default in Apache, and after 10 s or more in HAProxy).
 const IDLE_MAX: Duration = Duration::from_secs(4);
 
 /// A request whose body is in memory.
@@ -54,7 +54,7 @@ impl HttpResponse {
     }
 }
 
-/// A failure to get a complete response. Only after `Connect` is it certain that the server has
+/// A failure to get a complete response. Only the variant `Connect` guarantees that the server has
 /// not executed the request.
 #[derive(Debug, thiserror::Error)]
 pub enum NoResponse {
@@ -82,8 +82,8 @@ pub struct Transport {
 
 impl Transport {
     /// Creates a client for `http` and `https`. A server's certificate must be valid for `name`, or
-    /// else for the host in the URL. `timeout` runs from the start of connecting to the end of the
-    /// response.
+    /// for the host in the URL if `name` is `None`. `timeout` runs from the start of connecting to
+    /// the end of the response.
     #[must_use]
     pub fn new(
         tls: ClientConfig,
@@ -170,8 +170,8 @@ mod tests {
         Transport::plain(timeout, 8).exchange(request).await
     }
 
-    /// Starts a server that sends `response` to one request, and returns its URL. It then closes
-    /// the connection, unless it `stalls`.
+    /// Starts a server that answers one request with `response`, and returns the server's URL. The
+    /// server then closes the connection, unless `stalls` is set.
     async fn serve(response: &'static str, stalls: bool) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());
@@ -201,7 +201,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_that_was_not_sent_differs_from_one_without_a_response() {
-        // A bound socket that does not listen refuses connections, and keeps its port.
+        // A socket that is bound but not listening refuses connections, and keeps other processes
+        // from taking its port.
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let refused = get(format!("http://{}/", socket.local_addr().unwrap()), TIMEOUT).await;

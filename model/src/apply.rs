@@ -7,11 +7,14 @@
 //!
 //! Terms:
 //! - The *owner* of a node is the conductor that manages it.
-//! - A *session* is the right of a conductor to manage nodes. Its *incarnation* is its number.
-//! - An *intent* is the lock of a node, together with a description of the work that holds it.
-//! - The *epoch* of a node is a fencing number: changes proposed with an old epoch are refused.
-//! - `level()` is the cluster's feature level, which rises only when all conductors run a version
-//!   that supports it. Newer rules depend on it, so that all versions compute the same state.
+//! - A *session* is a conductor's time-limited right to manage nodes. The *incarnation* numbers the
+//!   sessions of one conductor.
+//! - *Work* is an operation that holds a node's lock. An *intent* is that lock, together with a
+//!   description of the work.
+//! - The *epoch* of a node is a fencing token: changes proposed with an old epoch are refused.
+//! - `level()` is the cluster's *feature level*, the version of its data format. It is raised only
+//!   when all conductors support the new level. Newer rules apply only from a given level on, so
+//!   that old and new versions of baton compute the same state.
 
 use crate::command::{
     ActOnNode, BreakLock, Command, DiscoveredNode, EditNode, Fence, NodeChange, Proposal, Refusal,
@@ -98,8 +101,8 @@ struct Entry<'a> {
     /// The conductor that proposed the entry.
     by: ConductorId,
     changes: Vec<Change>,
-    /// The number of objects that this entry has created so far. It makes the serial number of each
-    /// new object unique; see `next_serial`.
+    /// The number of objects (records other than nodes) that this log entry has created so far. The
+    /// count makes the serial number of each new object unique; see `next_serial`.
     made: u64,
 }
 
@@ -214,7 +217,8 @@ impl Entry<'_> {
             | NodeEdit::Pin(_)
             | NodeEdit::Rack(_)
             | NodeEdit::TokenGiven => true,
-            // Allow enabling the console during work, because it is needed most while a boot hangs.
+            // Allow enabling the console during work, because the console is needed most while a
+            // boot hangs.
             NodeEdit::ConsoleEnabled(_) => level >= 2,
             _ => false,
         };
@@ -229,9 +233,9 @@ impl Entry<'_> {
         }
         let before = (record.instance_uuid, record.chassis_uuid);
         for change in edit.edits {
-            // From feature level 2 on, a node without a resource class can get one in every state,
-            // so the check is skipped. Below level 2 the check must run, because older versions run
-            // it and all conductors must get the same result.
+            // From feature level 2 on, a node without a resource class can get one in every
+            // provision state, so the check is skipped. Below level 2 the check must run, because
+            // older versions of baton run it and all conductors must get the same result.
             if level < 2 || !change.is_first_class(&record) {
                 change.check(&record).map_err(Refusal::Rule)?;
             }
@@ -355,7 +359,7 @@ impl Entry<'_> {
         if record.next_intent != next_intent && self.state.level() >= 2 {
             flash_guard::check(self.state, &record).map_err(Refusal::Rule)?;
         }
-        // All checks have passed, so the state may be changed from here on.
+        // All checks have passed. Only from here on is it allowed to change the state.
         record.updated_at = Some(self.at);
         if is_counted && record.queued.is_some() {
             self.count_correction(record.id);
@@ -386,8 +390,8 @@ impl Entry<'_> {
         if !self.state.is_live(fence.session) {
             return Err(Refusal::SessionOver);
         }
-        // A draining conductor is no longer the owner of any node, but it must be able to finish
-        // the work for which it holds the lock.
+        // A conductor that is draining (handing over its nodes) is no longer the owner of any node.
+        // But it must be able to finish the work for which it holds the lock.
         let holds = record.intent.as_ref().is_some_and(|intent| {
             intent.holder == fence.session.conductor
                 && intent.incarnation == fence.session.incarnation
@@ -468,8 +472,8 @@ impl Entry<'_> {
                     });
                 }
                 let reported = state.filter(|state| *state != PowerState::Error);
-                // An adoption does not change the power state, but it needs an event because Nova
-                // has not been notified of the state yet.
+                // An adoption does not change the power state, but it still needs a power event,
+                // because Nova has not been told the power state yet.
                 let needs_event = changed || cause == PowerCause::Adoption;
                 if let (true, true, Some(reported), Some(instance)) =
                     (needs_event, notify, reported, record.instance_uuid)
@@ -559,9 +563,10 @@ impl Entry<'_> {
             NodeChange::ForgetRamdisk => ramdisk::leave(record),
             NodeChange::ClaimIntent(id) => match &mut record.intent {
                 Some(intent) if intent.id == id => {
-                    // The epoch increases even if the same conductor holds the lock again. That
-                    // invalidates the BMC calls that the node's previous actor left in the queue of
-                    // the sync pool (the scheduler of BMC calls).
+                    // The epoch increases even if the conductor that claims the lock is the one
+                    // that held it before. The node's previous actor (the task that manages the
+                    // node) may have left BMC calls in the queue, and the new epoch invalidates
+                    // them.
                     record.epoch = record.epoch.next();
                     intent.holder = session.conductor;
                     intent.incarnation = session.incarnation;
@@ -630,7 +635,7 @@ impl Entry<'_> {
         Ok(())
     }
 
-    // --- Shared ---
+    // --- Shared ----------------------------------------------------------------------------------
 
     fn record(&self, node: NodeId) -> Result<NodeRecord, Refusal> {
         self.state
@@ -666,7 +671,8 @@ impl Entry<'_> {
             if self.state.level() >= 2 {
                 record.onsets = Onsets::after(old, &record, self.at);
             }
-            // The allocation is deleted whenever its instance is removed, by whatever command.
+            // The node's allocation is deleted whenever the instance is removed from the node, by
+            // any command.
             if let Some(allocation) = old
                 .allocation_uuid
                 .filter(|_| record.allocation_uuid.is_none())
@@ -745,9 +751,9 @@ impl Entry<'_> {
     }
 }
 
-/// Whether the cause of a refused BMC login may have been repaired. Either the login data or the
-/// power interface has changed, or the node has left maintenance, during which an operator may have
-/// repaired the BMC.
+/// Whether the cause of a refused BMC login may have been repaired. That is so if `driver_info` or
+/// the power interface has changed. It is also so if the node has left maintenance, during which an
+/// operator may have repaired the BMC.
 fn may_be_repaired(old: &NodeRecord, new: &NodeRecord) -> bool {
     old.driver_info != new.driver_info
         || old.interfaces.power != new.interfaces.power
@@ -764,8 +770,8 @@ fn held_by(record: &mut NodeRecord, session: Session, id: IntentId) -> Option<&m
 }
 
 /// Ends the pending power request. If the machine has not reached the target state, the request is
-/// marked as `Unmet`. The machine could still reach that state later. Power sync then records the
-/// new state instead of switching the machine back.
+/// marked as `Unmet`. The machine could still reach that state later. Because of the mark, power
+/// sync then records the new state instead of restoring the old one.
 fn end_power_request(record: &mut NodeRecord, conductor: ConductorId, at: WallMs) {
     let target = record.target_power_state.take();
     if target.is_some() && target != record.power_state {
@@ -795,7 +801,8 @@ pub fn leave_backup(node: &mut NodeRecord, rules: &dyn WorkRules) {
         let error = format!(
             "The node was '{state}' when the backup was made that this cluster was restored from. Check the machine"
         );
-        // These changes concern the record alone, so they need no cluster.
+        // These changes affect only the node record, so an empty `ClusterState` is enough to apply
+        // them.
         let entry = Entry {
             state: &mut ClusterState::default(),
             position: LogIndex(0).into(),

@@ -10,7 +10,7 @@ pub fn with_causes(error: &(dyn Error + 'static)) -> String {
     let mut source = error.source();
     while let Some(cause) = source {
         let message = cause.to_string();
-        // Wrappers often repeat what they wrap.
+        // An error's message often includes that of its cause; do not add it twice.
         if !text.contains(&message) {
             text.push_str(": ");
             text.push_str(&message);

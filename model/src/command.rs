@@ -3,17 +3,19 @@
 //!
 //! These types are persisted. They may only be extended as described in [`crate::level`]; nothing
 //! is edited, reordered or removed. Tests in the crate `cluster` enforce that by comparing with
-//! stored encodings. Every time, id and random value that `apply` needs is chosen before the
-//! proposal.
+//! stored encodings. Every timestamp, id and random value that `apply` needs is chosen by the
+//! proposer, so that all conductors get the same result.
 //!
 //! Terms:
 //! - The *owner* of a node is the conductor that manages it.
 //! - A *session* is the right of a conductor to manage nodes. Its *incarnation* is its number.
-//! - An *intent* is the lock of a node, together with a description of the work that holds it.
+//! - *Work* is an operation that needs exclusive use of a node, such as a deployment.
+//! - An *intent* is the lock of a node, together with a description of the work that holds the
+//!   lock.
 //! - The *epoch* of a node is a fencing number: changes proposed with an old epoch are refused.
-//! - A *power event* tells Nova that a machine was switched. A *dead letter* is an event that could
-//!   not be delivered.
-//! - A *correction* switches a machine back to its recorded power state.
+//! - A *power event* tells Nova that a machine was powered on or off. A *dead letter* is an event
+//!   that could not be delivered.
+//! - A *correction* powers a machine on or off to restore its recorded power state.
 //! - The *feature level* of the cluster says which commands all conductors understand.
 
 pub use crate::ids::Session;
@@ -48,9 +50,9 @@ use uuid::Uuid;
 pub struct ProposalId {
     /// The proposing conductor.
     pub conductor: ConductorId,
-    /// The start count of that conductor's process.
+    /// How many times that conductor's process has been started.
     pub starts: StartCount,
-    /// A sequence number that counts up from each process start.
+    /// A sequence number, which restarts when the process restarts.
     pub seq: u64,
 }
 
@@ -103,11 +105,12 @@ pub enum Command {
     LockBreak(BreakLock),
     /// Creates, changes or deletes an object other than a node.
     Object(ObjectCommand),
-    /// An operator takes a conductor out of service, or puts it back. The order applies to the host
-    /// name, and thus to all later sessions and to a replacement after a lost disk.
+    /// An operator takes a conductor out of service, or puts it back. The order is stored for the
+    /// host name. So it also applies to later sessions of the conductor, and to a new conductor
+    /// that replaces it on that host after a disk failure.
     DrainOrder(DrainOrder),
-    /// A conductor records itself as the sender of the power events of its nodes. It does so before
-    /// it sends events that another conductor could have sent already.
+    /// A conductor records itself as the sender of the power events of its nodes. It must do so
+    /// before it sends an event that the node's previous owner might have sent already.
     EventsClaim(ClaimEvents),
     /// An operator resends or deletes dead letters.
     DeadLetters(DecideDeadLetters),
@@ -116,18 +119,18 @@ pub enum Command {
     EventsRelease(ReleaseEvents),
     /// All members support this feature level, so its features may be used from now on.
     RaiseLevel(u32),
-    /// A new node for a machine that nobody has enrolled. Refused if another node has one of its
-    /// ports.
+    /// Creates a node for a discovered machine that nobody has enrolled. Refused if another node
+    /// has a port with one of the machine's MAC addresses.
     NodeDiscover(Box<DiscoveredNode>),
-    /// Stores the data of the agent's collectors for this node. Ignored unless an inspection is
-    /// waiting for them.
+    /// Stores the data that the inspection collectors of the deploy agent (IPA) sent for this node.
+    /// Ignored unless an inspection is waiting for that data.
     #[serde(serialize_with = "Since::<2>::variant")]
     NodeReport((NodeId, Json)),
     /// An operator suspends or resumes power corrections, or accepts the actual power state of
     /// machines.
     #[serde(serialize_with = "Since::<3>::variant")]
     Corrections(CorrectionsCommand),
-    /// Simulates a command of the next version.
+    /// Simulates a command that a future version of baton adds, for upgrade tests.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
     NextVersion(Box<str>),
@@ -198,7 +201,7 @@ pub struct DiscoveredNode {
     pub node: NodeRecord,
     /// The hardware inventory, as the API shows it.
     pub inventory: Json,
-    /// Its network cards.
+    /// The machine's NICs, for which ports are created.
     pub ports: Vec<FoundPort>,
     /// The changes that hooks and inspection rules make to those ports.
     #[serde(with = "Since::<2>")]
@@ -208,7 +211,7 @@ pub struct DiscoveredNode {
 /// A change that an inspection makes to a port of its node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PortEdit {
-    /// The address of the port.
+    /// The MAC address of the port.
     pub mac: Box<str>,
     /// The fields that change, with null for those that are removed; `None` deletes the port.
     pub fields: Option<Json>,
@@ -231,7 +234,7 @@ impl EditNode {
     #[must_use]
     pub fn needs_lock(&self, node: &NodeRecord, level: u32) -> bool {
         // In maintenance, an operator can always remove the instance from a node (Ironic
-        // `api/controllers/v1/node.py`, `patch`), even during work that waits for the machine.
+        // `api/controllers/v1/node.py`, `patch`), even in a wait state such as `clean wait`.
         let is_waiting = level >= 2 && node.maintenance && node.provision_state.is_waiting();
         let mut edits = self.edits.iter();
         edits.any(|edit| {
@@ -301,8 +304,8 @@ pub enum NodeChange {
     },
     /// Set or clear `last_error`.
     LastError(Option<Box<str>>),
-    /// Put the node into maintenance because of a fault. A node that is already in maintenance
-    /// keeps its reason and gets no fault.
+    /// Put the node into maintenance because of a fault. If the node is already in maintenance, its
+    /// `maintenance_reason` and `fault` stay as they are.
     EnterMaintenance {
         /// The fault.
         fault: Fault,
@@ -321,12 +324,13 @@ pub enum NodeChange {
     /// Clear what belongs to the instance, after a tear-down.
     ForgetInstance,
     /// Take over the lock that a previous owner still holds. This increases the epoch, which
-    /// invalidates the previous holder's queued BMC calls. If that holder had announced a BMC
-    /// write, the write could still be in flight, so it is stored with its BMC session in
-    /// `unfenced`.
+    /// invalidates the previous holder's queued BMC calls. If that holder had recorded a BMC write
+    /// with `AnnounceWrite`, the write could still be in flight. The write and its BMC session
+    /// (login) are then stored in the node's `unfenced` field.
     ClaimIntent(IntentId),
     /// Record the BMC write (a command that changes the machine) that the lock holder is about to
-    /// send. Refused until the BMC session of a previous holder's write is known to have ended.
+    /// send. Refused while a write of a previous lock holder could still take effect, that is,
+    /// until `Fenced` has cleared `unfenced`.
     AnnounceWrite {
         /// The intent.
         intent: IntentId,
@@ -343,7 +347,8 @@ pub enum NodeChange {
     Asked {
         /// The request.
         id: RequestId,
-        /// If true, the ids of earlier requests are dropped, because nobody retries them any more.
+        /// If true, only this id is kept. The ids of earlier requests are dropped, because those
+        /// requests are no longer retried.
         alone: bool,
     },
     /// Set the running clean, deploy or service step; an empty object means none.
@@ -383,9 +388,10 @@ pub enum NodeChange {
     Ports(Vec<FoundPort>),
     /// A summary of the work that ends with this command, for the node's history.
     Summary(Box<str>),
-    /// Clear what belongs to the ramdisk that the machine has booted.
+    /// Clear the node's data about the deploy ramdisk that the machine has booted.
     ForgetRamdisk,
-    /// [`Self::RequireLevel`] for level 2, in the encoding of that level.
+    /// The same as [`Self::RequireLevel`] with 2, as a variant that conductors of level 2 can
+    /// decode.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
     RequireLevel2,
     /// Record a critical entry of the BMC's event log, or that this entry needs no more attention.
@@ -398,11 +404,11 @@ pub enum NodeChange {
     /// can be left out if the cluster has stored it already.
     #[serde(serialize_with = "Since::<2>::variant")]
     BiosRegistry(BiosRegistry),
-    /// Replace the clean-up that remains after interrupted work.
+    /// Replace the node's record of the clean-up that is still to be done after interrupted work.
     #[serde(serialize_with = "Since::<3>::variant")]
     Unfinished(Unfinished),
-    /// Queue a correction of the power state. If corrections are not allowed now, the node is held
-    /// instead; see `Hold`.
+    /// Queue a correction of the power state. If corrections are not allowed now, the node is
+    /// marked as waiting for an operator's decision instead; see `Hold`.
     #[serde(serialize_with = "Since::<3>::variant")]
     Correct(Correction),
     /// Mark the node as held: its power state is not corrected until an operator decides. Replaces
@@ -423,9 +429,10 @@ pub enum NodeChange {
     /// `ClaimIntent`, as if the proposer had failed.
     #[serde(serialize_with = "Since::<3>::variant")]
     ReleaseIntent(IntentId),
-    /// Changes nothing, but the cluster refuses the log entry while its feature level is below this
-    /// one. It is added to entries whose new content is inside JSON, where the encoding does not
-    /// reveal it, such as a step that an older conductor could not take over.
+    /// Changes nothing, but the cluster refuses the log entry while its feature level is below the
+    /// given level. New variants and fields raise the required level automatically, but new content
+    /// inside a JSON value does not. So this change is added for such content, for example a step
+    /// that an older conductor could not take over.
     #[serde(serialize_with = "crate::level::require")]
     RequireLevel(u32),
 }
@@ -444,8 +451,8 @@ impl NodeChange {
 }
 
 impl Unfinished {
-    /// Returns the change that stores this value; `None` if the node has it already, or the feature
-    /// level is too low.
+    /// Returns the change that stores `self` in the node. Returns `None` if the node already has
+    /// this value, or if the cluster's feature level `level` is too low.
     pub fn change(self, node: &NodeRecord, level: u32) -> Option<NodeChange> {
         let is_stored = level >= unfinished::LEVEL && self != node.unfinished;
         is_stored.then_some(NodeChange::Unfinished(self))
@@ -498,11 +505,12 @@ impl LimitedWork {
 pub struct EventDone {
     /// The instance.
     pub instance: Uuid,
-    /// The `seq` of the event. If the instance has a newer event by now, that event is not changed.
+    /// The sequence number of the event. If the instance has a newer event by now, the newer event
+    /// is not changed.
     pub seq: u64,
     /// The outcome of the delivery.
     pub outcome: EventOutcome,
-    /// Whether an older request about the instance could still reach Nova.
+    /// Whether an earlier HTTP request about the instance could still be in flight to Nova.
     pub in_doubt: bool,
 }
 
@@ -519,8 +527,8 @@ pub enum EventOutcome {
 /// See [`Command::EventsClaim`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ClaimEvents {
-    /// The claiming session. Events that are not waiting, or whose nodes it does not own, are
-    /// ignored.
+    /// The claiming session. An event is ignored if it is no longer waiting for delivery, or if
+    /// this session does not own its node.
     pub session: Session,
     /// The instances.
     pub instances: Vec<Uuid>,
@@ -529,8 +537,8 @@ pub struct ClaimEvents {
 /// See [`Command::EventsRelease`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReleaseEvents {
-    /// The releasing session. Events with another sender, or whose nodes it still owns, are
-    /// ignored.
+    /// The releasing session. An event is ignored if another session is its sender, or if this
+    /// session still owns its node.
     pub session: Session,
     /// The instances, each with its event's number; a newer event is left alone.
     pub events: Vec<(Uuid, u64)>,
@@ -559,7 +567,7 @@ pub enum Decision {
 pub struct BreakLock {
     /// The node.
     pub node: NodeId,
-    /// The intent to break; a newer one is left alone.
+    /// The intent (lock) to remove. If the node has a newer intent by now, that intent stays.
     pub intent: IntentId,
     /// Kept in `last_error`.
     pub reason: Box<str>,

@@ -1,12 +1,12 @@
 //! The cluster-wide limits on power corrections.
 //!
-//! A *correction* switches a machine back to its recorded power state. Two things stop corrections.
-//! The *brake* engages automatically when too many machines were corrected within a time window. A
-//! *hold* is an operator's order to correct nothing. A node whose correction was stopped is *held*
-//! until an operator decides about it.
+//! A *correction* powers a machine on or off to restore its recorded power state. Two things stop
+//! corrections. The *brake* engages automatically when too many machines were corrected within a
+//! time window. A *hold* is an operator's order to correct nothing. A node whose correction was
+//! stopped by either of them is *held*: it is not corrected until an operator decides about it.
 //!
-//! Each correction is decided when its Raft log entry is applied (`apply`), so the corrections of
-//! all conductors are counted in one order.
+//! Whether a correction is allowed is decided when its Raft log entry is applied (`apply`). So the
+//! corrections of all conductors count towards one limit, in log order.
 
 use crate::ids::{NodeId, WallMs};
 use crate::node::power::PowerState;
@@ -56,11 +56,12 @@ pub struct Limit {
     pub window_ms: u64,
 }
 
-/// A conductor's finding that a machine has to be corrected. `apply` queues the correction, or
-/// records the state of the machine and holds the node.
+/// A conductor's finding that a machine has to be corrected. If the correction is allowed, `apply`
+/// queues it. Otherwise `apply` records the machine's actual power state and marks the node as
+/// held.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Correction {
-    /// The state to restore; the machine has the other one.
+    /// The power state to restore; the machine is in the opposite state.
     pub expected: PowerState,
     /// `None` if the brake does not apply.
     pub limit: Option<Limit>,
@@ -87,9 +88,10 @@ pub enum CorrectionsCommand {
     /// End the hold, so that wrong power states found from now on are corrected. Nodes that are
     /// already held stay held.
     EndHold,
-    /// Switch these machines to their expected state; see `NodeRecord::can_resume`.
+    /// Power these held machines on or off to restore their expected state; see
+    /// `NodeRecord::can_resume`.
     Resume(Vec<NodeId>),
-    /// Keep the state that these machines have.
+    /// Accept the actual power state of these held machines instead of correcting it.
     Accept(Vec<NodeId>),
 }
 
@@ -109,8 +111,8 @@ impl Corrections {
         self.recent.iter().filter(counts).count() < limit.max as usize
     }
 
-    /// Records a correction. Old entries are dropped by count and not by age, so a conductor with a
-    /// wrong clock cannot erase the entries of the others.
+    /// Records a correction in `recent`. Old corrections are dropped by count and not by age, so a
+    /// conductor with a wrong clock cannot erase the corrections of other conductors.
     pub(crate) fn count(&mut self, node: NodeId, at: WallMs) {
         self.recent.retain(|(other, _)| *other != node);
         self.recent.push((node, at));

@@ -1,4 +1,5 @@
-//! Durations as operators write them in selectors and on the command line, and as milliseconds.
+//! Parses durations as operators write them in node selectors (filter expressions) and on the
+//! command line, and converts durations to milliseconds.
 
 use std::time::Duration;
 

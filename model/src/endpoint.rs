@@ -9,7 +9,8 @@ use std::net::IpAddr;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct BmcKey(pub u64);
 
-/// Identifies an address block: BMCs that probably share a switch or a gateway.
+/// Identifies an address block (an IP prefix). The BMCs in one block probably share a switch or a
+/// gateway.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct BlockKey(pub u64);
 
@@ -39,7 +40,8 @@ impl Default for BlockPrefix {
     }
 }
 
-/// Names one machine behind a BMC: two nodes with the same key would fight over its power.
+/// Identifies one machine behind a BMC. Two nodes with the same key would both control that
+/// machine's power.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct MachineKey(pub u64);
 
@@ -73,7 +75,7 @@ impl MachineKey {
 pub struct Endpoint {
     /// The BMC.
     pub bmc: BmcKey,
-    /// Its block.
+    /// The address block that the BMC is in.
     pub block: BlockKey,
     /// The protocol of the BMC.
     pub protocol: Protocol,
@@ -107,7 +109,8 @@ impl Endpoint {
         let address = std::str::from_utf8(host)
             .ok()
             .and_then(|host| host.parse::<IpAddr>().ok())
-            // `::ffff:10.0.0.1` is 10.0.0.1 (RFC 4291 §2.5.5.2), and its BMC the same one.
+            // `::ffff:10.0.0.1` is the same address as 10.0.0.1 (RFC 4291 §2.5.5.2), so both must
+            // get the same key.
             .map(|address| address.to_canonical());
         let (name, block) = match address {
             Some(IpAddr::V4(v4)) => {
@@ -137,7 +140,7 @@ impl Endpoint {
     }
 }
 
-/// The first `prefix` of `width` bits.
+/// Keeps the first `prefix` bits of an address that is `width` bits long, and clears the rest.
 const fn keep(bits: u128, width: u32, prefix: u8) -> u128 {
     let drop = width.saturating_sub(prefix as u32);
     if drop >= 128 { 0 } else { bits >> drop << drop }

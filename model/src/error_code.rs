@@ -1,8 +1,8 @@
 //! `ErrorCode`: the stable name of an error that an operator can look up.
 //!
-//! A code never changes its meaning and is never used again for something else. Each one has a
-//! page, `docs/reference/errors/<code>.md`, which `baton explain <code>` prints; `xtask tidy` fails
-//! when a code has no page or a page no code.
+//! A code never changes its meaning and is never used again for something else. Each code has a
+//! page, `docs/reference/errors/<code>.md`, which `baton explain <code>` prints. `xtask tidy` fails
+//! if a code has no page, or if a page has no code.
 
 use std::fmt;
 

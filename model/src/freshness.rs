@@ -1,10 +1,11 @@
 //! Tracks how recently the power state of each machine was confirmed, to show whether power sync
 //! keeps up. It covers the nodes that this conductor *owns*, that is, manages. The *age* of a node
-//! is the time since its last confirmation.
+//! is the time since its BMC last confirmed the power state. A node is *stale* if its age exceeds a
+//! limit.
 //!
-//! Each node actor records here when its BMC last confirmed the state, and a report scans all
-//! entries once. Only nodes that power sync reads count: a node in manual maintenance or in
-//! `enroll` is never stale.
+//! The actor that manages a node records each confirmation here. A report is built in one pass over
+//! all nodes. Only nodes that power sync reads can be stale, so a node in manual maintenance or in
+//! `enroll` never is.
 
 use crate::duration::millis;
 use crate::env::Mono;
@@ -29,7 +30,8 @@ pub enum Watch {
     Nobody,
     /// Power sync.
     Sync,
-    /// Fault recovery. The node has a fault already, so it is not counted as stale.
+    /// Fault recovery, which polls the BMC of a node in maintenance because of a fault. The fault
+    /// is already reported, so the node is not also counted as stale.
     Recovery,
 }
 
@@ -72,8 +74,8 @@ impl Freshness {
         self.0.remove(&node);
     }
 
-    /// Returns a report with the `worst` stalest nodes and the number of nodes staler than
-    /// `stale_after`.
+    /// Returns a report that lists the stalest nodes (at most `worst` of them) and counts the nodes
+    /// whose age exceeds `stale_after`.
     #[must_use]
     pub fn report(&self, now: Mono, worst: usize, stale_after: Duration) -> FreshnessReport {
         let mut report = FreshnessReport::default();
@@ -84,9 +86,9 @@ impl Freshness {
                 Watch::Sync => {
                     let age = now.since(entry.confirmed.unwrap_or(entry.since));
                     let age_ms = millis(age);
-                    // Power sync does not read a machine while a deployment waits for it. So a node
-                    // is not counted as stale for the time before power sync began to read it
-                    // again.
+                    // Power sync pauses for a node, for example while a deployment waits for the
+                    // machine. Such a pause must not make the node stale, so count only the time
+                    // since power sync resumed.
                     let late = age.min(now.since(entry.since));
                     report.stale += u64::from(late > stale_after);
                     if entry.confirmed.is_some() {
@@ -110,7 +112,7 @@ impl Freshness {
     }
 }
 
-/// Ages in seconds and how many nodes have each, youngest first.
+/// A histogram of ages: maps each age in seconds to the number of nodes with that age.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Ages(BTreeMap<u64, u64>);
 
@@ -162,7 +164,7 @@ impl Ages {
 /// A snapshot of the freshness of one conductor's nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct FreshnessReport {
-    /// Ages of the last confirmed reads of nodes that power sync reads.
+    /// The ages of the nodes that power sync reads and that have been confirmed at least once.
     pub ages: Ages,
     /// The greatest of these ages, not rounded.
     pub oldest_ms: Option<u64>,
@@ -171,7 +173,7 @@ pub struct FreshnessReport {
     pub unconfirmed: u64,
     /// The number of nodes with a fault, which fault recovery reads instead of power sync.
     pub recovering: u64,
-    /// Nodes that nobody reads.
+    /// The number of nodes that neither power sync nor fault recovery reads.
     pub unwatched: u64,
     /// The number of nodes whose age exceeds the `stale_after` of the report. Only the time since
     /// power sync began to read a node counts towards that age.
@@ -180,7 +182,7 @@ pub struct FreshnessReport {
     pub worst: Vec<StaleNode>,
 }
 
-/// One row of the worst-first list.
+/// One node in `FreshnessReport::worst`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StaleNode {
     /// The node.
@@ -251,8 +253,8 @@ mod tests {
             (report.stale, report.unwatched, report.worst.len()),
             (0, 1, 0)
         );
-        // When the node is watched again, its state is old, but power sync gets the usual time to
-        // read it.
+        // Power sync resumes for the node. The last confirmation is old, but the node only becomes
+        // stale when `AFTER` has passed since the resumption.
         all.update(at(9000), one, Watch::Sync, Some(at(0)));
         all.update(at(9100), one, Watch::Sync, Some(at(0)));
         let report = all.report(at(9300), 9, AFTER);

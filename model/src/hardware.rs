@@ -1,12 +1,12 @@
 //! Hardware types and their interfaces: what a driver name stands for, which interfaces a node
-//! gets, what each of them needs in `driver_info`, and how a node's BMC is reached. A *slot* is a
+//! gets, what each interface needs in `driver_info`, and how a node's BMC is reached. A *slot* is a
 //! kind of interface, such as `boot` or `power`. An *alias* is a vendor's name for a generic
 //! interface, such as `idrac-redfish` for `redfish`.
 //!
-//! Pure tables and functions over them. The order inside a table is Ironic's order of preference
-//! (its `drivers/*.py`): the first entry that is enabled is the default. Nothing here contacts a
-//! BMC. A node with an interface that is not enabled can still be shown and edited, and takes part
-//! in power sync. Only operations that need the interface are refused.
+//! The module has only tables and pure functions, and never contacts a BMC. The order inside a
+//! table is Ironic's order of preference (its `drivers/*.py`): the first interface that is enabled
+//! is the default. A node with an interface that is not enabled can still be shown and edited, and
+//! takes part in power sync. Only operations that need the interface are refused.
 
 pub mod fake;
 mod interfaces;
@@ -30,7 +30,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl Slot {
-    /// The name of a node's interface in this slot, as users have given it; empty if none.
+    /// Returns the name of a node's interface in this slot as the user wrote it, which can be an
+    /// alias. Empty if the slot has no interface.
     #[must_use]
     pub fn of(self, interfaces: &Interfaces) -> &str {
         match interfaces.aliases.get(self.as_str()) {
@@ -58,8 +59,8 @@ impl Slot {
 pub struct Enabled {
     /// Enabled hardware types.
     pub types: Vec<Box<str>>,
-    /// Enabled interfaces per slot. A slot that is absent enables the first supported interface of
-    /// each enabled type.
+    /// The enabled interfaces of each slot. For a slot that is not in the map, the first supported
+    /// interface of each enabled hardware type is enabled.
     pub interfaces: BTreeMap<Slot, Vec<Box<str>>>,
     /// Configured defaults, which take precedence over the computed ones.
     pub defaults: BTreeMap<Slot, Box<str>>,
@@ -95,8 +96,8 @@ impl Default for Enabled {
 }
 
 impl Enabled {
-    /// Enables all types and interfaces, `fake` and `no-*` first. Used by development clusters and
-    /// tests.
+    /// Enables all hardware types and interfaces, with the `fake` and `no-*` interfaces listed
+    /// first. Used by development clusters and tests.
     #[must_use]
     pub fn everything() -> Self {
         let mut interfaces = BTreeMap::<Slot, Vec<Box<str>>>::new();
@@ -121,7 +122,7 @@ impl Enabled {
         }
     }
 
-    /// The interfaces that may be used in a slot, as Ironic lists them in its error: sorted.
+    /// Returns the interfaces that are enabled in a slot, sorted as in Ironic's error message.
     #[must_use]
     pub fn in_slot(&self, slot: Slot) -> Vec<Box<str>> {
         let mut names: Vec<Box<str>> = self.interfaces.get(&slot).cloned().unwrap_or_else(|| {
@@ -166,7 +167,8 @@ impl Enabled {
             .flatten()
     }
 
-    /// Validates the lists. Returns the `[DEFAULT]` option and a message for each error.
+    /// Validates the enabled types, the enabled interfaces and the defaults. For each error,
+    /// returns the name of the `[DEFAULT]` option and a message.
     #[must_use]
     pub fn mistakes(&self) -> Vec<(String, String)> {
         let instead = |general: Option<&str>| match general {
@@ -284,9 +286,9 @@ fn check(kind: &HardwareType, slot: Slot, name: &str, enabled: &Enabled) -> Resu
     Ok(())
 }
 
-/// Checks that the driver and all interfaces of a node are enabled, which is required to start
-/// work. A node that fails this check can still be shown, listed, edited and deleted, and takes
-/// part in power sync.
+/// Checks that the driver and all interfaces of a node are enabled, which is required to start an
+/// operation such as a deployment. A node that fails this check can still be shown, listed, edited
+/// and deleted, and takes part in power sync.
 ///
 /// # Errors
 /// 400 with Ironic's text for the first driver or interface that is not enabled.

@@ -59,8 +59,8 @@ counted! {
     /// How often a conductor's process has been started, this start included.
     StartCount;
     /// The fencing number of a node: changes that are proposed with an older number are refused. It
-    /// increases when a different conductor first changes the node, and when the node's lock is
-    /// taken over or is broken by an administrator.
+    /// increases when a different conductor first changes the node, when a conductor takes over the
+    /// node's lock, and when an administrator forcibly releases that lock.
     Epoch;
     /// The version of a replicated record; each change increases it.
     Revision;

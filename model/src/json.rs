@@ -84,8 +84,9 @@ impl Serialize for Json {
             .as_str()
             .contains(r#"{"$serde_json::private::RawValue":"#)
         {
-            // A version of baton with feature level 1 cannot parse a text with this special key of
-            // serde_json, so the value is marked as needing level 2.
+            // Versions of baton that support only feature level 1 (the first data format) cannot
+            // parse JSON with this special key of serde_json. So mark the value as requiring
+            // level 2.
             Since::<2>::variant(&self.as_str(), serializer)
         } else {
             self.as_str().serialize(serializer)
@@ -116,7 +117,8 @@ pub const VALUE_BYTES: usize = 640;
 /// Measures a JSON text without parsing it. The text can be added in parts as it arrives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Size {
-    /// The values within objects and lists. An empty object or list counts as if it had one.
+    /// The number of values inside objects and lists. An empty object or list counts as if it
+    /// contained one value.
     pub values: usize,
     /// The deepest nesting.
     pub deepest: u32,
@@ -137,7 +139,8 @@ impl Size {
     /// Counts the next part of the text.
     pub fn add(&mut self, text: &[u8]) {
         for chunk in text.chunks(1024) {
-            // Most of a large body is one string, and `contains` is much faster than the loop.
+            // Fast path for a chunk in the middle of a string. Most of a large body is one string,
+            // and `contains` is much faster than the loop below.
             let is_plain = || !chunk.contains(&b'"') && !chunk.contains(&b'\\');
             if self.in_string && !self.escaped && is_plain() {
                 continue;
@@ -161,7 +164,8 @@ impl Size {
     }
 }
 
-/// Parses the response of a server that a tenant may control, such as an agent.
+/// Parses the response of a server that could be under a tenant's control, such as the deploy
+/// agent.
 ///
 /// # Errors
 /// The text is not JSON, or has more than [`VALUES_MAX`] values.

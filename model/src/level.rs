@@ -30,12 +30,12 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::cell::Cell;
 
-/// The level of a new cluster, and of everything that has no [`Since`].
+/// The level of a new cluster, and of every field and variant that is not marked with [`Since`].
 pub const FIRST: u32 = 1;
 
 /// The highest feature level in this source code, not counting the cargo feature `next-version`.
-/// Increase it with the first new [`Since`] field or variant, or the first new rule of `apply`,
-/// after a release.
+/// Increase it once per release cycle, with the first change that adds a [`Since`] field or
+/// variant, or that changes how `apply` executes Raft log entries.
 const OWN: u32 = 3;
 
 /// The level that the feature `next-version` stands for.
@@ -49,14 +49,15 @@ pub const LEVEL: u32 = if cfg!(feature = "next-version") {
 };
 
 thread_local! {
-    /// The level of the frame that this thread reads or writes, and the level that its content
-    /// needs. serde has no way to pass them to the fields.
+    /// Two levels: that of the frame (encoded value) that this thread is reading or writing, and
+    /// the lowest level that the frame's content requires so far. They are thread-local because
+    /// serde has no way to pass them to the fields.
     static FRAME: Cell<(u32, u32)> = const { Cell::new((LEVEL, FIRST)) };
 }
 
 /// Runs `work`, which reads or writes a frame (one encoded value) in the layout of `level`. Returns
-/// its result and the level that the content needs. If that level is higher than `level`, `work`
-/// has left something out.
+/// the result of `work` and the level that the content needs. If the needed level is higher than
+/// `level`, the frame cannot represent all of the content.
 pub fn in_frame<T>(level: u32, work: impl FnOnce() -> T) -> (T, u32) {
     let outer = FRAME.replace((level, FIRST));
     let outcome = work();
@@ -69,7 +70,7 @@ fn need(level: u32) {
     FRAME.set((of_frame, needed.max(level)));
 }
 
-/// Writes a feature level, and makes the frame need that level.
+/// Serialises the number `level`, and marks the current frame as requiring that feature level.
 pub(crate) fn require<S: Serializer>(level: &u32, serializer: S) -> Result<S::Ok, S::Error> {
     need(*level);
     serializer.serialize_u32(*level)
@@ -118,7 +119,7 @@ impl<const N: u32> Since<N> {
         }
     }
 
-    /// Writes what a variant holds.
+    /// Writes the content of an enum variant, and marks the frame as requiring level `N`.
     ///
     /// # Errors
     /// Those of `serializer`.
@@ -130,7 +131,7 @@ impl<const N: u32> Since<N> {
         value.serialize(serializer)
     }
 
-    /// Writes a variant that holds nothing.
+    /// Writes a unit variant, and marks the frame as requiring level `N`.
     ///
     /// # Errors
     /// Those of `serializer`.

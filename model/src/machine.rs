@@ -1,11 +1,12 @@
-//! The protocol for machines: [`Call`] has all requests, and [`CallResponse`] all responses.
+//! The requests that baton sends to machines, and their responses: [`Call`] has all requests, and
+//! [`CallResponse`] all responses.
 //!
 //! The node's state machine creates a call. The same value passes through the node's actor and the
 //! sync pool (the scheduler of all BMC calls) to the trait
-//! [`Machines`](crate::port::machine::Machines). The response returns the same way. The properties
-//! of a call that these parts need are defined here: whether it changes anything, whether the
-//! conductor must still have the right to manage the node, whether it may be repeated, and its time
-//! limit.
+//! [`Machines`](crate::port::machine::Machines). The response returns the same way. This module
+//! also defines what those components need to know about a call: whether it changes anything,
+//! whether the conductor must still have the right to manage the node, whether it may be repeated,
+//! and its time limit.
 
 mod agent;
 mod bios_registry;

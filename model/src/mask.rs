@@ -1,5 +1,5 @@
-//! Masking of secrets in JSON that leaves baton: responses, error texts, the audit log, lookup and
-//! notifications all use [`mask`].
+//! Masking of secrets in JSON that leaves baton. API responses, error texts, the audit log, the
+//! response to the deploy agent's lookup and notifications all use [`mask`].
 
 use crate::json::Json;
 pub use crate::url::MASK;
@@ -9,18 +9,19 @@ use serde_json::Value;
 /// The recipient of a document. Each audience sees less than the one before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Audience {
-    /// Inspection rules, and the deploy agent in its commands: values of secret keys are masked.
+    /// Inspection rules, and the deploy agent when it is sent a command. The values of secret JSON
+    /// keys are masked.
     Automation,
-    /// A caller who is also allowed to write the value. `image_url` is masked too, as in Ironic.
-    /// Other URLs are not masked, because Metal3 and Ansible compare them with the URLs that they
-    /// want to set.
+    /// An API user who is also allowed to write the value. `image_url` is masked too, as in Ironic.
+    /// Other URLs are not masked, because Metal3 and Ansible compare the stored URLs with those
+    /// that they want to set.
     Author,
     /// Anybody else. Also masked are the `user:password` part and the query of each URL, and the
     /// values of settings such as `{"name": "AdminPassword", "value": …}`.
     Reader,
 }
 
-/// A key whose lower-case name contains one of these is secret. Source: oslo.utils
+/// A JSON key is secret if its lower-case name contains one of these substrings. Source: oslo.utils
 /// `strutils._SANITIZE_KEYS`.
 const SECRET_PARTS: &[&str] = &[
     "admin_pass",
@@ -50,7 +51,7 @@ const SECRET_PARTS: &[&str] = &[
 /// Further secret keys, by their whole name.
 const SECRET_KEYS: [&str; 3] = ["ipmi_hex_kg_key", "snmp_auth_key", "snmp_priv_key"];
 
-/// A key whose URL may have a secret in its path.
+/// The JSON key of a URL that is masked completely, because its path can contain a secret.
 const IMAGE_URL: &str = "image_url";
 
 /// Masks every secret in `value`, at any depth.
@@ -63,15 +64,17 @@ pub fn mask(value: &mut Value, audience: Audience) {
     };
     match value {
         Value::Object(map) => {
-            // `value` is secret if `name` or `path` beside it names a secret. That covers BIOS
-            // settings, JSON patch operations and actions of inspection rules.
+            // The JSON key `value` is secret if the key `name` or `path` in the same object names a
+            // secret. That covers BIOS settings, JSON patch operations and actions of inspection
+            // rules.
             let is_value_secret = is_named(map.get("name")) || is_named(map.get("path"));
             for (key, value) in map {
                 match value {
                     _ if is_secret(key) || is_value_secret && key == "value" => {
                         *value = MASK.into()
                     }
-                    // The arguments of a rule may also be a list: path, value.
+                    // An action of an inspection rule can also give its arguments as a list:
+                    // `[path, value]`.
                     Value::Array(args) if key == "args" && is_named(args.first()) => {
                         args.iter_mut().skip(1).for_each(|arg| *arg = MASK.into());
                     }
@@ -208,7 +211,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// Each secret is a word in upper case.
+    /// Returns a test document in which every secret is an upper-case word.
     fn document() -> Value {
         json!({
             "ipmi_hex_kg_key": "KEY",
@@ -247,7 +250,8 @@ mod tests {
             for value in [&mut written, &mut expected] {
                 value["settings"][0]["value"] = "bios".into();
                 value["ipmi_hex_kg_key"] = "new".into();
-                // A secret is not copied to another place.
+                // A masked value in a new field stays masked, so a client cannot copy a secret to
+                // another field.
                 value["copy"] = "http://******@h/a?******".into();
             }
             unmask(&mut written, &document());

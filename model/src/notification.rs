@@ -1,8 +1,8 @@
 //! Derives Ironic's versioned notifications from a proposal, which is a command in the Raft log.
 //!
-//! They are computed from the command, and from the record that it changes, before and after the
-//! command is applied. They are not stored, and no other code has to emit them. `baton-api` defines
-//! their wire format.
+//! The notifications are computed from the command and from two versions of the record that it
+//! changes: before and after the command is applied. Notifications are not stored, and no other
+//! code has to emit them. `baton-api` defines their wire format.
 
 use crate::apply::{Applied, apply, move_to};
 use crate::command::{Command, NodeChange, Proposal, Reply};
@@ -209,11 +209,12 @@ impl Collector {
     }
 
     fn act(&mut self, changes: &[NodeChange], old: &Arc<NodeRecord>, new: &Arc<NodeRecord>) {
-        // The running power request, until a new power state is recorded. If the request releases
-        // its lock before that, it has failed.
+        // `switching` is the running power request. It becomes `None` when a new power state is
+        // recorded. A request that releases the node's lock before that has failed.
         let mut switching = old.intent.as_ref().and_then(power_set);
         // One proposal can change the provision state several times, and each notification must
-        // show the state after its own change. `last` is the node after the previous one.
+        // show the node as it was right after the change that it reports. `last` is the node after
+        // the previous change.
         let mut last = Arc::clone(old);
         for change in changes {
             match change {
@@ -255,8 +256,8 @@ impl Collector {
         }
     }
 
-    /// Adds the notifications for a new power state that was recorded without a power request
-    /// holding the lock.
+    /// Adds the notifications for a new power state that was recorded while no power request held
+    /// the node's lock.
     fn recorded(&mut self, cause: PowerCause, old: &Arc<NodeRecord>, new: &Arc<NodeRecord>) {
         match (cause, new.power_state) {
             (PowerCause::Sync | PowerCause::Recovery, _) => {
@@ -274,7 +275,7 @@ impl Collector {
         }
     }
 
-    /// Adds the notification of a provision state change, with the status of Ironic's
+    /// Adds the notification of a provision state change. Its status is chosen as in Ironic's
     /// `conductor/task_manager.py`.
     fn moved(&mut self, verb: Verb, old: &NodeRecord, new: &Arc<NodeRecord>) {
         let (from, from_target) = (old.provision_state, old.target_provision_state);

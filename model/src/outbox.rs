@@ -1,7 +1,7 @@
 //! The replicated part of the outbox: the power events that Nova has not received yet. A power
-//! event tells Nova that the machine of an instance was switched on or off. The crate
-//! `baton-engine` delivers them. [`RaceGuard`] keeps Nova from undoing a power change that it has
-//! not been notified of.
+//! event tells Nova that the machine of an instance was powered on or off. The crate `baton-engine`
+//! delivers the events. [`RaceGuard`] keeps Nova from undoing a power change before Nova has been
+//! notified of that change.
 
 mod guard;
 pub mod record;

@@ -1,16 +1,16 @@
 //! Computes the *owner* of a node, which is the conductor that manages it, as a pure function of
 //! replicated data.
 //!
-//! It uses rendezvous hashing (Thaler and Ravishankar, 1998) over the conductors that are up and
-//! serve the node's conductor group. When a conductor leaves, only its nodes move, evenly to all
-//! others; when one joins, it takes only its share. If an operator has *pinned* a node to a
-//! conductor, that conductor owns it while it is up. A conductor that cannot reach the BMC of a
-//! node is the last choice (ADR 40).
+//! The function uses rendezvous hashing (Thaler and Ravishankar, 1998) over the conductors that are
+//! up and serve the node's conductor group. When a conductor leaves, only its nodes move, evenly to
+//! all others. When a conductor joins, it takes only its share. If an operator has *pinned*
+//! (assigned) a node to a conductor, that conductor owns the node as long as the conductor is up. A
+//! conductor that cannot reach the BMC of a node is the last choice (ADR 40).
 //!
 //! The racks of the conductors play no part. Each conductor gets the same share. When all
 //! conductors in one rack fail, each of their nodes goes to its next best conductor, which spreads
-//! the nodes evenly over the remaining ones. Giving each rack an equal share instead would overload
-//! a conductor that is alone in its rack.
+//! the nodes evenly over the remaining conductors. Giving each rack an equal share instead would
+//! overload a conductor that is alone in its rack.
 
 use crate::ids::{ConductorId, Incarnation, NodeId, WallMs};
 use crate::node::record::NodeRecord;
@@ -20,9 +20,10 @@ use std::collections::BTreeMap;
 /// A conductor as the cluster knows it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ConductorRecord {
-    /// Its current or last session number.
+    /// The number of the conductor's current or last session. A session is its right to manage
+    /// nodes, which it renews at the Raft leader.
     pub incarnation: Incarnation,
-    /// Whether it takes part.
+    /// Whether the conductor is up, draining or down.
     pub status: ConductorStatus,
     /// Host name.
     pub host: Box<str>,
@@ -42,7 +43,7 @@ pub struct ConductorRecord {
     pub updated_at: WallMs,
 }
 
-/// Whether a conductor takes part.
+/// Whether a conductor takes part in managing nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ConductorStatus {
     /// Alive and owning nodes.
@@ -65,7 +66,8 @@ pub enum OwnedBy {
     Hash,
 }
 
-/// The owner of a node and why; `None` when no conductor that is up serves its group.
+/// Returns the owner of a node and the reason for that choice; `None` if no conductor of the node's
+/// group is up.
 #[must_use]
 pub fn owner_of(conductors: &Conductors, node: &NodeRecord) -> Option<(ConductorId, OwnedBy)> {
     best(conductors.iter(), node)
@@ -83,7 +85,7 @@ fn best<'a>(
     node: &NodeRecord,
 ) -> Option<(ConductorId, OwnedBy)> {
     if let Some(host) = &node.pin {
-        // At most one conductor of a name is up.
+        // Several records can have the same host name, but at most one of them is up.
         let pinned = conductors
             .clone()
             .find(|(_, record)| record.host == *host && serves(record, node));

@@ -1,7 +1,7 @@
 //! Bug injection, with which the black-box tests prove that their checks detect bugs. Only a build
 //! with the feature `planted-bugs` has any; `chaos-tests/README.md` lists them.
 
-/// Whether this bug is planted.
+/// Whether this bug is injected: never, in a build without `planted-bugs`.
 #[cfg(not(feature = "planted-bugs"))]
 #[must_use]
 pub const fn planted(_bug: &str) -> bool {

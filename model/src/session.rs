@@ -1,12 +1,12 @@
 //! Sessions: which conductors are alive, decided without a wall clock. A conductor may manage nodes
 //! only while it has a session.
 //!
-//! A conductor renews its session with the Raft leader, and each side times it on its own monotonic
-//! clock. The conductor stops acting at `ttl - margin` after it *sent* its last successful renewal.
-//! The leader declares it dead at `ttl + margin` after it *received* that renewal. In the
-//! `2 * margin` between these times, nobody acts on the conductor's nodes. So this is safe as long
-//! as the two clocks drift apart by less than `2 * margin` within one `ttl`, which is 40 % of
-//! `ttl`.
+//! A conductor renews its session with the Raft leader, and each side times the session on its own
+//! monotonic clock. `ttl` is the session period, and `margin` is a fifth of it. The conductor stops
+//! acting at `ttl - margin` after it *sent* its last successful renewal. The leader declares the
+//! conductor dead at `ttl + margin` after it *received* that renewal. Between these times lies a
+//! gap of `2 * margin`, or 40 % of `ttl`, in which nobody acts on the conductor's nodes. So this is
+//! safe as long as the two clocks drift apart by less than that gap within one `ttl`.
 //!
 //! A new leader has seen no renewals, so it first grants every session one full period.
 
@@ -26,13 +26,13 @@ impl SessionPeriods {
     /// The margin is a fifth of the period, to allow for scheduling pauses and clock drift.
     const MARGIN_PARTS: u32 = 5;
 
-    /// The margin on either side.
+    /// The safety margin by which the conductor shortens the period and the leader extends it.
     #[must_use]
     pub fn margin(self) -> Duration {
         self.ttl / Self::MARGIN_PARTS
     }
 
-    /// Until when the holder may act after a renewal that it sent at `sent`.
+    /// Returns until when the conductor is allowed to act after a renewal that it sent at `sent`.
     #[must_use]
     pub fn holder_until(self, sent: Mono) -> Mono {
         sent + self.ttl.saturating_sub(self.margin())
@@ -54,15 +54,16 @@ impl SessionPeriods {
 pub struct SessionTracker {
     periods: SessionPeriods,
     renewed: BTreeMap<Session, Mono>,
-    /// Sessions that have expired. They are never renewed again. Without a quorum, the
-    /// `ConductorDown` log entry that ends such a session can be pending for a long time, and when
-    /// it commits, it ends the session regardless of any renewal in between.
+    /// Sessions that have expired. They are never renewed again, because a renewal would not be
+    /// safe: without a quorum, the `ConductorDown` log entry that ends such a session can be
+    /// pending for a long time. When the entry commits, it ends the session regardless of any
+    /// renewal in between.
     over: BTreeSet<Session>,
 }
 
 impl SessionTracker {
-    /// The tracker of a new leader: it has seen no renewals, so each session's period begins when
-    /// it is first seen.
+    /// Creates the tracker of a new leader. The leader has seen no renewals, so each session's
+    /// period begins when the tracker first sees the session.
     #[must_use]
     pub const fn new(periods: SessionPeriods) -> Self {
         Self {
@@ -83,17 +84,17 @@ impl SessionTracker {
         }
     }
 
-    /// Records a renewal and returns whether it may be granted, which is so unless the session has
-    /// expired. The session then lasts a full period from `arrived`. That time can be before this
-    /// tracker was created.
+    /// Records a renewal and returns whether to grant it: `true` unless the session has expired.
+    /// The session then lasts a full period from `arrived`. `arrived` can be earlier than the
+    /// creation of this tracker.
     #[must_use]
     pub fn grant(&mut self, session: Session, arrived: Mono) -> bool {
         self.record_renewal(session, arrived);
         !self.over.contains(&session)
     }
 
-    /// Extends all sessions by `span`, during which the leader was paused or starved and could not
-    /// receive renewals.
+    /// Extends all sessions by `span`, during which the leader was paused or starved of CPU time
+    /// and could not receive renewals.
     pub fn extend_all(&mut self, span: Duration, now: Mono) {
         for renewed in self.renewed.values_mut() {
             *renewed = (*renewed + span).min(now);
@@ -187,7 +188,8 @@ mod tests {
         assert_eq!(leader.expired([session(1)], Mono(2200)).0, vec![session(1)]);
         leader.record_renewal(session(1), Mono(2300));
         assert!(!leader.grant(session(1), Mono(2300)));
-        // The entry is proposed again until it is applied.
+        // The session is returned again, so that the log entry that ends it is proposed until it
+        // has been applied.
         assert_eq!(leader.expired([session(1)], Mono(2400)).0, vec![session(1)]);
         let reborn = Session {
             incarnation: Incarnation(2),
@@ -199,8 +201,8 @@ mod tests {
 
     #[test]
     fn a_renewal_from_before_the_term_that_is_granted_in_it_lasts_a_full_period() {
-        // The new leader last heard from the previous leader at 4700, and that conductor's renewal
-        // arrived at 4990.
+        // Conductor 1 is the previous leader. The new leader last heard from it at 4700. A renewal
+        // from conductor 1 arrived at 4990, and is granted only after the new term has begun.
         let mut leader = SessionTracker::new(PERIODS);
         leader.record_renewal(session(1), Mono(4700));
         assert_eq!(leader.expired([session(1)], Mono(5000)).0, Vec::new());

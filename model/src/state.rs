@@ -2,8 +2,9 @@
 //! executes the proposals in the Raft log.
 //!
 //! The *owner* of a node is the conductor that manages it. The *outbox* has the newest power event
-//! of each instance, which tells Nova that its machine was switched. A *correction* switches a
-//! machine back to its recorded power state.
+//! of each instance, which tells Nova that the instance's machine was powered on or off. A
+//! *correction* switches a machine back to its recorded power state. The *feature level* is the
+//! version of the cluster's data format. A *session* is a conductor's right to manage nodes.
 
 mod power_index;
 
@@ -33,7 +34,8 @@ use uuid::Uuid;
 /// are slots, so a reply is not overwritten while its proposal can still be retried.
 pub const RETRY_SLOTS: u64 = 4096;
 
-/// Host names that an operator has taken out of service, and since when.
+/// The host names of the conductors that an operator has taken out of service (drained), and since
+/// when.
 pub type Drained = BTreeMap<Box<str>, WallMs>;
 
 /// The reply that a proposal got, kept so that its retry gets the same.
@@ -45,7 +47,8 @@ pub struct Replied {
     pub reply: Reply,
 }
 
-/// The key of one stored record. Listeners get these keys for the records that an entry changed.
+/// The key of one stored record. Listeners get the keys of the records that a Raft log entry has
+/// changed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum Change {
     /// A node was created, changed or deleted.
@@ -54,22 +57,23 @@ pub enum Change {
     Conductor(ConductorId),
     /// The event record of this instance was added, changed or removed.
     Outbox(Uuid),
-    /// A reply was remembered in this slot of this conductor.
+    /// The reply to a proposal of this conductor was stored in this slot; see `RETRY_SLOTS`.
     Reply(ConductorId, u64),
     /// An object of this kind was created, changed or deleted.
     Object(Kind, Uuid),
-    /// A host name was drained by an operator, or put back.
+    /// An operator has drained a host, or returned it to service.
     Drained,
     /// The feature level was raised.
     Level,
-    /// The hold on corrections, or the list of recent ones, has changed.
+    /// An operator has suspended or resumed corrections, or the list of recent corrections has
+    /// changed.
     Corrections,
     /// Simulates a kind of record of the next version.
     #[cfg(feature = "next-version")]
     NextVersion,
 }
 
-/// One stored record of any kind: what the state tree and snapshots hold.
+/// One stored record of any kind, as it is written to disk and to snapshots.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Stored {
     /// A node.
@@ -133,11 +137,11 @@ pub struct ClusterState {
     by_name: BTreeMap<Box<str>, NodeId>,
     by_instance: BTreeMap<Uuid, NodeId>,
     by_serial: BTreeMap<u64, NodeId>,
-    // Derived from `outbox`: the instances whose event waits.
+    // Derived from `outbox`: the instances whose event has not been delivered yet.
     undelivered: BTreeSet<Uuid>,
     by_state: BTreeMap<ProvisionState, u64>,
     by_machine: BTreeSet<(MachineKey, NodeId)>,
-    /// The nodes that have refused logins or a previous password.
+    /// The nodes that record refused BMC logins or a previous BMC password, by BMC.
     by_logins: BTreeSet<(BmcKey, NodeId)>,
     /// Parent and child.
     by_parent: BTreeSet<(NodeId, NodeId)>,
@@ -165,18 +169,18 @@ impl ClusterState {
             .and_then(|id| self.nodes.get(id))
     }
 
-    /// Returns the node that controls `machine`, if that is not `node`. If several nodes name the
-    /// same machine, the oldest one controls it, but nodes that have passed verification come
-    /// first. A node with a rival must leave the machine alone, or the two would fight over its
-    /// power.
+    /// Returns the *rival* of `node`: another node that names the same `machine` and controls it.
+    /// If several nodes name one machine, nodes that have passed verification take precedence, and
+    /// among equals the oldest node controls it. A node with a rival must leave the machine alone,
+    /// or the two would fight over its power.
     #[must_use]
     pub fn rival(&self, machine: MachineKey, node: NodeId) -> Option<&Arc<NodeRecord>> {
         let first = (machine, NodeId(Uuid::nil()));
         let last = (machine, NodeId(Uuid::max()));
         let mut naming = self.by_machine.range(first..=last).map(|(_, id)| *id);
         let claimants = naming.clone();
-        // A fast path without record lookups: this runs for every read, and usually no other node
-        // names the machine.
+        // A fast path without record lookups: this function runs for every read of a BMC, and
+        // usually no other node names the machine.
         if naming.next() == Some(node) && naming.next().is_none() {
             return None;
         }
@@ -208,7 +212,7 @@ impl ClusterState {
             .filter_map(|(_, id)| self.nodes.get(id))
     }
 
-    /// The nodes whose `parent_node` this one is.
+    /// Returns the nodes whose `parent_node` is `parent`.
     pub fn children_of(&self, parent: NodeId) -> impl Iterator<Item = &Arc<NodeRecord>> {
         let first = (parent, NodeId(Uuid::nil()));
         let last = (parent, NodeId(Uuid::max()));
@@ -244,7 +248,7 @@ impl ClusterState {
         self.level.unwrap_or(crate::level::FIRST)
     }
 
-    /// The operator's hold on power corrections, and the recent ones.
+    /// Returns whether an operator has suspended corrections, and the list of recent corrections.
     #[must_use]
     pub const fn corrections(&self) -> &Corrections {
         &self.corrections
@@ -359,13 +363,13 @@ impl ClusterState {
             .filter(|event| event.is_waiting())
     }
 
-    /// The newest event of an instance, whatever became of it.
+    /// Returns the newest event of an instance, regardless of its delivery status.
     #[must_use]
     pub fn event_of(&self, instance: Uuid) -> Option<&OutboxEvent> {
         self.outbox.get(&instance)
     }
 
-    /// The newest event of every instance, whatever became of it.
+    /// Returns the newest event of every instance, regardless of its delivery status.
     pub fn events(&self) -> impl ExactSizeIterator<Item = &OutboxEvent> {
         self.outbox.values()
     }
@@ -609,8 +613,8 @@ fn logins_key(node: &NodeRecord) -> Option<(BmcKey, NodeId)> {
     Some((endpoint.bmc, node.id))
 }
 
-/// The state as everybody in a process shares it. Only the state machine writes; readers hold the
-/// lock for microseconds and clone the `Arc`s they need.
+/// The state, shared by all threads of a process. Only the Raft state machine writes. Readers hold
+/// the lock for microseconds and clone the `Arc`s they need.
 #[derive(Clone, Default)]
 pub struct StateView(Arc<RwLock<ClusterState>>);
 

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-/// Whether a terminal only draws this character. The others can run a control sequence, break the
-/// line, or reverse the text that follows.
+/// Whether a terminal simply displays this character. Other characters can start a control
+/// sequence, break the line, or reverse the text after them.
 #[must_use]
 pub fn is_printable(character: char) -> bool {
     !character.is_control()

@@ -5,10 +5,11 @@ use std::fmt;
 /// The text that replaces a secret in output.
 pub const MASK: &str = "******";
 
-/// A URL in its parts, none of them checked or decoded. The scheme may be missing, as in the
-/// address of a BMC or a share (`//user@host/path`).
+/// A URL in its parts, none of them checked or decoded. The scheme can be missing, as in the
+/// address of a BMC or a file share (`//user@host/path`).
 ///
-/// `Display` and `Debug` mask the login, and the query, which may be a signature.
+/// `Display` and `Debug` mask the login. They also mask the query, which can contain the signature
+/// of a signed URL.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Url<'a> {
     /// `scheme://`, `//` or nothing.
@@ -17,7 +18,7 @@ pub struct Url<'a> {
     pub login: Option<&'a str>,
     /// The host with its port.
     pub host: &'a str,
-    /// From the host to the query.
+    /// Everything between the host and the query.
     pub path: &'a str,
     /// What follows the first `?`.
     pub query: Option<&'a str>,
@@ -77,8 +78,9 @@ impl fmt::Display for Url<'_> {
         let (_, port) = self.host_and_port();
         let is_host = port.is_none_or(|port| port.parse::<u16>().is_ok());
         // If a password contains an unencoded `/`, `?` or `#`, `split` takes the start of the login
-        // for the host, and the rest of the password lands in the path or query. The signs are an
-        // invalid port and a later `@`. Mask the password there too.
+        // for the host, and the rest of the password lands in the path or query. This case is
+        // recognised by an invalid port with an `@` somewhere after it. Mask the password in the
+        // path or query too.
         if !is_host && self.query.is_some_and(|query| query.contains('@')) {
             return write!(f, "{prefix}{MASK}");
         }
@@ -98,8 +100,8 @@ impl fmt::Debug for Url<'_> {
     }
 }
 
-/// Replaces each URL in a text, from its `//` on, with the result of `show`. A query extends to the
-/// next space.
+/// Replaces each URL in a text with the result of `show`. The part before `//` is kept as it is. A
+/// query extends to the next space.
 pub fn replace_urls(text: &str, show: impl Fn(Url<'_>) -> String) -> String {
     let mut shown = String::new();
     let mut rest = text;
@@ -134,7 +136,7 @@ mod tests {
             prop_assert_eq!(&[url.prefix, &login, url.host, url.path, &query].concat(), &text);
         }
 
-        /// BMCs also take shares, which are written without a scheme.
+        /// Also covers addresses without a scheme, because BMCs accept file shares in that form.
         #[test]
         fn only_the_login_and_the_query_are_masked(
             start in "((https?|nfs|cifs)://|//)?",

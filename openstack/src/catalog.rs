@@ -80,7 +80,8 @@ pub(crate) fn endpoint(catalog: &[Service], options: &ComputeOptions) -> Result<
     ))
 }
 
-/// Returns the URL without a trailing slash, and with Nova's API version if it has no path.
+/// Returns the URL without a trailing slash. If the URL has no path, Nova's API version is
+/// appended.
 pub(crate) fn base(url: &str) -> String {
     let url = url.trim_end_matches('/');
     let path = url.split_once("://").map_or(url, |(_, rest)| rest);

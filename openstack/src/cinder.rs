@@ -40,8 +40,8 @@ impl CinderClient {
     async fn attachments(&self, node: NodeId) -> Result<Vec<Value>, ProvisionError> {
         let path = format!("attachments/detail?all_tenants=1&instance_id={node}");
         let mut all = self.0.list(&path, "attachments").await?;
-        // Cinder's operator can disable query filters, so the response could include other
-        // instances' attachments. Filter again here.
+        // Cinder's operator can disable query filters, so the response could include the
+        // attachments of other instances. Filter again here.
         all.retain(|one| one["instance"] == node.to_string());
         Ok(all)
     }
@@ -68,8 +68,8 @@ impl CinderClient {
         }) {
             return Ok(());
         }
-        // Cinder includes the volume's project only if baton's login has the right to see other
-        // projects.
+        // Cinder's response names the volume's project only if baton's login has the right to see
+        // other projects.
         let project = volume["os-vol-tenant-attr:tenant_id"].as_str();
         if !tenant.may_use(project) {
             return Err(missing());

@@ -1,5 +1,5 @@
-//! The Nova client: sends batches of power events, and reads the power states that Nova has
-//! recorded for servers.
+//! The Nova client. It sends batches of power events, which tell Nova that a machine was powered on
+//! or off, and reads the power states that Nova has recorded for servers.
 
 use crate::catalog;
 use crate::http::refused;

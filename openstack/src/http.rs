@@ -5,8 +5,8 @@ use baton_http::{NoResponse, Transport};
 use baton_model::causes::with_causes;
 use baton_model::port::compute::{ComputeError, UnavailableCause};
 
-/// Maximum size of a response. The response to a thousand events has 150 KB; the catalog of a large
-/// cloud has 100 KB.
+/// Maximum size of a response. Nova's response to a thousand power events has 150 KB; the service
+/// catalog of a large cloud has 100 KB.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
 /// Creates the HTTP client for a service and for Keystone.

@@ -82,8 +82,8 @@ impl Identity {
         }
     }
 
-    /// Returns a valid token. If it needs renewal, one caller requests it and the others wait for
-    /// the result.
+    /// Returns a valid token. If the token needs renewal, one caller requests a new one and the
+    /// other callers wait for the result.
     pub(crate) async fn token(
         &self,
         http: &Transport,

@@ -1,12 +1,11 @@
 //! [`NeutronClient`]: connects machines to the networks of OpenStack's network service.
 //!
-//! "Port" means a Neutron port here, and a "card" is a network card of the machine. A ramdisk port
-//! is a port that baton creates for the deploy agent; the ports of an instance (VIFs) belong to the
-//! user.
+//! "Port" means a Neutron port here, and a `Card` is a NIC of the machine. A ramdisk port is a port
+//! that baton creates for the deploy agent; the ports of an instance (VIFs) belong to the user.
 //!
-//! baton keeps no record of its progress, but reads it from Neutron. Ports that baton created have
-//! the node's UUID as `device_id`, and ports that baton bound have it as `binding:host_id`. So any
-//! conductor can continue or clean up.
+//! baton does not record its progress, but reads the current state from Neutron. Ports that baton
+//! created have the node's UUID as `device_id`, and ports that baton bound have that UUID as
+//! `binding:host_id`. So any conductor can continue or clean up.
 
 mod dhcp;
 mod ramdisk;
@@ -29,7 +28,7 @@ const NEUTRON: Dialect = Dialect {
         "IpAddressGenerationFailure",
         "IpAddressGenerationFailureAllSubnets",
         "OverQuota",
-        // A concurrent request was faster.
+        // These two mean that a concurrent request took the address or bound the port first.
         "IpAddressAlreadyAllocated",
         "PortBound",
     ],
@@ -45,7 +44,7 @@ const SUBPORT: &str = "trunk:subport";
 /// A client of Neutron that implements `Networks`.
 pub struct NeutronClient(Rest);
 
-/// The attributes that bind `port` to a card of the machine.
+/// Returns the attributes that bind `port` to a NIC of the machine.
 fn binding(request: &Connection, card: &Card, port: &Value) -> Value {
     let links: Vec<Value> = card.links.iter().map(|link| link.to_map().into()).collect();
     let mut profile = json!({"local_link_information": links});
@@ -113,10 +112,10 @@ impl NeutronClient {
         Self(Rest::new(NEUTRON, login))
     }
 
-    /// Finds the network with this id or name among those that `tenant` is allowed to use. Only the
-    /// network's project counts. Neutron's flag `shared` is ignored, because it does not prove that
-    /// the tenant has access: the flag is also true for a network that is shared only with the
-    /// project of baton's own login.
+    /// Finds the network with this id or name among those that `tenant` is allowed to use. That
+    /// depends only on the project that owns the network. Neutron's flag `shared` is ignored,
+    /// because it does not prove that the tenant has access: the flag is also true for a network
+    /// that is shared only with the project of baton's own login.
     async fn network(&self, named: &str, tenant: &Tenant) -> Result<Value, ProvisionError> {
         for key in ["id", "name"] {
             let path = format!("networks?{key}={}", escaped(named));
@@ -182,7 +181,7 @@ impl NeutronClient {
             .await
     }
 
-    /// The ports that have the MAC address of a card, in any network.
+    /// Returns the ports that have the MAC address of a NIC, in any network.
     async fn holders(&self, card: &Card) -> Result<Vec<Value>, ProvisionError> {
         let Some(address) = &card.address else {
             return Ok(Vec::new());
@@ -196,8 +195,8 @@ impl NeutronClient {
     /// Unbinds a user's port from the machine, without deleting the port.
     async fn free(&self, port: &Value) -> Result<(), ProvisionError> {
         let unbound = json!({"binding:host_id": "", "binding:profile": {}});
-        // The second change resets the port's MAC address. Otherwise the port would keep the card's
-        // address, which the port of the machine's next user needs.
+        // The second change resets the port's MAC address. Otherwise the port would keep the NIC's
+        // address, and the machine's next user could not give that address to their own port.
         for change in [
             with_options(unbound, dhcp::changes(port, None)),
             json!({"mac_address": null}),
@@ -233,9 +232,9 @@ impl Rewiring<'_> {
             && !self.is_on_other_node(port)
     }
 
-    /// Returns the ports whose attribute `key` is the UUID of the node. Filters the result again,
-    /// because Neutron can ignore a query filter. The caller would then change or delete the ports
-    /// of other machines.
+    /// Returns the ports whose attribute `key` is the UUID of the node. Neutron can ignore a query
+    /// filter, so the result is filtered again. Otherwise the caller could change or delete the
+    /// ports of other machines.
     async fn ports(&self, key: &str) -> Result<Vec<Value>, ProvisionError> {
         let node = self.request.node.to_string();
         let path = format!("ports?{key}={node}");
@@ -257,8 +256,8 @@ impl Rewiring<'_> {
     }
 
     /// Returns `port`, a port of the instance, if this node can use it. Returns an error if the
-    /// port is missing, or is active on another node or a hypervisor. A port that is still bound to
-    /// a deleted node counts as free, as in Ironic (`plug_port_to_tenant_network`).
+    /// port is missing, or is active on another node or on a hypervisor. A port that is still bound
+    /// to a deleted node counts as free, as in Ironic (`plug_port_to_tenant_network`).
     fn usable(&self, port: Option<Value>, id: &str) -> Result<Value, ProvisionError> {
         let port = port.ok_or_else(|| {
             ProvisionError::permanent(format!(
@@ -300,8 +299,8 @@ impl Rewiring<'_> {
         }
     }
 
-    /// Deletes the ramdisk ports that Ironic or a deleted node has left behind with the MAC address
-    /// of a card (Ironic `common/neutron.py`, `rollback_ports`).
+    /// Deletes leftover ramdisk ports that have the MAC address of a NIC. Such ports come from
+    /// Ironic or from a deleted node (Ironic `common/neutron.py`, `rollback_ports`).
     async fn delete_leftovers(&self, card: &Card) -> Result<(), ProvisionError> {
         for port in self.client.holders(card).await? {
             if self.is_leftover(&port) {
@@ -314,7 +313,7 @@ impl Rewiring<'_> {
     }
 
     /// Explains why Neutron refused to create or bind `port`. If another port in the same network
-    /// has the card's MAC address, adds the id of that port to the error.
+    /// has the NIC's MAC address, adds the id of that port to the error.
     async fn explain(&self, error: ProvisionError, port: &Value, card: &Card) -> ProvisionError {
         if !error.is_final {
             return error;
@@ -324,8 +323,8 @@ impl Rewiring<'_> {
             |other: &&Value| other["network_id"] == port["network_id"] && other["id"] != port["id"];
         match holders.iter().find(is_rival) {
             // The caller has just deleted all leftover ramdisk ports, so a delayed earlier request
-            // must have created this one in the meantime. The error is transient, because the next
-            // attempt reuses or deletes that port.
+            // must have created `other` in the meantime. The error is transient, because the next
+            // attempt reuses or deletes `other`.
             Some(other) if self.is_leftover(other) => ProvisionError::transient(error.text),
             Some(other) => ProvisionError::permanent(format!(
                 "{error} Port {} has that address; delete that port, or give it another one",
@@ -378,8 +377,8 @@ impl Networks for NeutronClient {
             };
             rewiring.leave().await?;
             let mut ports = rewiring.connect_ramdisk().await?;
-            // A ramdisk needs only one working card, and the ramdisk's network might not reach the
-            // physical networks of the other cards. So ignore the ports whose binding has failed,
+            // A ramdisk needs only one working NIC, and the ramdisk's network might not reach the
+            // physical networks of the other NICs. So ignore the ports whose binding has failed,
             // unless all have failed.
             let may_work = |port: &Value| !check_active(port).is_err_and(|error| error.is_final);
             if ports.iter().any(may_work) {

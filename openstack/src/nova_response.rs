@@ -1,8 +1,9 @@
 //! Interprets the responses of the compute service.
 //!
-//! Events (`POST /os-server-external-events`, Nova 34.0.0 `server_external_events.py`): 200 if Nova
-//! accepted every event, otherwise 207 with a code for each; 400 for a body that violates the
-//! schema, 413 for one that is too large, 403 for a caller that the policy does not allow.
+//! Power events are sent with `POST /os-server-external-events` (Nova 34.0.0
+//! `server_external_events.py`). The status is 200 if Nova accepted every event, otherwise 207 with
+//! a code for each event. It is 400 for a body that violates the schema, 413 for a body that is too
+//! large, and 403 for a caller that the policy does not allow.
 
 use crate::http::unavailable;
 use baton_http::HttpResponse;
@@ -83,12 +84,11 @@ pub(crate) fn server(response: &HttpResponse) -> Result<ServerPower, ComputeErro
     let shown: ServerBody = serde_json::from_slice(&response.body)
         .map_err(|error| unavailable(Garbled, format!("a body that is no server: {error}")))?;
     Ok(ServerPower::Known {
-        // Why `vm_state` takes precedence over `power_state`: Nova's power sync compares `vm_state`
-        // with the machine, and forces the machine to match, so `vm_state` is the field that has to
-        // be right. When Nova polls the machine itself, it updates only `power_state`, and
-        // afterwards ignores an event for the same change (`compute/manager.py`,
-        // `external_instance_event`). So a `stopped` server counts as off even if its `power_state`
-        // says running.
+        // A server whose `vm_state` is `stopped` counts as off, even if its `power_state` says
+        // running. Nova's power sync forces the machine to match `vm_state`, so that is the field
+        // that has to be right. The two fields can differ: when Nova polls the machine itself, it
+        // updates only `power_state`, and afterwards ignores an event for the same change
+        // (`compute/manager.py`, `external_instance_event`).
         state: match (shown.server.vm_state.as_deref(), shown.server.power_state) {
             (Some("stopped"), _) | (_, Some(NOVA_SHUTDOWN)) => Some(PowerState::Off),
             (_, Some(NOVA_RUNNING)) => Some(PowerState::On),

@@ -1,4 +1,5 @@
-//! Converts and validates login sections such as `[nova]` and `[glance]` for their clients.
+//! Validates the configuration sections with Keystone credentials, such as `[nova]` and `[glance]`,
+//! and converts them to options for the clients.
 
 use crate::auth::Method;
 use baton_config::sections::{Login, NovaSection};
@@ -64,12 +65,9 @@ pub struct ComputeOptions {
 }
 
 impl ComputeOptions {
-    /// Returns the options of the compute service; `None` if neither a method nor an address is
-    /// set, as in a standalone baton. Whether power events are sent is a separate option, which can
-    /// change while baton runs.
-    ///
-    /// # Errors
-    /// The first missing or invalid option.
+    /// Returns the options of the compute service; `None` if neither an authentication method nor
+    /// an endpoint is set, as in a standalone baton. A separate option decides whether power events
+    /// are sent, and that option can change while baton runs.
     pub fn from_section(nova: &NovaSection) -> Result<Option<Self>, OptionsError> {
         let login = nova.login();
         let is_named = login.is_set() || login.endpoint_override.is_some();

@@ -36,13 +36,13 @@ const PUBLISH_LIMIT: Duration = Duration::from_secs(600);
 
 /// The client of one RabbitMQ cluster. It has one connection at most.
 pub struct RabbitClient {
-    /// The servers. The list is rotated after each failure, so its first host is the one in use, or
-    /// the next to try.
+    /// The URL with the list of servers. The list is rotated after each failure, so its first host
+    /// is the one in use, or the next to try.
     url: TransportUrl,
     exchange: String,
     options: RabbitSection,
     tls: Option<Arc<ClientConfig>>,
-    /// The name in RabbitMQ's list of connections.
+    /// The name under which RabbitMQ lists this client's connection.
     name: String,
     link: Option<Link>,
 }
@@ -50,7 +50,7 @@ pub struct RabbitClient {
 struct Link {
     channel: Channel,
     connection: Connection,
-    /// The queues that are known to be bound.
+    /// The queues that are known to be bound to the exchange.
     queues: BTreeSet<String>,
 }
 
@@ -96,7 +96,8 @@ impl RabbitClient {
         })
     }
 
-    /// Creates the exchange and this queue if they are missing, and binds them.
+    /// Creates the exchange and the queue `name` if they are missing, and binds the queue to the
+    /// exchange.
     async fn declare(&self, link: &mut Link, name: &str) -> Result<(), RabbitError> {
         let Link {
             channel,
@@ -120,7 +121,7 @@ impl RabbitClient {
         outcome.map_err(|error| channel.cause(error))
     }
 
-    /// Publishes at one server. The connection is kept only after a success.
+    /// Publishes a batch to one server. The connection is kept for reuse only if that succeeds.
     async fn publish_at(
         &mut self,
         host: &TransportHost,

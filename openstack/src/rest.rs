@@ -15,8 +15,8 @@ use tokio::sync::Semaphore;
 const MESSAGE_MAX: usize = 300;
 
 /// Maximum number of in-flight requests from one conductor to one service: about as many as the
-/// service has workers. When a whole rack is deployed, further requests wait in baton. In the
-/// service's own queue they would time out.
+/// service has workers. When a whole rack is deployed, further requests wait in baton, because they
+/// would time out if they waited in the service's own queue.
 const REQUESTS_MAX: usize = 32;
 
 /// The differences between the services.
@@ -112,8 +112,8 @@ impl Rest {
     }
 
     /// Returns the error for a response that lacks the field `key`, such as a truncated document or
-    /// a proxy's page. Such a response must not be mistaken for an empty result, and the request
-    /// can be retried.
+    /// an HTML page from a proxy. Such a response must not be mistaken for an empty result. The
+    /// request can be retried.
     fn incomplete(&self, key: &str) -> ProvisionError {
         ProvisionError::transient(format!(
             "{} sent an incomplete answer, without `{key}`",

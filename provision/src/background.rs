@@ -21,7 +21,8 @@ pub(crate) async fn run<T: Send + 'static>(
     thread::Builder::new()
         .name("baton-image".to_owned())
         .spawn(move || {
-            // On Linux this is the priority of the calling thread alone.
+            // On Linux, this call changes the priority of the calling thread only, not of the
+            // process.
             if let Err(error) = setpriority_process(None, NICENESS) {
                 tracing::debug!(%error, "image work runs with ordinary priority");
             }

@@ -48,12 +48,12 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 /// Minimum interval between two progress reports for the same file. A BMC makes hundreds of
-/// requests for one medium.
+/// requests to read one virtual CD.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// Maximum number of downloads whose last report time is kept.
 const REPORTS_MAX: usize = 10_000;
 
-/// The handle of the deployment service, which implements the `Provisioner` port and serves boot
+/// The handle of the deployment service, which implements the `Provisioner` trait and serves boot
 /// files and images.
 #[derive(Clone)]
 pub struct Deployments(Arc<Inner>);
@@ -88,9 +88,10 @@ struct Inner {
 }
 
 impl Deployments {
-    /// Opens the image store and reads the boot loaders. Returns `None` if this conductor has no
-    /// listener for machines. The progress of a machine's downloads is reported through `nodes` to
-    /// the conductor that manages its node.
+    /// Opens the image store and reads the boot loaders. Returns `None` if this conductor is not
+    /// configured to listen for requests from machines. When a machine downloads a file, the
+    /// service reports the progress through `nodes` to the conductor that manages the machine's
+    /// node.
     ///
     /// # Errors
     /// A message that describes what the operator has to change.

@@ -1,11 +1,12 @@
-//! Config drives: the user's data for the new system, in the three forms that Ironic accepts.
+//! Config drives: the user's data for the deployed operating system. Ironic accepts three forms: a
+//! URL, a file system in base64, or a JSON object with the files.
 //!
-//! A drive is validated when the user submits it and built when the agent fetches it, so the node
-//! record holds it only once. The user's content is never changed, except that `uuid` and `name`
-//! are added to metadata that lacks them.
+//! A drive is validated when the user submits it, but is built only when the agent fetches it, so
+//! the node record holds just one copy of the data. The user's content is never changed, except
+//! that `uuid` and `name` are added to metadata that lacks them.
 //!
-//! Decoding or compressing the largest drive takes up to half a second, so call these functions
-//! only where blocking is allowed.
+//! Decoding or compressing a drive of the maximum size takes up to half a second, so call these
+//! functions only where blocking is allowed.
 
 use crate::iso::{Iso, IsoFile};
 use crate::web::WebAddress;
@@ -20,10 +21,10 @@ use serde_json::{Map, Value};
 use std::fmt;
 use std::io::{self, Read as _, Write as _};
 
-/// Largest drive: the agent makes a partition of this size for it.
+/// Maximum size of a drive. The agent creates a partition of this size for the drive.
 const DRIVE_BYTES_MAX: usize = 64 << 20;
-/// Maximum size of a drive that is fetched as text: base64 of an incompressible drive, with line
-/// breaks.
+/// Maximum size of a drive that is fetched as base64 text. The limit has room for an incompressible
+/// drive of `DRIVE_BYTES_MAX`, encoded with line breaks.
 pub(crate) const TEXT_BYTES_MAX: usize = 96 << 20;
 /// The position of the ISO 9660 signature (ECMA-119 §8.1.2).
 const ISO_MARK: std::ops::Range<usize> = 32_769..32_774;
@@ -32,7 +33,8 @@ const ISO_MARK: std::ops::Range<usize> = 32_769..32_774;
 const FAT_MARKS: [std::ops::Range<usize>; 2] = [54..57, 82..85];
 /// The volume label that cloud-init and similar tools look for.
 const LABEL: &str = "config-2";
-/// The metadata versions, which are folder names: the first one and the newest.
+/// The versions of OpenStack's metadata format that a drive contains: the first and the newest.
+/// Each version is the name of a folder.
 const VERSIONS: [&str; 2] = ["2012-08-10", "latest"];
 /// A validated config drive.
 #[derive(Clone, PartialEq, Eq)]
@@ -88,9 +90,9 @@ pub enum ConfigDriveError {
     /// One of the files has the wrong JSON type or an unknown name.
     #[error("Invalid configdrive: `{key}` must be {needed}")]
     File {
-        /// The key of the file.
+        /// The file's key in the JSON object.
         key: Box<str>,
-        /// The expected type or names.
+        /// The expected JSON type, or the allowed file names.
         needed: &'static str,
     },
     /// The drive is too large. The first sentence of the message is Ironic's.
@@ -129,9 +131,9 @@ impl ConfigDrive {
     }
 }
 
-/// Converts a downloaded drive to the agent's format. The download may be in that format already,
-/// or a file system with or without compression. The agent itself would mistake most uncompressed
-/// file systems for base64 and write garbage.
+/// Converts a downloaded drive to the agent's format, which is base64 of a gzipped file system. The
+/// download can already be in that format, or be a file system with or without compression. The
+/// agent itself would mistake most uncompressed file systems for base64 and write garbage.
 pub(crate) fn encode_fetched(fetched: &Bytes) -> Result<Bytes, ConfigDriveError> {
     if fetched.starts_with(b"\x1f\x8b") {
         check(fetched)?;
@@ -160,7 +162,8 @@ fn check(packed: &[u8]) -> Result<(), ConfigDriveError> {
         return Err(ConfigDriveError::Content("not compressed with gzip"));
     }
     // Keep only the start of the decompressed data, which has the file system signatures, and just
-    // count the rest. A request of only 100 KB can decompress to the maximum drive size.
+    // count the remaining bytes. This saves memory: a request of only 100 KB can decompress to the
+    // maximum drive size.
     let mut drive = Vec::new();
     let mut unpacked = GzDecoder::new(packed).take(DRIVE_BYTES_MAX as u64 + 1);
     let start = unpacked
@@ -284,8 +287,8 @@ impl DriveFiles {
     /// Builds the drive in the agent's format.
     ///
     /// # Errors
-    /// The drive is too large. Since the size was validated before, this happens only if the node's
-    /// name pushes it over the limit.
+    /// The drive is too large. The size was validated before without the node's name, so this
+    /// happens only if adding the name pushes the drive over the limit.
     pub fn encode(&self, node: NodeId, name: Option<&str>) -> Result<Bytes, ConfigDriveError> {
         pack(&self.iso(node, name)?)
     }
@@ -382,7 +385,8 @@ mod tests {
             .collect();
         let read = ConfigDrive::read(&String::from_utf8(broken.clone()).unwrap().into()).unwrap();
         assert!(read == ConfigDrive::Encoded(broken.clone().into()));
-        // A server may have the text, the compressed file system or the bare one.
+        // A web server can deliver the drive as base64 text, as a compressed file system, or as an
+        // uncompressed file system.
         assert!(encode_fetched(&broken.clone().into()).unwrap() == broken);
         for sent in [iso.clone(), STANDARD.decode(&text).unwrap()] {
             assert!(unpack(&encode_fetched(&sent.into()).unwrap()) == iso);

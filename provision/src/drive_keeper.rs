@@ -1,8 +1,9 @@
 //! [`DriveKeeper`]: validates users' config drives and, if configured, uploads them to the object
 //! store.
 //!
-//! The node record then holds a signed URL, as if the user had given one. Any conductor can serve
-//! the drive from it, and there is no other state to keep or clean up.
+//! After an upload, the node record holds a signed URL of the drive, as if the user had given a
+//! URL. Any conductor can fetch the drive from that URL to serve it, and there is no other state to
+//! keep or clean up.
 
 use crate::background;
 use crate::config_drive::{ConfigDrive, ConfigDriveError};
@@ -22,16 +23,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// Maximum total size in KiB of the drives that wait for their upload. It is more than the API
-/// reads from clients at one time, and enough for thousands of typical drives.
+/// Maximum total size in KiB of the drives that wait for their upload. The limit exceeds the total
+/// size of the request bodies that the API reads at the same time, and is enough for thousands of
+/// typical drives.
 const WAITING_KIB_MAX: usize = 256 << 10;
 
 /// Number of drives that are validated or compressed concurrently. Each needs a thread and several
 /// times its size in memory.
 const THREADS_MAX: usize = 2;
 
-/// Maximum size of a drive that is stored in the node record, which is the size limit for one
-/// change of a record. The cluster would refuse a larger change too, but without a helpful message.
+/// Maximum size of a drive that is stored in the node record. It equals the cluster's size limit
+/// for one change of a record. The cluster would refuse a larger change too, but without a helpful
+/// message.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
 /// Implements the `Drives` trait: validates config drives and uploads them to the object store.
@@ -145,13 +148,14 @@ fn object(node: &NodeRecord, drive: &Value) -> Option<(String, Bytes)> {
         ConfigDrive::Encoded(text) => text,
         ConfigDrive::Files(files) => files.encode(node.id, node.name.as_deref()).ok()?,
     };
-    // The object name contains the digest of the content. Otherwise the upload for a request that
-    // is later refused would overwrite the drive of a running deployment.
+    // The object name contains the digest of the content, so an upload never replaces a different
+    // drive. Otherwise a request could overwrite the drive of a running deployment, even if that
+    // request is refused after its upload.
     let digest = sha256_hex(&text);
     Some((format!("{}-{digest}", prefix(node.id)), text))
 }
 
-/// Ironic's name for the object.
+/// Returns the start of the object name. Ironic uses this text as the whole name.
 fn prefix(node: NodeId) -> String {
     format!("configdrive-{node}")
 }
@@ -172,8 +176,9 @@ pub(crate) fn client(config: &Config, options: WebOptions) -> Result<Web, String
     Ok(Web::new(WebOptions { tls, ..options }))
 }
 
-/// Checks that a drive that baton uploaded still exists, so that a rebuild does not erase the disk
-/// and then fail. URLs from users are not checked, because they may work only once.
+/// If baton uploaded the drive, checks that the drive still exists, so that a rebuild does not
+/// erase the disk and then fail. URLs from users are not checked, because they could be valid for
+/// only one download.
 pub(crate) async fn check_stored(
     web: &Web,
     node: NodeId,

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Maximum number of local files. Each has 0.1 to 5 MiB.
+/// Maximum number of log archives in the local directory. Each has 0.1 to 5 MiB.
 const FILES_MAX: usize = 1000;
 
 /// The storage for logs: a local directory, and optionally an object store.
@@ -47,8 +47,9 @@ impl Logs {
         })
     }
 
-    /// Stores one archive and returns its location. If the upload to the object store fails, the
-    /// archive goes to the local directory, because it cannot be collected again.
+    /// Stores one log archive and returns its location. If the upload to the object store fails,
+    /// the archive goes to the local directory, because the logs cannot be collected from the agent
+    /// a second time.
     pub(crate) async fn save(
         &self,
         node: NodeId,
@@ -76,11 +77,12 @@ impl Logs {
             .map_err(|error| error.to_string())
     }
 
-    /// Writes one file, and removes the oldest ones.
+    /// Writes one archive to the local directory, and removes the oldest archives beyond
+    /// `FILES_MAX`.
     fn write(&self, name: &str, archive: &[u8]) -> io::Result<PathBuf> {
         fs::create_dir_all(&self.path)?;
         let path = self.path.join(name);
-        // Readable only by the owner, because logs may contain user data.
+        // Only the file's owner can read it, because logs can contain user data.
         let mut options = fs::OpenOptions::new();
         options.write(true).create(true).truncate(true).mode(0o600);
         options.open(&path)?.write_all(archive)?;

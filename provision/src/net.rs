@@ -1,7 +1,7 @@
 //! Sends one HTTP/1.1 request over a dedicated connection.
 //!
-//! There is no connection pool, because a deployment makes only about ten requests to the agent and
-//! one per image to image servers.
+//! There is no connection pool, because a deployment makes few requests: about ten to the deploy
+//! agent, and one to an image server for each image.
 
 use baton_model::causes::with_causes;
 pub(crate) use baton_model::text::one_line as printable;
@@ -25,7 +25,7 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    /// `None` if the address is not an absolute `http` or `https` one.
+    /// Returns `None` if `uri` is not an absolute `http` or `https` URL.
     pub(crate) fn of(uri: &Uri) -> Option<Self> {
         let tls = match uri.scheme_str()? {
             "https" => true,
@@ -62,7 +62,8 @@ pub(crate) async fn exchange(
 ) -> Result<HttpResponse, hyper::Error> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(io)).await?;
     let connection = AbortOnDropHandle::new(tokio::spawn(async move {
-        // The caller gets the same error from the response or its body.
+        // Ignore a connection error here. The caller gets the same error when it reads the response
+        // or its body.
         drop(connection.await);
     }));
     Ok(HttpResponse {
@@ -81,7 +82,7 @@ pub(crate) enum BodyError {
 }
 
 impl HttpResponse {
-    /// Reads the whole body, which may have at most `bytes_max` bytes.
+    /// Reads the whole body, and fails if it has more than `bytes_max` bytes.
     pub(crate) async fn read(self, bytes_max: usize) -> Result<Bytes, BodyError> {
         let body = Limited::new(self.response.into_body(), bytes_max);
         match body.collect().await {
@@ -92,7 +93,7 @@ impl HttpResponse {
     }
 }
 
-/// All but the unreserved characters (RFC 3986 §2.3).
+/// The characters to percent-encode: all except the unreserved ones (RFC 3986 §2.3).
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')

@@ -1,4 +1,5 @@
-//! A client for the local APIs, which may still be starting or be electing a leader.
+//! A client for the HTTP APIs that `baton dev` starts on this host. It can retry, because the
+//! conductors may still be starting or electing a leader.
 
 use super::Failure;
 use baton_http::{Transport, json_request};
@@ -7,10 +8,12 @@ use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Timeout of one request; allows for a failover and for waiting for the node's lock.
+/// Timeout of one request. It is long enough for a failover between conductors and for a wait for a
+/// node's lock.
 const REQUEST_LIMIT: Duration = Duration::from_secs(20);
 
-/// Maximum size of a response. The largest lists a rack of the demo: up to 25,000 nodes.
+/// Maximum size of a response. The largest response is the list of the nodes in one rack of the
+/// demo, which can have up to 25,000 nodes.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// How long a request is retried. On a host with twenty busy programs on two cores, the conductors

@@ -1,4 +1,4 @@
-//! The conductors: their configuration files and their processes.
+//! The conductors that `baton dev` starts: their configuration files and their processes.
 
 use super::images::DevImages;
 use super::{Failure, Ports};
@@ -15,8 +15,8 @@ const STOP_LIMIT: Duration = Duration::from_secs(15);
 /// How often to check whether a conductor has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The enabled interfaces: the defaults plus every fake interface, so that a machine can go through
-/// states for which it has no deploy agent.
+/// The enabled hardware interfaces: the defaults plus every fake interface. With fake interfaces, a
+/// node can go through the provision states even if its machine runs no deploy agent.
 const INTERFACES: &str = r#"enabled_hardware_types = ["fake-hardware", "ipmi", "redfish", "manual-management"]
 enabled_bios_interfaces = ["no-bios", "redfish", "fake"]
 enabled_boot_interfaces = ["ipxe", "pxe", "redfish-virtual-media", "redfish-https", "fake"]
@@ -72,8 +72,9 @@ pub(super) fn config(
     )
 }
 
-/// Removes the newer console interfaces from `config`, so that any baton version accepts it. The
-/// first release refuses to start with interfaces that it does not know.
+/// Removes the newer console interfaces from `config`, so that any baton version accepts the
+/// configuration. The first release of baton refuses to start with interfaces that it does not
+/// know.
 pub(super) fn for_any_version(config: &str) -> String {
     config.replace(r#""redfish-ssh", "redfish-graphical", "#, "")
 }

@@ -11,15 +11,16 @@ use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Number of racks. The first has broken BMCs, the second loses its power, and the last one is
-/// deployed.
+/// Number of racks. In the first rack, some BMCs are made to fail. The second rack loses its power.
+/// The machines of the last rack are deployed.
 const RACKS: u32 = 4;
 
-/// Time for the user to look at each stage of the outage, or to resume the machines.
+/// Time for the user to watch the outage on the dashboard, or to tell baton to power the machines
+/// on again after the outage.
 const PAUSE: Duration = Duration::from_secs(30);
 
-/// Timeout for one stage of the demo. It allows for several failed reads of a BMC, including the
-/// pauses that the conductor's circuit breaker adds between them.
+/// Timeout for one stage of the demo. It is long enough for several failed reads of a BMC,
+/// including the pauses that the conductor's circuit breaker adds between those reads.
 const STAGE_LIMIT: Duration = Duration::from_secs(900);
 
 /// Returns the machines of rack `number`, which is counted from 1.
@@ -44,7 +45,7 @@ async fn expect_success(
     }
 }
 
-/// Begins the deployments and breaks some BMCs; the cluster does the rest.
+/// Starts the deployments and injects faults into some BMCs. Does not wait for the results.
 pub(super) async fn begin(ports: &Ports, images: &DevImages, nodes: u32) -> Result<(), Failure> {
     let api = Api::new(ports.api(1));
     let image = images.url("disk.raw");
@@ -68,7 +69,7 @@ pub(super) async fn begin(ports: &Ports, images: &DevImages, nodes: u32) -> Resu
     let rotated = json!({"machines": "1,2", "username": "admin", "password": "rotated"});
     expect_success(&machines, Method::PUT, "/v1/faults", silent).await?;
     expect_success(&machines, Method::PUT, "/v1/credentials", rotated).await?;
-    // Open BMC sessions survive a password change, so end them.
+    // Open BMC sessions would survive the password change, so delete the sessions.
     for number in [1, 2] {
         let path = format!("/v1/machines/{number}/sessions");
         expect_success(&machines, Method::DELETE, &path, Value::Null).await?;
@@ -109,7 +110,7 @@ pub(super) async fn outage(ports: &Ports, nodes: u32) -> Result<(), Failure> {
             expect_success(&admin, Method::POST, "/admin/v1/racks/assign", body).await?;
         }
     }
-    // Some machines stay off, and must still be off after the outage.
+    // Leave a fifth of the rack's machines off. They must still be off after the outage.
     let running = dark.start..dark.end - (dark.end - dark.start) / 5;
     for number in running.clone() {
         let path = format!("/v1/nodes/sim-{number:05}/states/power");

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-/// Machines enrolled at once.
+/// How many machines are enrolled concurrently.
 const AT_ONCE: usize = 32;
 
 /// Interval between progress messages while waiting.
@@ -146,13 +146,14 @@ struct Machine {
     name: String,
     /// The body of the request that creates the node.
     node: Value,
-    /// The MAC address of the boot port, if the machine boots.
+    /// The MAC address of the NIC that the machine boots from. `None` if booting is not simulated.
     address: Option<String>,
 }
 
 impl Machine {
-    /// Brings the node to `available`, using the conductors in turn, starting with index `first`. A
-    /// node that somebody has moved to another state since its enrollment is left unchanged.
+    /// Brings the node to `available`. Each attempt goes to the next conductor in `apis`, starting
+    /// at index `first`. If somebody has moved the node to another state after it was enrolled, the
+    /// node is left unchanged.
     async fn enroll(&self, apis: &[Api], first: usize) -> Result<(), String> {
         let deadline = Instant::now() + RETRY_TIMEOUT;
         let mut last = "its power state was not read".to_owned();
@@ -171,8 +172,8 @@ impl Machine {
         Err(format!("{name} is not available after {limit} s: {last}"))
     }
 
-    /// Makes the next enrollment request, and returns whether the node is finished. A refused
-    /// request may succeed at the next attempt.
+    /// Makes the next request that the enrollment needs, and returns whether the enrollment is
+    /// finished. If the API refuses the request, a later call can still succeed.
     async fn advance(&self, api: &Api) -> Result<bool, Failure> {
         let path = format!("/v1/nodes/{}", self.name);
         let (status, found) = api.send(&Method::GET, &path, &Value::Null).await?;
@@ -209,8 +210,9 @@ impl Machine {
         Ok(())
     }
 
-    /// Creates the boot port, if the machine boots. Checks first whether the port exists, because
-    /// the response to an earlier attempt may have been lost.
+    /// Creates the Ironic port for the NIC that the machine boots from, if booting is simulated.
+    /// Checks first whether the port exists, because the response to an earlier attempt may have
+    /// been lost.
     async fn add_port(&self, api: &Api, node: &Value) -> Result<(), Failure> {
         let Some(address) = &self.address else {
             return Ok(());
@@ -244,8 +246,9 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
 
-    /// Serves `requests` requests as an API with one new node, and returns their methods and paths.
-    /// The node's port exists as soon as its creation was requested.
+    /// A mock API that has one newly created node. Serves `requests` requests, and returns their
+    /// methods and paths. The mock lists an Ironic port for the node after it has received a
+    /// request to create one.
     async fn serve_api(listener: TcpListener, requests: usize) -> Vec<String> {
         let mut received: Vec<String> = Vec::new();
         while received.len() < requests {

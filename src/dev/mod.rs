@@ -1,9 +1,9 @@
 //! `baton dev`: simulated machines, and a cluster of conductors that manages them, to try things
 //! out.
 //!
-//! The conductors are processes of their own, so that they can be killed; the machines live in this
-//! one. A conductor that dies stays dead until the user starts it again with the command that is
-//! printed.
+//! Each conductor is a separate process, so that it can be killed. The machines are simulated in
+//! the `baton dev` process. A conductor that dies is not restarted automatically: `baton dev`
+//! prints the command with which the user can restart it.
 
 mod api;
 mod conductors;
@@ -27,9 +27,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// Largest number of simulated machines for which booting is simulated too. That needs a poll of
-/// every machine ten times a second, which costs too much with more machines. Larger fleets are
-/// meant for performance measurements.
+/// Booting is simulated only up to this number of machines. To simulate booting, every machine is
+/// polled ten times a second, which costs too much in a larger fleet. Larger fleets are meant for
+/// performance measurements.
 const BOOTING_MAX: u32 = 2000;
 
 /// An error of `baton dev`, with a message for the user.
@@ -96,8 +96,8 @@ pub(crate) async fn run(args: DevArgs) -> anyhow::Result<()> {
 impl DevArgs {
     /// Chooses and reserves the ports of the cluster.
     fn ports(&self) -> Result<Ports, Failure> {
-        // Members look for each other at their previous addresses, so a restarted cluster keeps its
-        // ports.
+        // After a restart, the conductors look for each other at their previous addresses, so reuse
+        // the ports of the previous run.
         let before = self.data_dir.as_deref().and_then(conductors::api_port);
         let wanted = self.api_port.or(before);
         let ports = Ports::choose(wanted, self.conductors);
@@ -236,7 +236,7 @@ impl DevArgs {
     }
 }
 
-/// Enrolls the machines once all conductors are ready, and prints how to use the cluster.
+/// Waits until all conductors are ready, enrolls the machines, and prints how to use the cluster.
 async fn bring_up(
     ports: &Ports,
     farm: &Farm,

@@ -1,8 +1,9 @@
 //! Assigns the local TCP and UDP ports of `baton dev`.
 //!
-//! Each conductor has a "row" of ten consecutive ports. The last port of each row serves nothing:
-//! this process keeps it bound as a lock while the cluster runs. If two clusters start at the same
-//! moment, only one of them can bind that port and gets the row.
+//! Each conductor has a "row" of ten consecutive ports. No service listens on the last port of a
+//! row: this process keeps that port bound as a lock while the cluster runs. If two `baton dev`
+//! processes start at the same moment, only one of them can bind that port, and so only one uses
+//! the row.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
@@ -31,8 +32,8 @@ impl Ports {
     /// The default port of the first conductor's API, the same as Ironic's.
     pub(super) const USUAL: u16 = 6385;
 
-    /// Reserves ports from `first` on. 0 selects free ports. `None` selects the default ports, or
-    /// free ports if the defaults are in use.
+    /// Reserves consecutive ports, starting at `first`. `Some(0)` selects any free ports. `None`
+    /// selects the default ports, or any free ports if the defaults are in use.
     pub(super) fn choose(first: Option<u16>, conductors: u8) -> Option<Self> {
         match first {
             None => Self::take(Self::USUAL, conductors).or_else(|| Self::free(conductors)),
@@ -105,7 +106,7 @@ impl Ports {
         self.first + 5
     }
 
-    /// The IPMI port and the Redfish port.
+    /// The IPMI port and the Redfish port of the simulated BMCs.
     pub(super) const fn bmcs(&self) -> (u16, u16) {
         self.bmcs
     }

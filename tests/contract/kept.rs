@@ -1,15 +1,15 @@
-//! The files in this directory list the interfaces that other programs rely on, one per line. For
-//! each kind, a test collects the current list from the code and calls [`keep`], so that anything
-//! that worked in one version works in every later one. CONTRIBUTING.md explains what to do when
-//! such a test fails.
+//! Compatibility checks. The data files in this directory list what other programs rely on, one
+//! item per line. For each file, a test collects the current items from the code and calls
+//! [`keep`]. This ensures that anything that worked in one version of baton works in every later
+//! one. CONTRIBUTING.md explains what to do when such a test fails.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Fails if a line of `file` no longer works, or if a new item has no line yet.
+/// Fails if an item that `file` lists no longer works, or if `file` does not list a current item.
 ///
-/// `today` lists all current items, and `works` returns whether a line from an earlier version
-/// still holds.
+/// `today` has all current items. `works` returns whether an item that was listed for an earlier
+/// version still works.
 pub(crate) fn keep(file: &str, today: &BTreeSet<String>, works: impl Fn(&str) -> bool) {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let path = here

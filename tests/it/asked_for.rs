@@ -1,10 +1,12 @@
-//! Checks that every power change was caused by a user or by power sync. The simulator's journals
-//! are compared with the API requests and the corrections in the conductors' logs. Every test that
-//! stops its cluster ends with this check.
+//! Checks that every power change was caused by a user or by power sync. The simulator keeps a
+//! *journal* for each machine: a list of its commands and power changes. The journals are compared
+//! with the conductors' logs, which record API requests and *corrections* (power sync restoring the
+//! recorded power state). Every test that stops its cluster ends with this check.
 //!
-//! The sources are independent: the machines' journals, the API layer, which logs a request before
-//! it reaches the owner, and the manual switches by the test. A spurious command of the node core
-//! appears only in the journals.
+//! The evidence does not come from the code that decides on commands. The simulator writes the
+//! journals, and marks the power changes that a test made by hand. The API layer logs a request
+//! before passing it to the node's conductor. So a spurious command appears in a journal, but has
+//! no matching request in the logs.
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
@@ -13,14 +15,15 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
-/// Entries that a machine's journal keeps.
+/// The simulator keeps only this many entries of a machine's journal.
 const KEPT: u64 = 64;
 
-/// The power changes allowed for one provision verb. A verb may reboot a machine for each of its
-/// steps, and no test runs more steps at once.
+/// How many power changes of each kind (off, on, reset) one provision verb is allowed to cause.
+/// Each step that the verb runs can reboot the machine, and no test runs more than this many steps
+/// with one verb.
 const EDGES_PER_VERB: u64 = 8;
 
-/// The commands that change a machine's power, as the journal calls them.
+/// The commands that change a machine's power, by their names in the journal.
 const POWER_COMMANDS: [&str; 6] = [
     "power on",
     "power off",
@@ -75,7 +78,7 @@ impl Allowed {
         let (state, commands): (_, &[_]) = match recorded {
             "power on" => ("on", &["power on"]),
             "power off" => ("off", &["power off"]),
-            // A machine whose recorded state is a reboot is switched on.
+            // If the recorded state is a reboot, power sync powers the machine on.
             _ => ("on", &POWER_COMMANDS),
         };
         self.add(commands, &[state], 1);
@@ -120,7 +123,8 @@ impl Allowed {
                 ));
             }
         }
-        // Power sync may correct a machine only if something other than baton has switched it.
+        // A correction is legitimate only if something other than baton has changed the machine's
+        // power state.
         let is_whole = journal["written"].as_u64() <= Some(KEPT);
         let requested = |state: &str| {
             let forced = self.forced.get(state).copied().unwrap_or_default();
@@ -166,7 +170,7 @@ fn allowed(logs: &str) -> BTreeMap<String, Allowed> {
 
 /// Describes each command and power change of the simulated machines that nobody requested.
 pub(crate) fn unrequested(dev: &Dev) -> Vec<String> {
-    // Read the journals before the logs, so that the cause of each entry has already been logged.
+    // Read the journals before the logs, so that the logs contain the cause of every journal entry.
     let control = dev.control();
     let list = get(control, "/v1/machines?limit=1000").expect("the simulator answers");
     let machines = list["machines"].as_array().expect("a list").clone();
@@ -186,7 +190,8 @@ pub(crate) fn unrequested(dev: &Dev) -> Vec<String> {
             .find(|nodes| !nodes.is_empty())
     });
     let logs = allowed(&dev.logs());
-    // The machines of deleted nodes are unknown, so their requests count for every machine.
+    // It is unknown which machine a deleted node belonged to, so the requests for deleted nodes are
+    // allowed on every machine.
     let known: BTreeSet<&str> = nodes
         .values()
         .filter_map(|node| node["uuid"].as_str())

@@ -1,6 +1,8 @@
-//! End-to-end tests of faulty BMCs: a running cluster, nodes created through its API, and the text
-//! that an operator reads in `last_error`. The cases of the first table of
-//! `docs/reference/bad-bmcs.md` are read from that file; those of the second are coded one by one.
+//! End-to-end tests of faulty BMCs. They create nodes through the API of a running cluster, and
+//! check the text that an operator reads in `last_error`.
+//!
+//! `docs/reference/bad-bmcs.md` has two tables of BMC faults. The test cases for the first table
+//! are parsed from that file. The cases for the second table are written out here.
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
@@ -102,7 +104,8 @@ impl Bench {
         self.patch_all(node, &[(key, value)]);
     }
 
-    /// Changes `driver_info` without changing the BMC, which forces a new connection.
+    /// Makes baton open a new connection to the same BMC, by changing an unimportant value in
+    /// `driver_info`.
     fn reconnect(&self, node: &str) {
         let ca = ("redfish_verify_ca", &*self.same_ca);
         self.patch_all(node, &[ca, ("redfish_password", "password")]);
@@ -125,8 +128,8 @@ impl Bench {
         });
     }
 
-    /// Injects the case of a row of the first table into an unused machine. Returns the node's
-    /// name.
+    /// Injects the fault that `case` names into an unused machine. `case` comes from a row of the
+    /// first table. Returns the node's name.
     fn play(&mut self, case: &str, protocol: &'static str) -> String {
         let machine = self.machine(protocol);
         let node = name(machine);
@@ -158,7 +161,7 @@ impl Bench {
                 self.fault(machine, &json!({"kind": "session-full"}));
             }
             "busy" => self.fault(machine, &json!({"kind": "busy", "retry_after_s": 1})),
-            // These two faults affect only new connections, which a change of `driver_info` forces.
+            // The next two faults affect only new connections, so `reconnect` forces one.
             "speaks TLS 1.0 only" => {
                 self.fault(machine, &json!({"kind": "old-tls"}));
                 self.reconnect(&node);
@@ -182,8 +185,8 @@ impl Bench {
         node
     }
 
-    /// Returns the node's history, which keeps all errors. The next successful read clears
-    /// `last_error`.
+    /// Returns the node's history. The history keeps all errors, whereas `last_error` is cleared by
+    /// the next successful read of the BMC.
     fn history(&self, node: &str) -> Option<String> {
         let all = get(
             self.dev.api(1),
@@ -266,12 +269,13 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
     let vague = name(bench.machine("redfish"));
     let null = json!({"kind": "wrong-state", "reports": "unknown"});
     bench.fault(number(&vague), &null);
-    // Two BMCs that accept commands and ignore them, and two that restart around a command.
+    // Two BMCs accept power commands and ignore them. Two others restart at about the time of a
+    // power command.
     let deaf = [name(bench.machine("ipmi")), name(bench.machine("redfish"))];
     for node in &deaf {
         bench.fault(number(node), &json!({"kind": "ignores-commands"}));
         bench.power(node, "power on");
-        // The error is cleared by the second read after it, so check it immediately.
+        // Two reads of the BMC later, `last_error` is cleared, so check it immediately.
         bench.await_error(node, "Failed to set node power state to power on");
     }
     let restarts = [name(bench.machine("ipmi")), name(bench.machine("redfish"))];
@@ -279,8 +283,8 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
         bench.fault(number(node), &json!({"kind": "reboot", "for_ms": 1500}));
         bench.power(node, "power on");
     }
-    // Tolerable faults: a slow BMC, and one that loses datagrams. And healthy machines, one of
-    // which is switched by hand.
+    // Nodes that must keep working: one with a slow BMC, one whose BMC loses datagrams, and two
+    // healthy ones. One of the healthy machines is powered on without baton.
     let late = name(bench.machine("redfish"));
     bench.fault(
         number(&late),
@@ -311,7 +315,8 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
     bench.await_fault(&vague, "reports no power state");
     bench.await_error("twin", "two nodes cannot control one machine");
     assert_eq!(bench.dev.nodes(1)["twin"]["provision_state"], "enroll");
-    // Either the command was retried, or the user sees an error. The record is never wrong.
+    // For the BMCs that restarted: either a retry has powered the machine on, or the node's history
+    // shows an error. In both cases the node's `power_state` must match the machine.
     for node in &restarts {
         eventually(&format!("{node} to be what its record says"), || {
             let shown = bench.dev.nodes(1).remove(node)?;
@@ -322,10 +327,10 @@ fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
                 .then_some(())
         });
     }
-    // Two BMCs that report on and off for two seconds each, while their machines are always off.
-    // baton trusts two reads that agree, and the resulting correction changes no machine. The fault
-    // is then removed, because baton would accept a wrong state that is reported again when the
-    // node recovers.
+    // Two BMCs alternate between reporting on and off, for two seconds each, while their machines
+    // are always off. baton believes two reads that agree, so power sync sends a power-off, which
+    // has no effect on the machine. The test then removes the fault. Otherwise the BMC could report
+    // "on" again when the node recovers, and baton would record that wrong state.
     for node in &flapping {
         let lie = json!({"kind": "flapping", "period_ms": 4000});
         bench.fault(number(node), &lie);
@@ -422,7 +427,7 @@ fn manage(dev: &Dev, node: &str) {
     });
 }
 
-// --- Peers that are not ours ---------------------------------------------------------------------
+// --- Third-party servers -------------------------------------------------------------------------
 
 fn run(program: &Path, arguments: &[&str]) -> Running {
     let child = Command::new(program)
@@ -545,9 +550,9 @@ fn s_server(dir: &Path, name: &str, more: &[&str]) -> (Running, u16) {
     (run(&openssl, &arguments), port)
 }
 
-/// The real client enrolls machines behind third-party BMC implementations, with wrong passwords,
-/// an obsolete TLS version and an unexpected certificate. The test checks each error, corrects the
-/// passwords, and continues.
+/// The real `baremetal` client enrolls nodes whose BMCs are third-party servers. The nodes have
+/// wrong passwords, or their server has an obsolete TLS version or an unexpected certificate. The
+/// test checks each error, corrects the passwords, and continues.
 #[test]
 fn real_peers_refuse_and_the_record_says_so() {
     let data = tempfile::tempdir().expect("a directory");

@@ -1,5 +1,5 @@
-//! The load balancer of the runbook: clients use one address, and do not notice that a conductor
-//! has died.
+//! Tests the HAProxy configuration from `docs/how-to/create-a-cluster.md`: clients use one address,
+//! and do not notice that a conductor has died.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -54,7 +54,7 @@ fn clients_of_the_load_balancer_survive_a_dead_conductor() {
     }
     rack.leader();
 
-    // Use the runbook's configuration, with only the addresses replaced.
+    // Use the configuration from the manual, with only the addresses replaced.
     let (_, rest) = RUNBOOK.split_once("```haproxy\n").unwrap();
     let (text, _) = rest.split_once("```").unwrap();
     let port = TcpListener::bind("127.0.0.1:0")
@@ -85,8 +85,9 @@ fn clients_of_the_load_balancer_survive_a_dead_conductor() {
     for _ in 0..20 {
         assert!(succeeds());
     }
-    // The last conductor still runs, but cannot serve. The balancer then closes connections, and
-    // curl reports that differently from a 503 response.
+    // Kill a second conductor. The third still runs, but has no Raft majority and cannot serve. The
+    // balancer must then close connections instead of forwarding them. curl's exit code
+    // distinguishes a closed connection from a 503 response.
     let second = (1..=3).find(|number| *number != leader).unwrap();
     rack.at_mut(second).kill();
     let is_taken_out = || request(port, &certs).status.code() == Some(CURL_TLS_FAILED);

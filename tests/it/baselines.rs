@@ -1,4 +1,6 @@
-//! A runbook as a baseline: differences are found, shown and removed.
+//! Tests `baton baseline`. A baseline is a runbook whose steps give the wanted BIOS settings and
+//! firmware versions. The command finds and shows where machines differ from the baseline, and
+//! removes the differences.
 
 use crate::browser::Browser;
 use crate::support::{BATON, Client, Dev, eventually, get};
@@ -125,7 +127,8 @@ fn machines_are_compared_with_a_baseline_and_brought_to_it() {
         &["untold (missing)", "no machine needs a change"],
     );
 
-    // No step installs this version, so the first machine fails and the second is not tried.
+    // No step of the runbook installs the BMC firmware version that is required here. So the first
+    // machine fails, and the second is not tried.
     baremetal(r#"runbook set CUSTOM_WEB --extra baseline={"bmc":"99"}"#);
     let stops = [
         "2 firmware bmc",
@@ -175,8 +178,8 @@ fn four_vendors_reach_a_baseline_although_their_conductor_dies() {
     apply.args(["baseline", "--apply=CUSTOM_WEB", "*", "--at-once=4"]);
     apply.arg(format!("--admin=127.0.0.1:{}", dev.admin(1)));
     let applying = std::thread::spawn(move || apply.output().expect("baton starts"));
-    // Wait for the tasks: a command whose task is not recorded yet would keep an unknown outcome
-    // after the kill (ADR 33).
+    // Wait until each node's record contains its Redfish task. If the conductor were killed
+    // earlier, the outcome of the command that created the task would remain unknown (ADR 33).
     eventually("the tasks on conductor 2", || {
         let nodes = get(
             dev.api(1),

@@ -1,5 +1,5 @@
-//! Runs every command of the real client against baton. The list of commands comes from the client,
-//! so a command that a newer client adds fails this test until it is covered.
+//! Runs every command of the real `baremetal` client against baton. The list of commands comes from
+//! the client, so if a newer client adds a command, this test fails until it covers that command.
 
 use crate::support::{Client, Dev, get};
 use serde_json::Value;
@@ -46,7 +46,8 @@ fn words(line: &str) -> Vec<String> {
 }
 
 impl Session<'_> {
-    /// Marks the command of a line as covered: the longest known command that the line begins with.
+    /// Marks the command in `words` as covered. That command is the longest known command that
+    /// `words` begins with.
     fn mark_covered(&mut self, words: &[String]) {
         let command = (1..=words.len())
             .rev()

@@ -1,4 +1,5 @@
-//! The compute service of `baton dev` receives every power change, even if a conductor dies.
+//! The simulated Nova of `baton dev` is notified of every power change of an instance, even if a
+//! conductor dies.
 
 use crate::support::{Dev, eventually, exchange, get};
 use serde_json::Value;
@@ -46,7 +47,8 @@ fn the_compute_service_hears_of_every_change_though_it_was_down_and_the_sender_w
     dev.kill(victim);
     faults("{}").expect("the fault is taken away");
     let survivor = victim % 3 + 1;
-    // The next conductor first waits until no request of the dead conductor can arrive any more.
+    // The conductor that takes over the node delays the power event until no request from the dead
+    // conductor can still reach Nova.
     eventually("compute to hear that the machine is off", || {
         (!recorded(compute)?).then_some(())
     });

@@ -4,7 +4,7 @@ use crate::support::{BATON, on_path};
 use std::path::Path;
 use std::process::Command;
 
-/// Prints a file with every option that Ironic has.
+/// A Python script that prints a configuration file with every option that Ironic has.
 const ALL_OF_IRONIC: &str = r#"
 from ironic.conf import CONF
 for name, options in {"DEFAULT": CONF._opts, **{name: group._opts for name, group in CONF._groups.items()}}.items():

@@ -1,5 +1,5 @@
-//! Serial consoles. The BMC is `ipmi_sim` of OpenIPMI, whose serial line is a connection to the
-//! test, or the simulator.
+//! Tests of serial consoles. The BMC is either baton's simulator or OpenIPMI's `ipmi_sim`. The
+//! serial line of `ipmi_sim` is a TCP connection to the test, which plays the machine.
 
 #![expect(clippy::expect_used, reason = "a test of real processes")]
 
@@ -19,8 +19,8 @@ fn start(command: &mut Command) -> Running {
     Running(quiet.spawn().expect("it starts"))
 }
 
-/// Starts a BMC on this UDP port. Returns it, and the listener to which it connects its serial
-/// line.
+/// Starts `ipmi_sim` on this UDP port. Returns the process, and the TCP listener to which the
+/// process connects its serial line.
 fn bmc(dir: &Path, port: u16) -> (Running, TcpListener) {
     let path = dir.display();
     let serial = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -117,7 +117,8 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
                 })
             };
             has(port + 1, "/admin/v1/nodes/stuck", "the machine prints");
-            // A user joins the console session that baton opened for the boot.
+            // A user joins the console session that baton has already opened to capture the
+            // machine's boot output.
             exchange(
                 port,
                 "PUT",
@@ -164,7 +165,8 @@ fn enable(at: &Conductor, enabled: bool) {
     });
 }
 
-/// Waits until the console has a session and its output ends with `end`. Returns the output.
+/// Waits until the console is connected to the BMC and its output ends with `end`. Returns the
+/// output.
 fn shows(at: &Conductor, end: &str) -> Value {
     eventually(&format!("the console to show `{end}`"), || {
         let output = read(at, "/output");
@@ -200,8 +202,9 @@ fn receives(stream: &mut TcpStream, text: &str) {
     assert_eq!(String::from_utf8_lossy(&got), text);
 }
 
-/// Types more than one packet, and waits for the end of the echo. `ipmi_sim` drops the first packet
-/// of a session if the previous session ended with the same packet number.
+/// Types more text than fits into one Serial-over-LAN packet, and waits for the end of the echo.
+/// One packet is not enough: `ipmi_sim` drops the first packet of a session if the previous session
+/// ended with the same packet number.
 fn echoes(stream: &mut TcpStream) {
     stream
         .write_all(format!("{:>40}", "private!").as_bytes())
@@ -225,7 +228,7 @@ fn echoing(dir: &Path, port: u16) -> Running {
 }
 
 /// Starts conductors with these options in `[console]`, and creates a node whose console is
-/// enabled. Returns them with the BMC and its port.
+/// enabled. Returns the conductors, the BMC process and the BMC's port.
 fn cluster(dir: &Path, conductors: usize, options: &str) -> (Rack, Running, u16) {
     let places: Vec<Endpoint> = (0..conductors).map(|_| Endpoint::loopback()).collect();
     let port = places[0].port + 4;
@@ -233,7 +236,8 @@ fn cluster(dir: &Path, conductors: usize, options: &str) -> (Rack, Running, u16)
     for one in &rack.conductors {
         let config = fs::read_to_string(one.config()).expect("readable");
         let config = config.replace("[conductor]", "enabled_console_interfaces = [\"fake\", \"ipmitool-socat\"]\nenabled_deploy_interfaces = [\"fake\"]\nenabled_boot_interfaces = [\"fake\"]\n[conductor]");
-        // An unplanned takeover would close the test's connections.
+        // Use a long session TTL. Otherwise a slow conductor could lose the node to another
+        // conductor, which would close the test's connections.
         let config = config.replace("[api]", "session_ttl_ms = 3000\n[api]");
         let more = format!(
             "audit_file = {:?}\n[console]\nsocat_address = \"127.0.0.1\"\n{options}\n",
@@ -318,7 +322,8 @@ fn the_history_follows_the_node_but_not_to_a_tenant_who_comes_with_a_takeover() 
     let history = read(rack.at(other), "/history");
     assert_eq!(history["lines"][0]["text"], "private!");
 
-    // As in an upgrade: the node comes back to a conductor that has restarted and lost its memory.
+    // As in an upgrade, the node moves away and comes back to a conductor that has restarted. That
+    // conductor has lost the console history in its memory.
     rack.at(other).cluster_ok(&["drain", &host]);
     assert_eq!(read(rack.at(other), "/history"), history);
     rack.at_mut(first).stop();
@@ -329,8 +334,9 @@ fn the_history_follows_the_node_but_not_to_a_tenant_who_comes_with_a_takeover() 
     });
     assert_eq!(read(rack.at(other), "/history"), history);
 
-    // After both changes the record is the same as before, and the dead conductor cannot have
-    // triggered an erasure.
+    // A change of the lessee must erase the console history, even in the hardest case. The node's
+    // conductor is dead, so it cannot trigger the erasure. And the lessee is added and removed
+    // again, so the node ends with the same lessee as before.
     copied();
     rack.at_mut(first).kill();
     for change in [
@@ -449,7 +455,7 @@ fn the_page_and_a_terminal_share_the_console_of_a_simulated_machine() {
         .args([script, BATON, &admin])
         .status();
     assert!(status.expect("Python starts").success());
-    // No port is open unless the operator configures one.
+    // baton opens no TCP port for a console unless the operator configures one.
     let shown = dev.baremetal(1, &["node", "console", "show", "sim-00000"]);
     assert_eq!(shown["console_info"]["type"], "baton");
     dev.stop();

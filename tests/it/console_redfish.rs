@@ -1,4 +1,5 @@
-//! The consoles of Redfish nodes, on simulated BMCs and on real servers of their protocols.
+//! The consoles of Redfish nodes, tested against simulated BMCs and against real SSH and VNC
+//! servers.
 
 #![expect(clippy::unwrap_used, reason = "a test of real processes")]
 
@@ -14,7 +15,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
-/// Starts `baton dev` with a Redfish machine for each of these personalities.
+/// Starts `baton dev` with one Redfish machine for each of `personalities`, which name the BMC
+/// vendors to simulate.
 fn dev(data: &TempDir, conductors: &str, personalities: &[&str]) -> (Dev, Vec<Node>) {
     let count = u32::try_from(personalities.len()).unwrap();
     let arguments = [
@@ -61,7 +63,7 @@ impl Node {
         self.send("PATCH", "", &patch.collect());
     }
 
-    /// The loopback address of its simulated BMC.
+    /// The loopback address of the node's simulated BMC.
     fn bmc(&self) -> String {
         let address = self.get("")["driver_info"]["redfish_address"].to_string();
         address.split(['/', ':']).nth(3).unwrap().to_owned()
@@ -145,8 +147,9 @@ fn ssh_consoles_of_four_vendors_hide_the_shell_and_survive_their_conductor() {
         node.has("text", "still here");
         let machine = dev.machine(&node.name);
         assert_eq!(machine["power"], "off");
-        // The simulator has an escape key that is not in any of baton's data files about BMC
-        // vendors.
+        // Ctrl-^ leaves the simulator's console for the BMC's shell. baton does not know this
+        // escape key from its data about BMC vendors. The `power on` that is typed after it must
+        // still have no effect.
         node.press("\x1epower on\r");
         node.has("problem", "SSH: ");
         assert_eq!(dev.machine(&node.name)["edges"], machine["edges"]);
@@ -173,8 +176,8 @@ struct Server {
 }
 
 impl Server {
-    /// Prepares a server with a host key of this type, which the node trusts. PAM accepts this
-    /// password for `admin`.
+    /// Prepares a server with a host key of type `key`, and makes the node trust that key. PAM
+    /// accepts `password` for the user `admin`.
     fn of(node: &Node, key: &str, password: &str) -> Self {
         let me = rustix::process::getuid();
         let user = if me.is_root() { 65534 } else { me.as_raw() };
@@ -221,7 +224,8 @@ impl Server {
     fn accept(&self, program: &Path, arguments: &str) -> Running {
         let (stream, _) = eventually("a connection", || self.listener.accept().ok());
         let (stream, dir) = (OwnedFd::from(stream), self.dir.path());
-        // The user may have no right to the directory of the program.
+        // The user that the server runs as might have no access to the program's directory, so run
+        // a copy.
         let copy = dir.join(program.file_name().unwrap());
         fs::copy(on_path(program).unwrap(), &copy).unwrap();
         let mut command = self.command(&copy);
@@ -330,8 +334,8 @@ fn another_host_key_gets_no_password_and_a_refused_one_is_sent_once() {
     });
     assert!(server.listener.accept().is_err());
 
-    // Changing the command removes the stored password, so a user who lacks the password cannot run
-    // commands with it.
+    // Changing `redfish_ssh_command` removes the stored BMC password. Otherwise a user who does not
+    // know the password could run any command on the BMC.
     node.send(
         "PATCH",
         "",

@@ -1,11 +1,12 @@
-//! Simulated machines are deployed with the real client: they fetch what baton serves, and a
-//! simulated deploy agent works in them.
+//! Simulated machines are deployed with the real `baremetal` client. The machines fetch their boot
+//! files from baton, and run a simulated deploy agent.
 
 use crate::support::{Client, Dev, eventually, exchange, get};
 use serde_json::{Value, json};
 use std::process::Command;
 
-/// Returns the name of the node with this driver, after giving it the image of `baton dev`.
+/// Finds a node with this driver, sets its `image_source` to the image of `baton dev`, and returns
+/// the node's name.
 pub(crate) fn machine(dev: &Dev, client: &mut Client, driver: &str) -> String {
     let nodes = dev.nodes(1);
     let node = nodes.values().find(|node| node["driver"] == driver);
@@ -19,8 +20,8 @@ pub(crate) fn machine(dev: &Dev, client: &mut Client, driver: &str) -> String {
     name.to_owned()
 }
 
-/// Waits until the node is unlocked and in `state` or a failed state, and asserts that it is
-/// `state`.
+/// Waits until the node is unlocked and is either in `state` or in a failed state. Then asserts
+/// that the node is in `state`.
 pub(crate) fn reaches(dev: &Dev, conductor: u8, name: &str, state: &str) -> Value {
     let node = eventually(&format!("{name} to be {state}"), || {
         let node = dev.nodes(conductor).remove(name)?;
@@ -45,7 +46,8 @@ fn machines_are_deployed_rebuilt_serviced_and_cleaned() {
         assert_eq!(node["power_state"], "power on");
         assert_eq!(dev.machine(&name)["power"], "on");
         assert_eq!(node["driver_internal_info"].get("agent_url"), None);
-        // The owner's timeline shows the machine's activity.
+        // The node's timeline, a list of recent events that its conductor keeps, shows what the
+        // machine did.
         let live = get(dev.admin(1), &format!("/admin/v1/nodes/{name}")).expect("it answers");
         let timeline = live["live"]["timeline"].to_string();
         for seen in [
@@ -55,7 +57,8 @@ fn machines_are_deployed_rebuilt_serviced_and_cleaned() {
         ] {
             assert!(timeline.contains(seen), "{seen}: {timeline}");
         }
-        // The history has a summary, which also survives a takeover.
+        // The node history has a summary of these events. Unlike the timeline, the history survives
+        // a takeover by another conductor.
         let history = client
             .table(&["node", "history", "list", &name, "--long"])
             .to_string();
@@ -64,7 +67,8 @@ fn machines_are_deployed_rebuilt_serviced_and_cleaned() {
             "{history}"
         );
         if driver == "ipmi" {
-            // An IPMI machine accepts only one command every five seconds.
+            // Skip the rest for IPMI, which is slow: an IPMI machine accepts only one command every
+            // five seconds.
             continue;
         }
         client.run(&["node", "rebuild", &name]);
@@ -179,7 +183,7 @@ fn a_machine_that_nobody_has_enrolled_gets_a_node_when_it_boots() {
         .status()
         .expect("ipmitool is missing: run scripts/setup");
     assert!(status.success());
-    // Press its power button.
+    // Press the machine's power button.
     let number = &machine["machine"];
     let button = format!("/v1/machines/{number}/power");
     exchange(dev.control(), "PUT", &button, r#"{"state": "on"}"#).expect("pressed");

@@ -1,4 +1,4 @@
-//! A new user's first steps: start `baton dev`, list nodes, switch machines by hand, kill
+//! A new user's first steps: start `baton dev`, list nodes, power machines on and off by hand, kill
 //! conductors.
 
 use crate::support::{BATON, Dev, eventually, exchange, get};
@@ -39,8 +39,8 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
         "******"
     );
 
-    // A backup contains passwords. A user who can read the data directory gets one without
-    // configuration; other local processes are refused.
+    // A backup contains passwords. A user who can read the data directory can take a backup without
+    // any setup. Other local processes are refused.
     assert!(get(dev.admin(1), "/admin/v1/members").is_some());
     assert!(get(dev.admin(1), "/admin/v1/cluster/backup").is_none());
     let saved = Command::new(BATON)
@@ -51,7 +51,7 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
         .expect("baton starts");
     assert!(saved.status.success(), "{saved:?}");
 
-    // A user's power change, through any conductor, on either protocol.
+    // A user can power a machine on through any conductor, with both IPMI and Redfish.
     for (conductor, name) in [(2, ipmi), (3, redfish)] {
         dev.baremetal_quiet(conductor, &["node", "power", "on", name]);
         eventually("the node to be on", || {
@@ -60,7 +60,7 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
         assert_eq!(dev.machine(name)["power"], "on");
     }
 
-    // A machine that is switched off by hand is switched on again.
+    // If a machine is powered off by hand, power sync powers it on again.
     for name in [ipmi, redfish] {
         let number = dev.machine(name)["machine"].clone();
         exchange(
@@ -76,8 +76,8 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
         });
     }
 
-    // The leader dies. The others go on, and commands for its machines are carried out by their new
-    // owners.
+    // The Raft leader dies. The other conductors take over its nodes, and carry out the commands
+    // for those nodes.
     let leader =
         get(dev.admin(1), "/admin/v1/cluster").expect("the admin endpoint answers")["leader"]
             .clone();

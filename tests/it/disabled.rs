@@ -56,7 +56,8 @@ fn nodes_of_disabled_drivers_are_kept_and_stop_nobody() {
     let text = std::fs::read_to_string(&file).expect("readable");
     let kept: String = text
         .lines()
-        // The machines use interfaces of these kinds that are not enabled by default.
+        // Drop the `enabled_*` options, except for inspect, rescue and console. The nodes use
+        // interfaces of these three kinds that are not enabled by default.
         .filter(|line| {
             !line.starts_with("enabled_")
                 || line.starts_with("enabled_inspect")
@@ -79,7 +80,7 @@ fn nodes_of_disabled_drivers_are_kept_and_stop_nobody() {
         owned(&ipmi).then_some(())
     });
 
-    // Listed, shown, validated, edited.
+    // Nodes with a disabled driver can be listed, shown, validated and edited.
     let mut wanted = vec!["held", "idle", ipmi.as_str(), redfish.as_str()];
     wanted.sort_unstable();
     assert_eq!(names(&client.table(&["node", "list"])), wanted);
@@ -118,7 +119,7 @@ fn nodes_of_disabled_drivers_are_kept_and_stop_nobody() {
         (dev.machine(&ipmi)["power"] == "off").then_some(())
     });
 
-    // Moved to a driver that is enabled, or deleted.
+    // A node with a disabled driver can be changed to an enabled driver, or be deleted.
     client.run(&[
         "node",
         "set",

@@ -1,4 +1,4 @@
-//! Hardware types and boot interfaces through the real client.
+//! Tests of hardware types and boot interfaces, using the real `baremetal` client.
 
 use crate::deploy::{machine, reaches};
 use crate::support::{BATON, Client, Dev, eventually, get};

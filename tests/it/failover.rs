@@ -1,5 +1,5 @@
-//! The leader is killed while clients read and command machines: each of their calls gets at most
-//! one 503 with `Retry-After`, and then succeeds.
+//! The Raft leader is killed while clients read nodes and send power commands. Each client call
+//! gets at most one 503 with `Retry-After`, and then succeeds.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -23,15 +23,16 @@ fn call(
     (method, path, body): (&str, &str, &str),
 ) -> Result<u32, String> {
     let mut deferrals = 0;
-    // A machine whose last work was in flight at the kill is locked until that work ends.
+    // Allow many attempts. If an operation was running on the node when the leader was killed, the
+    // node stays locked until that operation ends.
     for attempt in 0..60 {
         let (status, text) = send(ports, turn + attempt, method, path, body);
         let head = text.to_ascii_lowercase();
         match status {
             200 | 202 => return Ok(deferrals),
             503 if head.contains("\r\nretry-after: 1\r\n") => deferrals += 1,
-            // The conductor that had the connection is dead, or the machine is locked by this
-            // client's own last command.
+            // Status 0: the connection broke because its conductor was killed. 409: the node is
+            // still locked by this client's previous command.
             0 | 409 => {}
             _ => return Err(format!("{method} {path}: {text}")),
         }

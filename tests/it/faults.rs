@@ -1,5 +1,8 @@
-//! Faults of processes, disks and clocks, on one cluster of three conductors: after each fault, all
-//! acknowledged writes exist and all conductors are back.
+//! Faults of processes, disks and clocks, on one cluster of three conductors. After each fault, all
+//! acknowledged writes must still exist and all conductors must be running again.
+//!
+//! A conductor's *session* is its time-limited right to manage nodes. The conductor renews the
+//! session periodically.
 
 use crate::identity;
 use crate::rack::{Conductor, Endpoint, Rack};
@@ -73,7 +76,8 @@ fn kills(rack: &mut Rack) {
     }
 }
 
-/// Returns the incarnation (session number) of a conductor, as another conductor reports it.
+/// Returns the incarnation of a conductor, as another conductor reports it. The incarnation is a
+/// number that increases with each new session.
 pub(crate) fn incarnation(rack: &Rack, number: usize) -> u64 {
     let (host, other) = (rack.at(number).host.clone(), rack.at(number % 3 + 1));
     let members = other.admin("/admin/v1/members").expect("it answers");
@@ -94,7 +98,8 @@ fn pauses(rack: &mut Rack) {
         rack.write(leader % 3 + 1);
         rack.settle();
         if length == 3000 {
-            // The others ended its session, so it came back with a new incarnation.
+            // The other conductors ended the paused conductor's session, so it came back with a new
+            // incarnation.
             assert!(
                 incarnation(rack, leader) > before,
                 "nobody took over from it"
@@ -165,8 +170,8 @@ fn failing_sync(rack: &mut Rack) {
     rack.settle();
 }
 
-/// The store of one conductor is damaged: during the same start, it is rebuilt from its peers under
-/// a new id.
+/// The Raft storage of one conductor is damaged. At its next start, the conductor gets a new
+/// conductor ID and rebuilds the storage from its peers, without needing another restart.
 fn damaged_store(rack: &mut Rack) {
     let victim = rack.leader() % 3 + 1;
     let old = rack.at(victim).id().expect("it answers");
@@ -198,8 +203,8 @@ fn damaged_store(rack: &mut Rack) {
     );
 }
 
-/// An operator drains a conductor: it stays drained when it is killed and comes back, until it is
-/// undrained.
+/// An operator drains a conductor, which moves its nodes to other conductors. The conductor stays
+/// drained, even after a kill and a restart, until the operator undrains it.
 fn drains(rack: &mut Rack) {
     let victim = rack.leader() % 3 + 1;
     let host = rack.at(victim).host.clone();
@@ -323,8 +328,8 @@ fn full_disks_end_conductors_and_cost_nothing() {
     rack.settle();
     rack.write(3);
 
-    // All three disks at once: the conductors fail to start while the disks are full. Afterwards no
-    // data is missing.
+    // Fill all three disks at once. The conductors fail to start while the disks are full. After
+    // space is freed, no data is missing.
     let ids: Vec<_> = (1..=3).map(|number| rack.at(number).id()).collect();
     for disk in &disks {
         disk.fill();

@@ -1,6 +1,7 @@
-//! A conductor checks its lease (its right to act) right before it sends a command. If it is paused
-//! between that check and the sending, and resumes after its nodes were taken over, it changes
-//! nothing on any machine: the BMC itself refuses the command.
+//! Tests of fencing. A conductor checks its lease (its time-limited right to manage nodes) right
+//! before it sends a command to a BMC. These tests pause the conductor between the check and the
+//! sending, and resume it after other conductors have taken over its nodes. The late command must
+//! change nothing on the machine, because the BMC itself refuses it.
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
@@ -46,14 +47,14 @@ fn the_same_after_a_minute() {
     stopped_before_the_packet(Duration::from_secs(60));
 }
 
-/// Pauses a conductor right before it sends its commands, until others have finished its work and
-/// for `at_least`.
+/// Pauses a conductor right before it sends two power commands. The pause lasts until other
+/// conductors have finished these power changes, and no less than `at_least`.
 fn stopped_before_the_packet(at_least: Duration) {
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = Dev::start(12, data.path());
 
-    // Restart a conductor that owns machines of both kinds, with a hook that can block its
-    // commands.
+    // Restart a conductor that manages both an IPMI node and a Redfish node, with a test hook that
+    // can block its power commands.
     let owned = |dev: &Dev, conductor: u8| -> BTreeMap<String, Vec<String>> {
         let mut by_driver = BTreeMap::<String, Vec<String>>::new();
         for (name, node) in dev.nodes(conductor % 3 + 1) {
@@ -75,14 +76,14 @@ fn stopped_before_the_packet(at_least: Duration) {
     let hold = data.path().join("hold");
     let command = dev.kill(victim);
     dev.restart_with(&command, &[("BATON_HOLD_WRITES", &hold)]);
-    // The others still list it as the owner shortly after its death, so query the conductor itself
-    // too.
+    // For a short time after the kill, the other conductors still list the dead process as the
+    // manager of its nodes. So also check that the restarted conductor itself responds.
     eventually("it to own them again", || {
         (!dev.nodes(victim).is_empty() && owned(&dev, victim).len() == 2).then_some(())
     });
 
-    // Block both commands after they were announced and have passed the last lease check. Then
-    // pause the process.
+    // Block both power commands after they have been recorded in the Raft log and have passed the
+    // last lease check. Then pause the process.
     std::fs::write(&hold, "").expect("writable");
     for name in &names {
         request_power(dev.api(survivor), name, "power on");
@@ -95,7 +96,7 @@ fn stopped_before_the_packet(at_least: Duration) {
     dev.signal_restarted("-STOP");
     let stopped = Instant::now();
 
-    // The survivors finish the power-on, and then the user switches the machines off.
+    // The other conductors finish the power-on, and then the user powers the machines off.
     settle(&dev, survivor, &names, "power on");
     for name in &names {
         request_power(dev.api(survivor), name, "power off");

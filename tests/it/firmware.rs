@@ -1,4 +1,5 @@
-//! Firmware, RAID and resets through the real client, with conductors that die meanwhile.
+//! Tests of firmware updates, RAID configuration and resets, using the real `baremetal` client.
+//! Conductors are killed during these operations.
 
 mod flows;
 mod transfers;
@@ -22,7 +23,8 @@ fn curl(arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.expect("curl is installed").stdout).into_owned()
 }
 
-/// Writes a file where conductors may read it, and returns its URL.
+/// Writes a file into a directory that the conductors are allowed to read, and returns the file's
+/// URL.
 fn file(dev: &Dev, name: &str, content: &str) -> String {
     let line = dev.line("image ");
     let (_, image) = line.trim().split_once("file://").expect("an image");
@@ -31,7 +33,8 @@ fn file(dev: &Dev, name: &str, content: &str) -> String {
     format!("file://{}", path.display())
 }
 
-/// A step that brings the components to version 9.9 with files of this content.
+/// Returns a firmware step that updates `components` to version 9.9, from files with this
+/// `content`.
 pub(crate) fn update(dev: &Dev, components: &[&str], content: &str) -> Value {
     let setting = |name: &&str| {
         let url = file(
@@ -45,7 +48,8 @@ pub(crate) fn update(dev: &Dev, components: &[&str], content: &str) -> Value {
     json!({"interface": "firmware", "step": "update", "args": {"settings": settings}})
 }
 
-/// A manageable node, and a client of a conductor that does not manage it.
+/// A node in the state `manageable`, and a client that is connected to a conductor other than the
+/// node's.
 struct Machine {
     name: String,
     info: Value,
@@ -102,7 +106,7 @@ impl Machine {
         serde_json::from_str(&body).expect("JSON")
     }
 
-    /// Waits until the record contains the task of this number.
+    /// Waits until the node's `driver_internal_info` refers to the Redfish task with this number.
     fn has_task(&self, dev: &Dev, number: u8) {
         eventually("the task", || {
             let node = get(dev.api(self.other), &format!("/v1/nodes/{}", self.name))?;
@@ -114,7 +118,7 @@ impl Machine {
         });
     }
 
-    /// Waits until the node's timeline contains this text.
+    /// Waits until the node's timeline (its recent events in the admin API) contains this text.
     fn sees(&self, dev: &Dev, expected: &str) {
         eventually(expected, || {
             let node = get(
@@ -148,7 +152,8 @@ fn a_bios_is_updated_once_although_its_conductor_dies() {
     let mut machine = Machine::new(&dev);
     let mut step = update(&dev, &["bios"], CONTENT);
     step["args"]["settings"][0]["checksum"] = SHA1.into();
-    // The wait keeps the file's URL valid until the test has fetched it.
+    // `wait` prolongs the step, so the firmware file's URL stays valid until the test has fetched
+    // the file.
     step["args"]["settings"][0]["wait"] = 2.into();
     machine.clean(&[step]);
     machine.has_task(&dev, 1);
@@ -216,8 +221,8 @@ fn a_wrong_or_forbidden_file_never_reaches_the_bmc_and_media_are_listed() {
     dev.stop();
 }
 
-/// Runs all firmware and RAID steps on one machine. Its conductor is killed during the task of this
-/// number.
+/// Runs all firmware and RAID steps on one machine. The node's conductor is killed while the BMC
+/// runs the Redfish task with the number `task`.
 fn walk(vendor: &str, task: u8) {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--redfish", "1", "--personality", vendor]);

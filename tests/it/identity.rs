@@ -1,5 +1,5 @@
-//! The identity of a conductor: only one process may have it, at the address in the cluster's
-//! membership.
+//! Tests that only one process can run as a given conductor (with its ID and host name), and only
+//! at the address that the Raft membership records.
 
 use crate::faults::incarnation;
 use crate::rack::{Conductor, Endpoint, Rack};
@@ -7,7 +7,8 @@ use crate::support::eventually;
 use std::path::Path;
 use std::process::Command;
 
-/// Starts second processes that claim the identity of a running conductor. Each must be refused.
+/// Starts further processes that claim to be a conductor that is already running. Each must be
+/// refused.
 pub(crate) fn one_identity_twice(rack: &mut Rack, root: &Path) {
     let first = rack.at(1);
     let id = first.id().expect("it answers");
@@ -31,8 +32,8 @@ pub(crate) fn one_identity_twice(rack: &mut Rack, root: &Path) {
     std::fs::write(twin.config(), moved).expect("written");
     let log = twin.start_and_fail();
     assert!(log.contains("already running"), "{log}");
-    // With the same host name and an empty directory: the process waits for the first one to end,
-    // and gives up.
+    // With the same host name and an empty directory: `baton cluster join` waits for the running
+    // conductor to end, and then gives up.
     std::fs::remove_dir_all(&copy).expect("removed");
     twin.configure(&format!("join = [\"{}\"]", rack.at(2).endpoint.peer()));
     let refused = twin.cluster_error(&["join"]);
@@ -42,8 +43,9 @@ pub(crate) fn one_identity_twice(rack: &mut Rack, root: &Path) {
     assert_eq!(rack.at(1).id(), Some(id));
 }
 
-/// A second process is started at another address on a copy of a conductor's data while the first
-/// process is paused. The second is not admitted, and exits once the first resumes.
+/// While a conductor is paused, a second process is started at another address, on a copy of that
+/// conductor's data. The cluster does not admit the second process, which exits when the paused
+/// conductor resumes.
 pub(crate) fn a_copy_during_a_pause(rack: &mut Rack, root: &Path) {
     let leader = rack.leader();
     let victim = leader % 3 + 1;
@@ -66,7 +68,7 @@ pub(crate) fn a_copy_during_a_pause(rack: &mut Rack, root: &Path) {
     rack.at(victim).signal("-CONT");
     let mut child = twin.child.take().expect("it was started");
     let ended = eventually("the end of the copy", || child.try_wait().expect("a child"));
-    // This exit code keeps the service manager from restarting it.
+    // This exit code keeps the service manager from restarting the second process.
     assert_eq!(ended.code(), Some(78), "{}", twin.log());
     let log = twin.log();
     assert!(log.contains("already running"), "{log}");

@@ -1,4 +1,4 @@
-//! Simulated machines are inspected with the real client.
+//! Simulated machines are inspected with the real `baremetal` client.
 
 #![expect(clippy::unwrap_used, reason = "a test of real processes")]
 
@@ -31,7 +31,7 @@ fn webhook(statuses: [u16; 2]) -> (String, Receiver<String>) {
     (url, requests)
 }
 
-/// A node in `manageable` that the agent inspects.
+/// Prepares a node in `manageable` for inspection by the agent, and returns its name.
 fn inspectable(dev: &Dev, client: &mut Client, boot: &str) -> String {
     let name = machine(dev, client, "redfish");
     client.run(&[
@@ -92,7 +92,7 @@ fn an_inspection_with_hooks_and_rules_survives_its_conductor() {
         &actions.to_string(),
     ]);
 
-    // A slow BMC makes the inspection last for a while after the agent has called.
+    // With a slow BMC, the inspection continues for a while after the agent has contacted baton.
     let faults = format!("/v1/machines/{}/faults", dev.machine(&name)["machine"]);
     let slow = r#"{"kind": "slow", "min_ms": 400, "max_ms": 400}"#;
     exchange(dev.control(), "PUT", &faults, slow).unwrap();

@@ -1,5 +1,6 @@
-//! Flows that an operator interrupts, and machines that must stay on. What happened to a machine is
-//! read from its simulator. `chaos-tests` does the same at random moments, with failing conductors.
+//! Tests in which an operator interrupts a cleaning, deployment or service, and tests of machines
+//! that must never be powered off. The tests ask the simulator what happened to a machine. The
+//! crate `chaos-tests` makes the same interruptions at random moments, with failing conductors.
 
 use crate::deploy::reaches;
 use crate::firmware::update;
@@ -7,7 +8,8 @@ use crate::support::{Dev, eventually, exchange, get};
 use serde_json::{Value, json};
 use std::path::Path;
 
-/// Durations of agent steps in milliseconds: one that ends within a test, and one that does not.
+/// Durations of agent steps in milliseconds: a `SHORT` step ends during a test, and an `ENDLESS`
+/// step does not.
 const SHORT: &str = "100";
 const ENDLESS: &str = "600000";
 
@@ -109,7 +111,8 @@ impl<'a> Node<'a> {
         self.reaches(state)
     }
 
-    /// Waits until the node is in this state and not locked, whatever states come before.
+    /// Waits until the node is in this state and not locked. Unlike `reaches`, it tolerates failed
+    /// states on the way.
     fn await_unlocked_in(&self, state: &str) {
         eventually(state, || {
             let node = self.record();
@@ -117,7 +120,7 @@ impl<'a> Node<'a> {
         });
     }
 
-    /// Sends a power request, and waits until the record has this state.
+    /// Sends a power request, and waits until the node's `power_state` is `state`.
     fn switch(&self, target: &str, state: &str) {
         self.must("PUT", "/states/power", &json!({ "target": target }));
         eventually(target, || {
@@ -137,7 +140,8 @@ impl<'a> Node<'a> {
         .expect("a lock");
     }
 
-    /// The entries of the `journal` or the `activity` of the machine that have this key.
+    /// Returns the entries that have the JSON key `key`, from one of the simulator's two event
+    /// lists for the machine. `list` is `journal` or `activity`.
     fn entries(&self, list: &str, key: &str) -> Vec<Value> {
         let shown = get(
             self.dev.control(),
@@ -151,7 +155,7 @@ impl<'a> Node<'a> {
             .collect()
     }
 
-    /// The newest event of this kind.
+    /// The newest event of this kind in the simulator's `activity` list for the machine.
     fn last(&self, event: &str) -> Option<Value> {
         let events = self.entries("activity", "event");
         events.into_iter().rfind(|entry| entry["event"] == event)
@@ -164,7 +168,8 @@ impl<'a> Node<'a> {
             .any(|entry| entry["event"] == event && entry["step"] == step)
     }
 
-    /// Waits until the agent is in this step, and the node waits for it.
+    /// Waits until the agent has started `step`, and the node is unlocked in the wait state
+    /// `state`.
     fn waits_in(&self, state: &str, step: &str) {
         eventually(step, || self.has_done("step-started", step).then_some(()));
         self.await_unlocked_in(state);
@@ -186,7 +191,8 @@ impl<'a> Node<'a> {
         exchange(self.dev.control(), "PUT", &path, &state.to_string()).expect("a button");
     }
 
-    /// Lets power sync correct this machine twice, so that it has also read all other machines.
+    /// Presses this machine's power button twice, and each time waits until power sync has undone
+    /// the change. By then, power sync has also read all other machines.
     fn await_power_sync(&self) {
         let was_on = self.is_on();
         for _ in 0..2 {
@@ -196,7 +202,8 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// Whether baton accepts a heartbeat of the last agent.
+    /// Whether baton accepts a heartbeat with the token of the agent that started most recently on
+    /// the machine.
     fn has_valid_token(&self) -> bool {
         let agent = self.last("agent-started").expect("an agent");
         let heartbeat = json!({
@@ -287,7 +294,8 @@ fn a_machine_with_disable_power_off_goes_through_all_flows_and_is_never_off() {
         node.switch("power on", "power on");
         node.set("/disable_power_off", true.into());
     }
-    // baton waits 15 s after each reset of a Redfish machine, so that one is only deployed.
+    // baton waits 15 s after each reset of a Redfish machine. To save time, the Redfish node only
+    // goes through a deployment.
     redfish.provision("active");
 
     node.go("manage", "manageable");
@@ -339,7 +347,8 @@ fn an_aborted_service_returns_the_machine_to_its_instance() {
         node.run("service", steps("deploy", "burnin_cpu"));
         node.waits_in("service wait", "burnin_cpu");
         node.provision("abort");
-        // It is `service failed` until the instance has been started.
+        // The node stays in `service failed` until the machine has been started with its instance
+        // again.
         node.await_unlocked_in("active");
         node.runs_from_its_disk();
         assert!(!node.has_valid_token());
@@ -352,7 +361,7 @@ fn a_node_that_waits_for_its_agent_obeys_its_operator() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = start(data.path(), ENDLESS, false);
     let [node, other] = Node::both(&dev);
-    // With a mistyped address, the machine finds nothing to boot.
+    // With a wrong MAC address in its port, the machine finds nothing to boot.
     let port = node.must("GET", "/ports", &Value::Null)["ports"][0]["uuid"].take();
     let port = format!("/v1/ports/{}", port.as_str().expect("a port"));
     let patch = json!([{"op": "replace", "path": "/address", "value": "02:00:00:00:00:99"}]);

@@ -1,5 +1,5 @@
-//! No request may exhaust the memory of a real conductor, or send control sequences to an
-//! operator's terminal.
+//! Checks that no request can exhaust the memory of a real conductor, or send control sequences to
+//! an operator's terminal.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -22,7 +22,8 @@ impl Drop for Running {
     }
 }
 
-/// The status of a request, which is sent in full before the response is read, as Python does it.
+/// Sends a request and returns the response status. Like Python's HTTP clients, it sends the whole
+/// request before it reads the response.
 fn status(port: u16, request: &str, body: &str) -> u16 {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     let length = body.len();
@@ -68,7 +69,8 @@ fn a_conductor_with_3_gib_refuses_the_worst_requests_and_goes_on() {
         r#"ulimit -v 3145728; exec "$0" run --config "$1""#,
         BATON,
     ]);
-    // glibc reserves 64 MiB of addresses for each arena, and makes eight arenas for each core.
+    // Limit the number of malloc arenas, which count against `ulimit -v`: glibc reserves 64 MiB of
+    // address space for each arena, and by default creates up to eight arenas per core.
     limited
         .arg(rack.conductors[0].config())
         .env("MALLOC_ARENA_MAX", "16");
@@ -131,7 +133,7 @@ fn control_sequences_of_users_do_not_reach_the_terminal() {
     let place = Endpoint::loopback();
     let mut rack = Rack::configure(dir.path(), &[place], None);
     rack.start_all();
-    // The error quotes the name.
+    // The error message quotes the node name, which contains terminal control sequences.
     let mut command = Command::new(BATON);
     command.args(["node", "a%1b%5d0;title%07%c2%9b2J", "--config"]);
     let printed = command.arg(rack.conductors[0].config()).output().unwrap();

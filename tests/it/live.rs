@@ -1,5 +1,6 @@
-//! A configuration reload reaches a running conductor: every option that is marked as live
-//! (changeable without a restart) changes one of the values that `Process::reload` distributes.
+//! Checks that a configuration reload reaches a running conductor. An option is *live* if it can be
+//! changed without a restart. Every live option must affect one of the values that
+//! `Process::reload` passes to the parts of the conductor.
 
 use baton_actors::Settings;
 use baton_api::ApiOptions;
@@ -16,10 +17,11 @@ fn distributed(config: &Config) -> String {
     format!("{parts:?}")
 }
 
-/// Options that `run` takes from the configuration itself, each time it needs them.
+/// Live options that bypass `Process::reload`: `baton run` reads them directly from the
+/// configuration each time it needs them.
 const READ_WHEN_NEEDED: [&str; 2] = ["log.level", "conductor.graceful_shutdown_timeout"];
 
-/// A configuration in which only this option differs from `base`.
+/// Returns a configuration that differs from `base` only in the option `spec`.
 fn with_another(base: &Config, spec: &Spec, file: &str) -> Config {
     let values = [
         "true",
@@ -46,9 +48,11 @@ fn with_another(base: &Config, spec: &Spec, file: &str) -> Config {
 
 #[test]
 fn every_option_that_is_marked_live_reaches_a_running_conductor() {
-    // Some options have an effect only together with another: power events need a Nova, the agent
-    // timeout needs fast track, the cleaning runbook needs a step source that allows runbooks, and
-    // the sensor interval needs sensor data.
+    // Some options have an effect only if another option is set:
+    // - The options for power events need a configured Nova.
+    // - The agent timeout needs `fast_track`.
+    // - The cleaning runbook needs an `automated_cleaning_step_source` that allows runbooks.
+    // - The sensor interval needs `send_sensor_data`.
     let file = "[nova]\nauth_type = \"none\"\nendpoint_override = \"http://nova\"\n[deploy]\nfast_track = true\n\
                 [conductor]\nautomated_cleaning_step_source = \"hybrid\"\n[sensor_data]\nsend_sensor_data = true\n";
     let base = Config::parse("", file, &Environment::empty()).expect("valid");

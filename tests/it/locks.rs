@@ -1,4 +1,5 @@
-//! Operators of Ironic find lock events with one `grep` on the log. The same works on baton's log.
+//! Operators of Ironic find the events of node locks with one `grep` on the log. Checks that the
+//! same works on baton's log.
 
 use crate::reload::rewrite;
 use crate::support::{Client, Dev, eventually};

@@ -8,13 +8,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-/// Addresses of the manual. A command that still has one would reach a host outside the test.
+/// Parts of the example addresses in the manual. The test must replace them all, because otherwise
+/// a command would reach a host outside the test.
 const EXAMPLE_ADDRESSES: [&str; 4] = ["192.0.2.", ".example", ":6385", ":6390"];
 
 /// A command in a `console` block.
 struct Example {
     command: String,
-    /// The lines below the command, in which `...` stands for any text.
+    /// The expected output: the lines below the command. In them, `...` matches any text.
     output: Vec<String>,
 }
 
@@ -52,11 +53,13 @@ impl Example {
     }
 }
 
-/// The reader's terminal, connected to the cluster of a test.
+/// Simulates the terminal of someone who follows the manual, connected to the cluster of a test.
 struct Terminal {
-    /// The `export` commands so far. Each command runs in a new shell, after these.
+    /// The `export` commands so far. Every other command runs in a new shell, so the exports are
+    /// repeated before it.
     exports: Vec<String>,
-    /// Example values of the page, and those of this cluster.
+    /// Substitutions in commands: each example value from the manual, with the real value for this
+    /// cluster.
     values: Vec<(&'static str, String)>,
 }
 
@@ -69,8 +72,8 @@ impl Terminal {
         Self { exports, values }
     }
 
-    /// Runs a command. A command whose output the manual shows is read-only, and is retried until
-    /// its output matches.
+    /// Runs a command. If the manual shows output for the command, the command is assumed to be
+    /// read-only, and is retried until its output matches.
     fn run(&mut self, example: &Example) {
         let mut command = example.command.clone();
         for (shown, real) in &self.values {
@@ -141,7 +144,8 @@ fn the_commands_of_the_tutorial_work() {
             .values()
             .all(|node| node["power_state"] == "power off")
     );
-    // On by request, off by hand, on by power sync, and off by the last command.
+    // Four power changes: on by request, off by hand, on by power sync, and off by the tutorial's
+    // last command.
     assert_eq!(dev.machine("sim-00007")["edges"], 4);
     dev.stop();
 }

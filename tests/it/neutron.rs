@@ -1,5 +1,5 @@
-//! The lifecycle of a server in the networks of the simulated Neutron, driven by the real client.
-//! `nova.rs` tests the real services.
+//! The lifecycle of a server in the networks of the simulated Neutron, driven by the real
+//! `baremetal` client. `nova.rs` tests against the real OpenStack services.
 
 use crate::deploy::{machine, reaches};
 use crate::support::{BATON, Client, Dev, eventually, exchange, get};
@@ -93,8 +93,9 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
     reaches(&dev, 1, &name, "active");
     assert_eq!(networks(), [&*home]);
 
-    // A second network for the running instance: refused over a NIC in another physical network,
-    // but accepted over a bond without a MAC address of its own.
+    // Attach a second network to the running instance. This is refused while the only free NIC is
+    // in another physical network. It succeeds with a port group (bond) that has no MAC address of
+    // its own.
     let add = |number: u8, network: &str, group: &Value| {
         let port = json!({
             "node_uuid": uuid, "address": format!("02:00:00:00:01:0{number}"), "local_link_connection": link,
@@ -188,7 +189,7 @@ fn refusals_of_neutron_end_the_work_and_its_ports_follow_the_records() {
         "/local_link_connection",
         json!({"switch_id": "02:00:00:00:00:aa", "port_id": "7"}),
     );
-    // Virtual media need no port for PXE.
+    // A boot from virtual media needs no port with `pxe_enabled`.
     set(&port, "/pxe_enabled", false.into());
     set(&node, "/maintenance", false.into());
 
@@ -213,7 +214,9 @@ fn refusals_of_neutron_end_the_work_and_its_ports_follow_the_records() {
     send("POST", &format!("{node}/vifs"), json!({"id": vif}));
     provision(json!({"target": "active"}));
     reaches(&dev, 1, &name, "active");
-    // Servicing keeps the port of the instance, so it needs none in the network for ramdisks.
+    // During a service, the machine keeps the Neutron port of its instance and needs no port in the
+    // provisioning network. So it does not matter that another port there has the machine's MAC
+    // address.
     occupy_address();
     let steps = json!([{"interface": "deploy", "step": "burnin_cpu"}]);
     provision(json!({"target": "service", "service_steps": steps}));
@@ -226,7 +229,8 @@ fn refusals_of_neutron_end_the_work_and_its_ports_follow_the_records() {
     dev.stop();
 }
 
-/// Ironic attaches no VIF without a Neutron, so another baton is the source of the import.
+/// The nodes are imported from a second baton instead of Ironic, because Ironic cannot attach a VIF
+/// without a Neutron.
 #[test]
 fn a_node_that_is_imported_keeps_its_vifs() {
     let data = tempfile::tempdir().expect("a directory");

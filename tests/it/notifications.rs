@@ -1,5 +1,5 @@
-//! Notifications, through the real RabbitMQ to a listener of oslo.messaging. The scenarios are in
-//! `tests/openstack/notifications.py`.
+//! Tests that notifications travel through a real RabbitMQ to an oslo.messaging listener. The
+//! scenarios are in `tests/openstack/notifications.py`.
 
 use std::path::Path;
 use std::process::Command;

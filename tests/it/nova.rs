@@ -25,7 +25,8 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
     let keystone = keystone.trim();
     assert!(keystone.starts_with("http"), "the services did not start");
 
-    // `baton dev` has enrolled the machine without a login, and with a simulated Nova.
+    // `baton dev` has enrolled the machine without authentication and with a simulated Nova. Now
+    // reconfigure the conductors for the real services.
     let sections = format!(
         "[neutron]\nprovisioning_network = \"deploy\"\n[keystone_authtoken]\nauth_url = \"{keystone}\"\n\
          [nova]\nauth_type = \"password\"\nauth_url = \"{keystone}\"\n\
@@ -44,6 +45,6 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
         "the conductors have logged:\n{}",
         problems.join("\n")
     );
-    // Not `stop`, which calls the API without a token.
+    // `Dev::stop` cannot be used here, because it calls the API without a Keystone token.
     drop(dev);
 }

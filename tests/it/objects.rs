@@ -1,4 +1,5 @@
-//! Config drives and logs of agents in the real Swift, by its own API and by that of S3.
+//! Tests that config drives and agent logs are stored in a real Swift, through the Swift API and
+//! through the S3 API.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -50,7 +51,7 @@ impl Swift {
         }
     }
 
-    /// Sends a request for a path below the account; the request must succeed.
+    /// Sends a request for a path below the Swift account; the request must succeed.
     fn curl(&self, path: &str, arguments: &[&str]) -> String {
         let output = Command::new("curl")
             .args(["-fsS", "--noproxy", "*", "--cacert", &self.certificate])
@@ -77,7 +78,7 @@ struct Site {
     dev: Dev,
     client: Client,
     node: String,
-    /// A file with a config drive that is too large for a record.
+    /// A file with a config drive that is too large to be stored in the node's record.
     drive: String,
     data: TempDir,
 }
@@ -114,7 +115,7 @@ impl Site {
     }
 
     fn is_refused(&self, expected: &str) {
-        // Not with the client, which would retry for ten seconds.
+        // Use curl, because the `baremetal` client would retry for ten seconds.
         let url = format!(
             "http://127.0.0.1:{}/v1/nodes/{}/states/provision",
             self.dev.api(1),
@@ -168,7 +169,7 @@ fn swift_keeps_drives_and_logs_until_they_expire() {
         assert!(swift.curl(object, &["-I"]).contains("X-Delete-At"));
     }
 
-    // A rebuild whose drive is gone leaves the machine alone.
+    // If the config drive is gone from Swift, a rebuild fails without touching the machine.
     swift.curl(drive, &["-XDELETE"]);
     site.client.run(&["node", "rebuild", &site.node]);
     let node = reaches(&site.dev, 1, &site.node, "deploy failed");
@@ -176,7 +177,7 @@ fn swift_keeps_drives_and_logs_until_they_expire() {
     assert_eq!(site.dev.machine(&site.node)["power"], "on");
     assert!(!format!("{node}{}", site.dev.logs()).contains("temp_url_sig"));
 
-    // Without the store, logs stay on the conductor.
+    // While the object store is down, the agent's logs stay on the conductor.
     drop(swift);
     site.is_refused("Connection refused");
     site.client.run(&[

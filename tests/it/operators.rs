@@ -1,4 +1,5 @@
-//! The operator procedures of the runbooks, on real processes: every command of `baton cluster`.
+//! Tests the operator procedures from the manual on real processes. Covers every command of
+//! `baton cluster`.
 
 use crate::rack::{Conductor, Endpoint};
 use crate::support::eventually;
@@ -17,7 +18,7 @@ fn status(conductor: &Conductor) -> Option<Value> {
     serde_json::from_slice(&output.stdout).ok()
 }
 
-/// Returns the host names of the voters and of the learners that are up.
+/// Returns the host names of the members that are up: first the Raft voters, then the learners.
 fn roles(conductor: &Conductor) -> Option<(Vec<String>, Vec<String>)> {
     let status = status(conductor)?;
     let members = status["members"].as_array()?;
@@ -74,8 +75,8 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
         "{table}"
     );
 
-    // A learner owns nodes like any other member. The chance that one of six owns none of 60 nodes
-    // is 1 in 10,000.
+    // A Raft learner manages nodes like any other member, so all six conductors should get some of
+    // the 60 nodes. The chance that some conductor gets none is about 6 × (5/6)^60, or 1 in 10,000.
     for n in 0..60 {
         eventually("a write", || {
             all[n % 6].enroll(&format!("n{n}")).then_some(())
@@ -124,8 +125,9 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
             .contains("c9")
     );
 
-    // A voter leaves: its vote goes to the learner, its data is moved aside, and it may come back
-    // as a new member.
+    // A voter leaves the cluster. The learner is promoted to voter in its place. The data directory
+    // of the conductor that left is renamed, and that conductor is allowed to join again as a new
+    // member.
     let leaver = roles(&all[0])
         .expect("it answers")
         .0
@@ -170,7 +172,8 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
     let log = all[dead].start_and_fail();
     assert!(log.contains("was removed from the cluster"), "{log}");
 
-    // A backup of the running cluster, from any member, becomes a cluster of its own.
+    // A backup can be taken from any member of the running cluster. Restoring it creates a separate
+    // cluster.
     let file = dir.path().join("backup");
     let path = file.display().to_string();
     let saved = all[0].cluster_ok(&["backup", &path]);
@@ -246,7 +249,8 @@ fn a_bulk_action_has_a_line_in_the_audit_log_for_each_node() {
     one.stop();
 }
 
-/// Nobody but the owner may read a file, or anything below a directory.
+/// Asserts that only the file's owner has access to `path`. If `path` is a directory, the same must
+/// hold for everything below it.
 fn assert_private(path: &Path) {
     let metadata = std::fs::metadata(path).expect("it is there");
     let mode = metadata.permissions().mode();
@@ -258,8 +262,8 @@ fn assert_private(path: &Path) {
     }
 }
 
-/// Two of three conductors are lost with their disks: a stale backup of the third becomes a new
-/// cluster.
+/// Two of three conductors are lost with their disks. A backup is taken from the third with
+/// `--stale`, which needs no Raft majority, and is restored as a new cluster.
 #[test]
 fn a_lost_majority_is_replaced_by_what_the_last_one_knows() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -1,5 +1,5 @@
-//! A real Ironic beside baton: both give the same responses, and nodes move from one to the other;
-//! see `scripts/oracle`.
+//! Runs a real Ironic beside baton. Checks that both give the same responses, and that nodes can be
+//! moved between them. See `scripts/oracle`.
 
 use crate::support::BATON;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The package, installed by the Ansible role on three hosts.
+//! Tests baton's package by installing it on three hosts with the Ansible role.
 
 use crate::support::BATON;
 use std::fs::Permissions;

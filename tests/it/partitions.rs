@@ -1,4 +1,5 @@
-//! Partitions of a cluster with certificates, each conductor in a network namespace of its own.
+//! Tests of network partitions. Each conductor runs in its own network namespace, and the
+//! conductors use TLS certificates among themselves.
 
 use crate::rack::{Conductor, Endpoint, Rack};
 use crate::support::{BATON, eventually, without_rights};
@@ -166,8 +167,8 @@ fn a_cluster_goes_on_where_the_majority_is_and_heals() {
     rack.settle();
     rack.write(leader);
 
-    // A bridge: the leader and one follower cannot reach each other, and both reach the third
-    // conductor.
+    // A partial partition: the leader and one follower cannot reach each other, but both can reach
+    // the third conductor (`bridge`).
     let leader = rack.leader();
     let (bridge, far) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     network.cut(leader, far);

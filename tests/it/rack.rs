@@ -1,6 +1,6 @@
-//! The harness for tests of whole clusters: conductors as separate processes, each with its
-//! configuration, its data and its network. Tests can kill, pause and partition them, and give them
-//! faulty disks.
+//! The harness for tests of whole clusters. Each conductor is a separate process with its own
+//! configuration, data and network address. Tests can kill, pause and partition the conductors, and
+//! give them faulty disks.
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -40,9 +40,9 @@ impl Endpoint {
         self.address(1).to_string()
     }
 
-    /// Finds a block of ten local ports below the ephemeral range. Its last port stays bound until
-    /// the test ends, as in `baton dev`, so that no other test takes the block while a conductor is
-    /// down.
+    /// Finds a block of ten free local ports below the ephemeral range. As in `baton dev`, the last
+    /// port of the block stays bound until the test ends. This keeps other tests from taking the
+    /// block while a conductor is down.
     pub(crate) fn loopback() -> Self {
         static NEXT: std::sync::atomic::AtomicU16 = std::sync::atomic::AtomicU16::new(0);
         let ip = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -121,7 +121,8 @@ impl Conductor {
         std::fs::read_to_string(self.dir.join("log")).unwrap_or_default()
     }
 
-    /// A command in the conductor's network.
+    /// Returns a command that runs `program` in the conductor's network namespace, if the conductor
+    /// has one.
     fn command(&self, program: &str) -> Command {
         match &self.endpoint.namespace {
             Some(namespace) => {
@@ -197,7 +198,7 @@ impl Conductor {
         assert!(status.success(), "{}: {}", self.host, self.log());
     }
 
-    // --- What it says ----------------------------------------------------------------------------
+    // --- Commands and API requests ---------------------------------------------------------------
 
     /// `baton cluster …` with this conductor's configuration.
     pub(crate) fn cluster(&self, arguments: &[&str]) -> Output {
@@ -295,7 +296,7 @@ impl Drop for Conductor {
     }
 }
 
-/// The initial members of a cluster, and the writes that they have acknowledged.
+/// A test cluster: its initial conductors, and the writes that the cluster has acknowledged.
 pub(crate) struct Rack {
     pub(crate) conductors: Vec<Conductor>,
     acknowledged: BTreeSet<String>,
@@ -378,7 +379,8 @@ impl Rack {
         }
     }
 
-    /// Waits until all running conductors agree on a leader, and returns its number.
+    /// Waits until all running conductors agree on a Raft leader, and returns the leader's position
+    /// in `conductors`, counted from 1.
     pub(crate) fn leader(&self) -> usize {
         eventually("a leader", || {
             let running = self.conductors.iter().filter(|one| one.child.is_some());
@@ -402,7 +404,8 @@ impl Rack {
     }
 }
 
-/// The options for certificates that `baton cluster certs` made.
+/// Returns the configuration lines that make `host` use the certificates that `baton cluster certs`
+/// wrote to `dir`.
 pub(crate) fn tls_options(dir: &Path, host: &str) -> String {
     let file = |name: &str| dir.join(name).display().to_string();
     format!(
@@ -413,7 +416,7 @@ pub(crate) fn tls_options(dir: &Path, host: &str) -> String {
     )
 }
 
-/// One request on a connection of its own.
+/// Sends one request over a new connection.
 fn request(address: SocketAddr, method: &str, path: &str, body: &Value) -> Option<(u16, Value)> {
     let body = if body.is_null() {
         String::new()

@@ -3,8 +3,8 @@
 use serde_json::Value;
 use std::process::Command;
 
-/// The workspace has several binaries, and `cargo run` takes the one that exactly one default
-/// member names.
+/// The workspace has several binaries. So a plain `cargo run` works only if exactly one of the
+/// workspace's default members sets `default-run`.
 #[test]
 fn cargo_run_in_the_root_means_baton() {
     let text = include_str!("../../README.md");
@@ -36,7 +36,8 @@ fn cargo_run_in_the_root_means_baton() {
     assert_eq!(named, ["baton"]);
 }
 
-/// Cargo unifies features across the default members, so any of them could enable `ssh`.
+/// Cargo unifies features across the workspace's default members, so any of those members could
+/// enable the feature `ssh` by accident.
 #[test]
 fn only_the_feature_ssh_builds_the_ssh_library() {
     let builds_russh = |features: &str| {

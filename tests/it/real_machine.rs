@@ -1,10 +1,11 @@
 //! The real ironic-python-agent cleans a virtual machine and writes an operating system to its
-//! disk, and that system then responds. This runs with a BIOS and virtual media, and with UEFI and
-//! iPXE, using the dnsmasq configuration in `docs/how-to/deployment.md`. The same system also boots
-//! from a volume of a real iSCSI target.
+//! disk. The test then checks that the installed operating system responds. There are two variants:
+//! BIOS with virtual media, and UEFI with iPXE. The iPXE variant uses the dnsmasq configuration
+//! from `docs/how-to/deployment.md`. A further test boots the same operating system from a volume
+//! of a real iSCSI target.
 //!
-//! `tests/machine/build` makes the parts from packages. The virtual machine is the chassis of a
-//! simulated Redfish BMC.
+//! `tests/machine/build` builds the kernel, ramdisk and disk image from packages. A simulated
+//! Redfish BMC controls the virtual machine.
 
 #![expect(
     clippy::expect_used,
@@ -23,8 +24,8 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Without hardware virtualisation the ramdisk boots in half a minute, on a busy machine in
-/// several.
+/// Without hardware virtualisation, the ramdisk takes half a minute to boot. On a busy host it
+/// takes several minutes.
 const TIMEOUT: Duration = Duration::from_secs(400);
 
 struct Running(Child);
@@ -291,7 +292,7 @@ fn clean_and_deploy(boots: BootMethod) {
     assert!(drive.contains("hello from the config drive"), "{drive}");
 }
 
-/// `tgtd`, which ignores SIGTERM.
+/// The process of the iSCSI target `tgtd`. It is stopped with SIGKILL, because it ignores SIGTERM.
 struct Target(Child);
 
 impl Drop for Target {

@@ -1,5 +1,6 @@
-//! The data that released versions have stored can be opened completely and gives the same API
-//! responses: in a cluster of three, and from a backup.
+//! Checks that the current version can read all data that released versions have stored, and gives
+//! the same API responses for that data. The data is opened both by a cluster of three conductors
+//! and by restoring a backup.
 
 use crate::rack::{Conductor, Endpoint};
 use crate::reload::rewrite;
@@ -9,13 +10,13 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Each file of expected responses, with the script that prints the current ones.
+/// Each file of expected API responses, with the script that prints the actual responses.
 const SCRIPTS: [(&str, &str); 2] = [
     ("expected.json", "records.py"),
     ("machines.json", "machines.py"),
 ];
 
-/// The one version that stored nothing for `machines.json`.
+/// The only released version whose folder has no `machines.json`.
 const FIRST_RELEASE: &str = "c7da276";
 
 fn folder() -> PathBuf {
@@ -32,7 +33,8 @@ fn versions() -> Vec<PathBuf> {
     found
 }
 
-/// A conductor that manages the stored nodes and changes none: power sync is off.
+/// Configures a conductor with power sync off, so that it manages the stored nodes without changing
+/// them.
 fn conductor(host: &str, place: Endpoint, dir: &Path, cluster_options: &str) -> Conductor {
     let conductor = Conductor::new(host, place, dir, cluster_options);
     rewrite(
@@ -77,7 +79,7 @@ fn check(version: &Path, conductor: &Conductor) {
 
 #[test]
 fn a_cluster_of_three_opens_what_released_versions_have_stored() {
-    // The stored membership has these addresses, so the ports are fixed.
+    // The Raft membership in the stored data has these addresses, so the ports are fixed.
     let places = [17_385, 17_395, 17_405].map(|port| Endpoint {
         ip: Ipv4Addr::LOCALHOST.into(),
         port,

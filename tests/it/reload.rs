@@ -1,6 +1,6 @@
-//! Reloading the configuration with SIGHUP: changes of live options (those that need no restart)
-//! reach the actors and the cluster. A change of any other option makes the conductor refuse the
-//! whole file.
+//! Tests reloading the configuration with SIGHUP. A *live* option can be changed without a restart,
+//! and its new value takes effect in the conductor and in the cluster. If any other option has
+//! changed, the conductor refuses the whole file.
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
@@ -34,7 +34,8 @@ fn a_reload_reaches_actors_and_cluster_and_is_all_or_nothing() {
     };
     assert_eq!(group_of(&dev, 1).as_deref(), Some(""));
 
-    // An interval is live: each node plans its next read with the new one.
+    // The power sync interval is live: the next read of each BMC is scheduled with the new
+    // interval.
     for conductor in dev.conductors() {
         let (from, to) = ("state_interval = 2\n", "state_interval = 86400\n");
         rewrite(&dev.config(conductor), from, to);
@@ -67,7 +68,7 @@ fn a_reload_reaches_actors_and_cluster_and_is_all_or_nothing() {
         log().contains("DEBUG").then_some(())
     });
 
-    // A port cannot change live, so no change in that file is applied.
+    // The API port is not a live option, so none of the changes in this file is applied.
     rewrite(&file, "[api]\nport = ", "[api]\nport = 6384 # not ");
     rewrite(
         &file,

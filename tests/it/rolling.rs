@@ -1,6 +1,6 @@
-//! A rolling upgrade and a rollback: every conductor is restarted with another version, one after
-//! another, while clients read and command machines. No request fails, no work fails, and no
-//! acknowledged write is lost.
+//! A rolling upgrade and a rollback: the conductors are restarted one at a time with another
+//! version, while clients read nodes and send power commands. No request fails, no power operation
+//! fails, and no acknowledged write is lost.
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -60,8 +60,8 @@ pub(crate) fn send(
     (0, "no conductor takes connections".to_owned())
 }
 
-/// Commands and reads the given machines until `stop` is set. Returns the last power target of
-/// each.
+/// Sends power commands and reads for the nodes in `names` until `stop` is set. Returns the last
+/// requested power state of each node.
 fn work(
     ports: &[u16],
     names: &[String],
@@ -106,7 +106,7 @@ fn work(
     last_targets
 }
 
-/// Returns the nodes that `host` owns, according to the conductor `by`.
+/// Returns the nodes that the conductor `host` manages, according to the conductor `by`.
 fn owned(dev: &Dev, by: u8, host: &str) -> BTreeSet<String> {
     dev.nodes(by)
         .into_iter()
@@ -119,7 +119,8 @@ fn owned(dev: &Dev, by: u8, host: &str) -> BTreeSet<String> {
 fn replace(dev: &mut Dev, conductor: u8, program: &Path, sent: &AtomicU32) {
     let other = conductor % 3 + 1;
     let host = format!("conductor-{conductor}");
-    // A conductor may happen to own none of the twelve nodes; then none has to come back to it.
+    // Remember the conductor's nodes, which must return to it after the restart. By chance it can
+    // have none of the twelve.
     let share = owned(dev, other, &host);
     dev.stop_one(conductor);
     eventually("everything to be owned by the others", || {

@@ -1,4 +1,4 @@
-//! Starts `baton dev`, parses its output, and sends it requests as users do.
+//! Starts `baton dev`, parses its output, and sends requests to its conductors as users do.
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -24,7 +24,8 @@ pub(crate) struct Dev {
     child: Child,
     data: PathBuf,
     lines: Arc<Mutex<Vec<String>>>,
-    /// Conductors that were started again, with their configuration.
+    /// The conductors that the test itself has restarted: the path of each configuration file, and
+    /// the process.
     extra: Vec<(PathBuf, Child)>,
 }
 
@@ -80,7 +81,8 @@ impl Dev {
         dev
     }
 
-    /// Waits for the first line that begins with `start`.
+    /// Waits until `baton dev` has printed a line that begins with `start`, and returns the first
+    /// such line.
     pub(crate) fn line(&self, start: &str) -> String {
         eventually(&format!("the line `{start}…`"), || {
             self.lines
@@ -136,7 +138,7 @@ impl Dev {
         })
     }
 
-    /// The port of the simulator's control endpoint.
+    /// The port of the BMC simulator's control endpoint.
     pub(crate) fn control(&self) -> u16 {
         let line = self.line("simulated BMCs");
         line.rsplit("127.0.0.1:")
@@ -165,7 +167,8 @@ impl Dev {
         rest.split(',').next().unwrap().to_owned()
     }
 
-    /// Pins a node to this conductor.
+    /// Pins a node to this conductor: the conductor then manages the node, in place of the
+    /// automatically chosen one.
     pub(crate) fn pin(&self, name: &str, conductor: u8) {
         let path = format!("/admin/v1/nodes/{name}/pin");
         let body = format!(r#"{{"conductor": "conductor-{conductor}"}}"#);
@@ -223,7 +226,8 @@ impl Dev {
         self.extra.push((config, child));
     }
 
-    /// Stops a conductor gracefully, whether `baton dev` or the test has started it.
+    /// Stops a conductor gracefully. This works both for a process that `baton dev` started and for
+    /// one that the test restarted.
     pub(crate) fn stop_one(&mut self, conductor: u8) {
         let config = self.config(conductor);
         let again = self.extra.iter_mut().rev();
@@ -238,7 +242,8 @@ impl Dev {
         }
     }
 
-    /// Starts a stopped conductor with this program, which may be of another version.
+    /// Starts a stopped conductor with the executable `program`, which can be another version of
+    /// baton.
     pub(crate) fn start_one(&mut self, conductor: u8, program: &Path) {
         let config = self.config(conductor);
         self.restart(&format!(
@@ -248,8 +253,9 @@ impl Dev {
         ));
     }
 
-    /// Restarts each conductor with the network interface `neutron`, further options in
-    /// `[DEFAULT]`, and `sections` in place of the simulated Nova.
+    /// Restarts each conductor with a changed configuration: the network interface `neutron` is
+    /// enabled, `options` are added to `[DEFAULT]`, and `sections` replace the `[nova]` section
+    /// that points to the simulated Nova.
     pub(crate) fn join_cloud(&mut self, options: &str, sections: &str) {
         for conductor in self.conductors().collect::<Vec<_>>() {
             let command = self.terminate(conductor);
@@ -292,8 +298,8 @@ impl Dev {
             .collect()
     }
 
-    /// Asserts that no machine got a command that nobody requested. Then sends SIGINT, and waits
-    /// until everything has stopped.
+    /// Asserts that every power command that a machine got was caused by a user or by power sync.
+    /// Then sends SIGINT to `baton dev`, and waits until everything has stopped.
     pub(crate) fn stop(mut self) {
         let unexpected = asked_for::unrequested(&self);
         assert!(
@@ -315,7 +321,8 @@ impl Dev {
         self.line("everything has stopped");
     }
 
-    /// Runs the real command-line client against a conductor, and returns its output as JSON.
+    /// Runs Ironic's `baremetal` command-line client against a conductor, and returns its output as
+    /// JSON.
     pub(crate) fn baremetal(&self, conductor: u8, arguments: &[&str]) -> Value {
         let output = Command::new(client())
             .args(arguments)
@@ -363,7 +370,7 @@ impl Dev {
             .collect()
     }
 
-    /// The simulated machine with this name.
+    /// Returns the simulator's view of the machine with this name.
     pub(crate) fn machine(&self, name: &str) -> Value {
         let list = get(self.control(), "/v1/machines?limit=1000").expect("the simulator answers");
         let machines = list["machines"].as_array().cloned().expect("a list");
@@ -384,7 +391,8 @@ impl Dev {
 
 impl Drop for Dev {
     fn drop(&mut self) {
-        // After a failed test: a killed `baton dev` cannot stop its conductors, so kill them first.
+        // After a failed test, `baton dev` is still running and is killed below. It then cannot
+        // stop its conductors, so kill the conductors first.
         if matches!(self.child.try_wait(), Ok(None)) {
             for line in self.lines_with(" process ") {
                 let rest = line.split(" process ").nth(1).unwrap_or_default();
@@ -410,7 +418,7 @@ impl Drop for Running {
     }
 }
 
-/// The real client in a long-lived process, for tests with many commands.
+/// Ironic's `baremetal` client in a long-lived Python process, for tests with many commands.
 pub(crate) struct Client {
     child: Child,
     results: BufReader<std::process::ChildStdout>,
@@ -541,7 +549,8 @@ fn dechunk(mut body: &str) -> String {
     whole
 }
 
-/// The real client: from `scripts/setup`, or from the PATH.
+/// The path of Ironic's `baremetal` client: the one that `scripts/setup` installed, or else the one
+/// on the `PATH`.
 fn client() -> PathBuf {
     let local = Path::new(env!("CARGO_MANIFEST_DIR")).join(".venv/bin/baremetal");
     if local.exists() {
@@ -551,8 +560,8 @@ fn client() -> PathBuf {
     }
 }
 
-/// Reports a test as skipped because the user lacks privileges. In CI, which has them, it fails
-/// instead.
+/// Reports a test as skipped because the user who runs it lacks privileges. CI has these
+/// privileges, so there the function panics instead.
 pub(crate) fn without_rights(reason: &str) {
     assert!(
         std::env::vars_os().all(|(name, _)| name != "CI"),
@@ -561,7 +570,7 @@ pub(crate) fn without_rights(reason: &str) {
     eprintln!("SKIPPED: {reason}");
 }
 
-/// Polls until `probe` yields, or panics after [`DEADLINE`].
+/// Polls until `probe` returns `Some`, or panics after [`DEADLINE`].
 #[expect(
     clippy::disallowed_methods,
     reason = "a black-box test waits in real time"

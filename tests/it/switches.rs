@@ -1,5 +1,5 @@
-//! Networks without Neutron: the VLAN of a switch port follows the provision state of a simulated
-//! machine.
+//! Networks without Neutron: baton changes the VLAN of a switch port when the provision state of a
+//! simulated machine changes.
 
 #[path = "../../provision/tests/switch/peer.rs"]
 mod peer;

@@ -1,10 +1,10 @@
-//! The real client takes machines through every stable state and back, and makes each transition
-//! fail once.
+//! The real `baremetal` client takes nodes through every stable provision state and back, and makes
+//! each transition fail once.
 //!
-//! A machine without a deploy agent reaches all states as `fake-hardware`: with every interface
-//! fake, or with real power and management interfaces beside fake ones, as Ironic allows. With its
-//! own driver it reaches the states that its interfaces support, and other requests are refused
-//! with a reason.
+//! With the driver `fake-hardware`, a node reaches all states without a deploy agent. This is
+//! tested with only fake interfaces, and also with real power and management interfaces beside fake
+//! ones, as Ironic allows. With the driver `ipmi` or `redfish`, a node reaches the states that its
+//! interfaces support, and other requests are refused with a reason.
 
 use crate::support::{Client, Dev, eventually, exchange, get};
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ impl Walk<'_> {
         })
     }
 
-    /// Requests a verb, and waits until the node reaches `state`.
+    /// Requests a provision verb, and waits until the node reaches `state`.
     fn does(&mut self, verb: &[&str], state: &str) -> Value {
         let arguments = [&["node", verb[0], self.node], &verb[1..]].concat();
         self.client.run(&arguments);
@@ -54,7 +54,7 @@ impl Walk<'_> {
         assert!(error.contains(reason), "{verb:?}: {error}");
     }
 
-    /// Configures the fake interfaces to fail at this operation.
+    /// Configures the fake interfaces to fail at the operation `what`.
     fn inject_failure(&mut self, what: &str) {
         let info = format!("fake_failures={what}");
         self.client
@@ -74,7 +74,8 @@ impl Walk<'_> {
         node
     }
 
-    /// Ends the maintenance that a failed step has left.
+    /// Asserts that a failed step has put the node into maintenance with this `fault`, and ends the
+    /// maintenance.
     fn leaves_fault(&mut self, node: &Value, fault: &str) {
         assert_eq!(node["fault"], fault);
         assert_eq!(node["maintenance"], true);
@@ -82,7 +83,8 @@ impl Walk<'_> {
             .run(&["node", "maintenance", "unset", self.node]);
     }
 
-    /// Sets a boot device at the BMC and reads it back from there.
+    /// Sets a boot device at the BMC and reads it back from the BMC. `keeps` makes the setting
+    /// persistent.
     fn boots_from(&mut self, device: &str, keeps: bool) {
         let mut arguments = vec!["node", "boot", "device", "set", self.node, device];
         if keeps {
@@ -99,7 +101,8 @@ impl Walk<'_> {
     /// Tests inspection over Redfish: properties, ports and an inventory, and a failure with its
     /// reason.
     fn is_inspected(&mut self) {
-        // With a wrong password alone, baton would go on with the previous one.
+        // The test uses a wrong user name to make the login fail. If only the password were wrong,
+        // baton would fall back to the previous password.
         let has_user = |walk: &mut Self, user: &str| {
             let user = format!("redfish_username={user}");
             let mut set = vec!["node", "set", walk.node, "--driver-info", &user];
@@ -187,13 +190,14 @@ impl Walk<'_> {
             .run(&["node", "passthru", "call", self.node, "eject_vmedia"]);
     }
 
-    /// From `manageable` through everything that the fake interfaces do, back to `available`.
+    /// Takes the node from `manageable` through every operation that the fake interfaces support,
+    /// and ends in `available`.
     fn all_states(&mut self) {
         // Inspection.
         self.breaks("inspect", &["inspect"], "inspect failed");
         self.does(&["inspect"], "manageable");
 
-        // Manual cleaning: held, resumed, aborted, failed.
+        // Manual cleaning: paused by a `hold` step, then resumed, aborted or made to fail.
         let steps = r#"[{"interface": "raid", "step": "create_configuration"}, {"interface": "power", "step": "power_on"},
             {"interface": "power", "step": "hold"}, {"interface": "power", "step": "power_off"}]"#;
         let held = self.does(&["clean", "--clean-steps", steps], "clean hold");
@@ -216,7 +220,8 @@ impl Walk<'_> {
         self.does(&["manage"], "manageable");
         self.does(&["provide"], "available");
 
-        // Deployment: held, aborted, failed, completed, rebuilt.
+        // Deployment: paused by a `hold` step and aborted, then made to fail, completed and
+        // rebuilt.
         let hold = r#"[{"interface": "deploy", "step": "hold", "args": {}, "priority": 150}]"#;
         self.does(&["deploy", "--deploy-steps", hold], "deploy hold");
         self.fails(&["abort"], "deploy failed", "deploy operation was aborted");
@@ -233,7 +238,8 @@ impl Walk<'_> {
         self.breaks("unrescue", &["unrescue"], "unrescue failed");
         self.does(&["unrescue"], "active");
 
-        // Service: held, resumed, aborted, failed, waiting.
+        // Service: paused by a `hold` step, then resumed, aborted or made to fail. Finally, aborted
+        // in `service wait`.
         let steps = r#"[{"interface": "power", "step": "hold"}, {"interface": "raid", "step": "delete_configuration"}]"#;
         let service = ["service", "--service-steps", steps];
         self.does(&service, "service hold");
@@ -250,7 +256,8 @@ impl Walk<'_> {
         self.does(&["service", "--service-steps", waits], "service wait");
         self.does(&["abort"], "active");
 
-        // Undeploy, twice: the instance is removed even if the tear-down fails.
+        // Undeploy twice. The first tear-down fails, but still removes the instance from the node.
+        // The second succeeds.
         let instance = "44444444-2222-4333-8444-555555555555";
         self.client
             .run(&["node", "set", self.node, "--instance-uuid", instance]);
@@ -344,8 +351,8 @@ fn a_simulated_redfish_machine_goes_through_every_state_and_one_of_its_own_drive
     let steps = r#"[{"interface": "power", "step": "power_on"}]"#;
     walk.does(&["service", "--service-steps", steps], "active");
 
-    // A busy BMC does not fail the tear-down, which reports the reason for its wait and then
-    // continues by itself.
+    // A busy BMC does not make the tear-down fail. The tear-down waits, shows the reason in the
+    // admin API, and continues by itself when the BMC responds again.
     let number = dev.machine(&redfish)["machine"].to_string();
     let faults = format!("/v1/machines/{number}/faults");
     let control = dev.control();
@@ -358,8 +365,8 @@ fn a_simulated_redfish_machine_goes_through_every_state_and_one_of_its_own_drive
     exchange(control, "DELETE", &faults, "").expect("the fault is cleared");
     walk.reaches("available");
 
-    // The same machine with real power and management interfaces, and fake ones for everything that
-    // needs an agent.
+    // A new node for the same machine, with real power and management interfaces, and fake
+    // interfaces for everything that needs an agent.
     let info = nodes[&redfish]["driver_info"].clone();
     let text = |key: &str| format!("{key}={}", info[key].as_str().expect("a text"));
     let mut create = vec![
@@ -428,7 +435,7 @@ fn a_simulated_redfish_machine_goes_through_every_state_and_one_of_its_own_drive
 
     walk.all_states();
 
-    // Finally IPMI with its own driver, as far as its interfaces allow.
+    // Finally, test the IPMI node with the driver `ipmi`, as far as its interfaces allow.
     walk.node = &ipmi;
     walk.boots_from("cdrom", true);
     let raw = [

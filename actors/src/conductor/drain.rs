@@ -1,11 +1,13 @@
 //! Draining: moves all nodes to other conductors while this conductor is still running.
 //!
-//! One Raft log entry gives each node a new owner (the conductor that manages the node). Work that
-//! is running, such as a power action, finishes on this conductor: the new owner waits as long as
-//! the conductor that holds the node's lock is alive. Work that does not finish soon is handed over
-//! when this conductor proposes `ConductorDown`; the new owner then ends this conductor's BMC
-//! session and continues the work. The drain waits longer only for work that cannot be handed over,
-//! because the new owner would have to fail the work or leave it in an unknown state.
+//! One Raft log entry gives each node a new owner (the conductor that manages the node). A running
+//! operation, such as a power action, holds its node's lock and continues on this conductor. The
+//! new owner waits for that lock as long as this conductor is alive.
+//!
+//! An operation that does not finish soon is handed over when this conductor proposes
+//! `ConductorDown`. The new owner then logs this conductor out of the node's BMC and continues the
+//! operation. Some operations cannot be handed over: the new owner would have to fail them or leave
+//! them in an unknown state. Only for those operations does the drain wait longer.
 
 use super::ConductorActor;
 use crate::shared::Shared;
@@ -18,18 +20,19 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// How long the drain waits for work to finish here even though the work could be handed over. Most
-/// servers change their power state in less time.
+/// How long the drain lets operations finish on this conductor even though they could be handed
+/// over. Most servers change their power state in less time.
 const HANDOVER_GRACE: Duration = Duration::from_secs(5);
 
-/// Timeout for committing the Raft log entry that starts the drain or ends the conductor's session.
+/// Timeout for committing a Raft log entry at shutdown (`ConductorDraining` or `ConductorDown`).
 /// Waiting longer would not help: without a quorum, no conductor can take the nodes over.
 pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval at which the drain checks whether all work has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Hands all nodes over. The handler responds when no remaining work needs this conductor.
+/// Hands all nodes over. The handler responds when the running operations have finished or can be
+/// handed over, or when `grace_period` has passed.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Drain {

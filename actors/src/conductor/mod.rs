@@ -1,6 +1,6 @@
-//! The conductor actor: maintains the session of this process (its right to manage nodes, which it
-//! must keep renewing), and runs one actor for each node that this conductor owns, that is,
-//! manages.
+//! The conductor actor. It maintains the session of this process: the right to manage nodes, which
+//! must be renewed continually. It also runs one node actor for each node that this conductor owns
+//! (manages).
 //!
 //! After Raft log entries are applied, the conductor actor compares the nodes that the replicated
 //! state assigns to this conductor with the running node actors, and starts or stops actors to
@@ -41,13 +41,13 @@ use std::time::Duration;
 use tokio::runtime;
 use tokio::task::AbortHandle;
 
-/// The number of panics within [`REBUILD_WINDOW`] after which a node actor is not rebuilt at once,
-/// because the cause evidently persists. Its node is put into maintenance so that an operator
+/// If a node actor panics this many times within [`REBUILD_WINDOW`], the cause evidently persists,
+/// so the actor is not rebuilt at once. The node is put into maintenance so that an operator
 /// notices.
 const REBUILDS_MAX: usize = 4;
 
-/// The period in which panics count towards [`REBUILDS_MAX`]. Ten minutes cover two rounds of the
-/// slowest periodic task of a node.
+/// The period in which panics count towards [`REBUILDS_MAX`]. In ten minutes, even the least
+/// frequent periodic task of a node runs twice.
 const REBUILD_WINDOW: Duration = Duration::from_secs(600);
 
 /// Node actors started per batch. A batch takes about 8 ms, and timers and other messages are
@@ -85,12 +85,12 @@ pub struct ConductorActor {
     registry: Arc<Registry>,
     placement: Placement,
     generation: u64,
-    /// For each node, the generation of its actor and the `serial` of its record. The generation
-    /// numbers the actors as they start, so that a late `NodeDied` from an earlier actor is
-    /// ignored. The serial reveals a node that was deleted and created again.
+    /// For each node, the generation of its actor and the `serial` of its record. Each started
+    /// actor gets the next generation number, so a late `NodeDied` from an earlier actor can be
+    /// ignored. A changed `serial` shows that the node was deleted and created again.
     generations: BTreeMap<NodeId, (u64, u64)>,
-    /// Whether the initial set of nodes has been reconciled. Nodes assigned later are taken over
-    /// from other conductors.
+    /// Whether `reconcile` has found the nodes that this conductor owns at startup. A node that is
+    /// assigned later comes from another conductor.
     settled: bool,
     deaths: BTreeMap<NodeId, Vec<Mono>>,
     /// Owned nodes whose actors are not started yet, and when the power state of each is first
@@ -100,8 +100,8 @@ pub struct ConductorActor {
     /// The runtime for the task that renews the session.
     runtime: runtime::Handle,
     renewing: Option<AbortHandle>,
-    /// The number of attempts to renew the session since this actor last reset the counter. A high
-    /// count tells the renewal task that this actor is stuck.
+    /// Counts the attempts to renew the session. The renewal task increments the counter, and this
+    /// actor resets it regularly. So a high count tells the renewal task that this actor is stuck.
     watchdog: Arc<AtomicU32>,
 }
 
@@ -172,7 +172,7 @@ impl Actor for ConductorActor {
     }
 }
 
-// --- Changed ------------------------------------------------------------------------------------
+// --- Changed -------------------------------------------------------------------------------------
 
 impl StreamHandler<Changed> for ConductorActor {
     fn handle(&mut self, _: Changed, ctx: &mut Self::Context) {
@@ -193,8 +193,9 @@ impl StreamHandler<Changed> for ConductorActor {
     }
 }
 
-/// Whether the node's actor should run on this conductor: either this conductor owns the node, or
-/// it holds the node's lock, so that running work can finish here while the new owner waits.
+/// Whether the node's actor should run on this conductor. It should if this conductor owns the
+/// node. It also should if this conductor still holds the node's lock (`intent`), so that the
+/// running operation can finish here while the new owner waits.
 fn is_ours(state: &ClusterState, node: &NodeRecord, session: Session) -> bool {
     let holds = node
         .intent
@@ -204,8 +205,8 @@ fn is_ours(state: &ClusterState, node: &NodeRecord, session: Session) -> bool {
 }
 
 impl ConductorActor {
-    /// Compares all nodes with all actors. Needed when a conductor joins or leaves, or a snapshot
-    /// replaces the state.
+    /// Starts and stops node actors to match the nodes assigned to this conductor, checking every
+    /// node. Needed when a conductor joins or leaves, or a Raft snapshot replaces the state.
     fn reconcile(&mut self, mut to_check: BTreeSet<NodeId>, ctx: &mut Context<Self>) {
         let session = self.shared.lease.session();
         let first = if self.settled {
@@ -280,8 +281,8 @@ impl ConductorActor {
             tracing::debug!(%node, "could not notify the sync pool of a login that another conductor reported as \
                 refused: queue full");
         }
-        // A node that was deleted and created again counts as a new machine, and its revisions
-        // start over.
+        // A node that was deleted and created again counts as a new machine, and the revision
+        // numbers of its record start over. So its old actor is stopped.
         let is_recreated = record.as_ref().is_some_and(|record| {
             let known = self.generations.get(&node);
             known.is_some_and(|(_, serial)| *serial != record.serial)
@@ -328,7 +329,7 @@ impl ConductorActor {
     }
 }
 
-// --- NodeDied -----------------------------------------------------------------------------------
+// --- NodeDied ------------------------------------------------------------------------------------
 
 /// A node actor panicked.
 #[derive(Clone, Copy, Debug, Message)]
@@ -375,8 +376,8 @@ impl ConductorActor {
         })
     }
 
-    /// Puts the node into maintenance, which only an operator can end, and starts its actor again
-    /// after `REBUILD_WINDOW`.
+    /// Puts the node into maintenance, and starts the node's actor again after `REBUILD_WINDOW`.
+    /// Only an operator can end this maintenance.
     fn quarantine(&mut self, node: NodeId, ctx: &mut Context<Self>) {
         let reason = format!(
             "Internal error: managing node {node} failed {REBUILDS_MAX} times within {} s on conductor {}; see its \
@@ -406,7 +407,7 @@ impl ConductorActor {
     }
 }
 
-// --- Reload -------------------------------------------------------------------------------------
+// --- Reload --------------------------------------------------------------------------------------
 
 /// The options were reloaded: each node actor recalculates its schedule, and a changed conductor
 /// group is proposed to the cluster.

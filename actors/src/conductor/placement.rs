@@ -16,7 +16,7 @@ use std::sync::Arc;
 /// The threads on which node actors run.
 #[derive(Clone)]
 pub enum Placement {
-    /// The thread of the conductor itself: tests and simulations.
+    /// The thread of the conductor actor. Used in tests and simulations.
     Here,
     /// One of these arbiters, chosen by the UUID of the node.
     Arbiters(Vec<ArbiterHandle>),

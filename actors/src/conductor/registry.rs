@@ -1,4 +1,5 @@
-//! Maps each node of this conductor to the address of its actor, for delivering requests.
+//! Maps each node that this conductor owns (manages) to the address of the node's actor, for
+//! delivering requests.
 
 use crate::node::{HandleRequest, NodeActor};
 use actix::Addr;
@@ -82,10 +83,12 @@ impl Registry {
         state.node(node).is_some_and(|node| node.revision >= seen)
     }
 
-    /// Returns `NotOwner` with the conductor that manages the node, if there is one. The node may
-    /// be unknown here although the caller found it: either this conductor has not yet applied its
-    /// creation, or the caller has not yet applied its deletion. In both cases the caller looks the
-    /// node up again.
+    /// Returns `NotOwner` with the conductor that manages the node, if there is one.
+    ///
+    /// It is possible that the caller found the node but this conductor does not know it. Either
+    /// this conductor has not yet applied the Raft log entry that creates the node, or the caller
+    /// has not yet applied the entry that deletes the node. In both cases the caller looks the node
+    /// up again.
     fn not_owner(&self, node: NodeId) -> NodeError {
         let state = self.state.read();
         NodeError::NotOwner(state.node(node).and_then(|record| state.owner(record)))
@@ -105,7 +108,8 @@ impl NodeGateway for Registry {
             };
             match actor.send(HandleRequest { id, request }).await {
                 Ok(response) => response,
-                // The actor has just retired or panicked; a retry reaches its replacement.
+                // The actor has just stopped or panicked; a retry reaches the actor that replaces
+                // it.
                 Err(_) => Err(NodeError::unavailable(format!(
                     "node {node} is being handed over"
                 ))),
@@ -118,7 +122,7 @@ impl NodeGateway for Registry {
 mod tests {
     use super::*;
 
-    /// The creation of the node was acknowledged, and is applied on all conductors except this one.
+    /// Simulates a new node whose Raft log entry all conductors except this one have applied.
     #[tokio::test]
     async fn a_node_that_is_not_known_here_yet_is_looked_for_again() {
         let registry = Registry::new(StateView::default());

@@ -1,7 +1,8 @@
 //! The sessions of a conductor. A session is the conductor's right to manage nodes. Each session
-//! has a new, durably stored number, its incarnation. The session is kept alive by renewals at the
-//! Raft leader, and ends when the conductor shuts down or the renewals stop. The lease is the local
-//! deadline until which the conductor may act; each renewal extends it.
+//! has a new, durably stored number, its incarnation. The conductor keeps the session alive by
+//! sending renewals to the Raft leader. The session ends when the conductor shuts down or the
+//! renewals stop. The lease is the local deadline until which the conductor is allowed to act; each
+//! renewal extends the lease.
 
 use super::ConductorActor;
 use super::drain::COMMIT_TIMEOUT;
@@ -20,8 +21,8 @@ use std::time::Duration;
 /// Retry delay while the cluster cannot start a session. An election takes about a second.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The conductor actor counts as stuck if it has not run for this long. For comparison, it
-/// reconciles 100,000 nodes in about a second.
+/// The conductor actor counts as stuck if it has not run for this long. For comparison, its
+/// `reconcile` takes about a second for 100,000 nodes.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
 
 impl ConductorActor {
@@ -190,7 +191,7 @@ impl Renewal {
     }
 }
 
-// --- Stop ---------------------------------------------------------------------------------------
+// --- Stop ----------------------------------------------------------------------------------------
 
 /// Stops the conductor gracefully: proposes the end of its session, which hands its nodes over, and
 /// stops the actor.

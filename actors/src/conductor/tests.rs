@@ -1,5 +1,5 @@
-//! Tests of conductors with their node actors: several conductors share one log and the same
-//! machines, on paused time.
+//! Tests of conductors with their node actors. Several conductors share one fake Raft log and the
+//! same fake machines. Tokio's clock is paused.
 
 use super::*;
 use crate::shared::Lease;
@@ -31,7 +31,7 @@ mod life;
 mod passwords;
 mod relatives;
 
-/// How long a session lasts without a renewal.
+/// How long a conductor's session (its right to manage nodes) lasts without a renewal.
 const TTL: Duration = Duration::from_secs(1);
 
 /// The actors of one conductor process.
@@ -131,7 +131,7 @@ impl World {
         }
     }
 
-    /// An active machine that is on, at `10.0.0.<n>`.
+    /// Creates a node in the provision state `active`, powered on, with its BMC at `10.0.0.<n>`.
     fn node(&self, n: u8) -> NodeId {
         self.node_at(n, n)
     }
@@ -182,7 +182,7 @@ impl Conductor {
         .await
     }
 
-    /// Returns the state that only the node's actor has.
+    /// Asks the node's actor for its in-memory state, which is not in the node record.
     async fn live(&self, node: NodeId) -> NodeLive {
         match self.request(node, NodeRequest::Inspect).await {
             Ok(NodeResponse::Live(live)) => live,
@@ -198,7 +198,7 @@ impl Conductor {
     }
 }
 
-/// Waits, on paused time, until `holds` returns `true`.
+/// Waits, on tokio's paused clock, until `holds` returns `true`.
 async fn eventually(mut holds: impl FnMut() -> bool) {
     for _ in 0..100_000 {
         if holds() {
@@ -301,8 +301,8 @@ async fn nodes_follow_ownership_and_a_lost_feed_costs_nothing() {
         eventually(|| first.registry.len() + second.registry.len() == nodes.len()).await;
         assert!(first.registry.len() > 10 && second.registry.len() > 10);
 
-        // When a Raft snapshot is installed, the conductor's change feed gets only `reset`, not the
-        // individual changes.
+        // Simulates the installation of a Raft snapshot: the conductors are told only that the
+        // whole state was replaced (`reset`), not which records have changed.
         let late = world.conductor(3);
         late.is_up().await;
         eventually(|| late.registry.len() > 5).await;
@@ -354,7 +354,8 @@ async fn a_node_that_is_deleted_and_created_again_at_once_has_its_new_machine() 
 async fn a_node_actor_that_panics_is_rebuilt_and_its_work_is_taken_up_again() {
     local(async {
         let (world, node, only) = World::with_one_of_each().await;
-        // The BMC carries out the command; the actor panics when it proposes to release the lock.
+        // The BMC carries out the power command. The node actor then panics when it proposes to
+        // release the node's lock.
         only.bmc.hold_writes(true);
         only.power(node, PowerRequest::Off).await.expect("taken");
         world.cluster.panic_next(1);
@@ -568,8 +569,8 @@ async fn a_login_refused_to_one_conductor_is_not_tried_by_the_next_without_a_rea
         );
         assert_eq!(refused(&world), 1, "one refused login in all");
 
-        // A user's request allows one login attempt, even on a conductor that knows of the refused
-        // login only from the node record.
+        // A user's power request causes one more login attempt. This is true even for `second`,
+        // which knows of the refused login only from the node record.
         second.power(node, PowerRequest::Off).await.expect("taken");
         eventually(|| !world.record(node).is_locked()).await;
         tokio::time::sleep(Duration::from_secs(300)).await;
@@ -717,8 +718,9 @@ async fn a_second_node_with_the_same_bmc_gets_an_error_and_the_first_keeps_worki
         let error = record.last_error.as_deref().unwrap_or_default();
         let named = format!("this BMC already belongs to node {rightful} (rack1-u1)");
         assert!(error.contains(&named), "{error}");
-        // Power sync does not switch the machine on behalf of the second node either, regardless of
-        // the recorded power states. The second node gets a fault.
+        // Two nodes name the same BMC. Power sync does not power the machine on or off for the
+        // second node (`other`) either, regardless of the recorded power states. That node gets a
+        // fault, which puts it into maintenance.
         tokio::time::sleep(Duration::from_secs(900)).await;
         assert!(world.record(other).maintenance);
         world
@@ -768,7 +770,8 @@ async fn freshness_is_counted_without_asking() {
             Some((dead, false))
         );
         assert!(now.ages.within(120) == 2, "{now:?}");
-        // A node with a fault counts as recovering, not as stale.
+        // The node whose BMC is silent gets a fault, which puts it into maintenance. The report
+        // then counts the node as `recovering`, not as `stale`.
         eventually(|| world.record(dead).maintenance).await;
         tokio::time::sleep(Duration::from_secs(1)).await;
         let now = report();

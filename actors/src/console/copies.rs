@@ -1,8 +1,10 @@
 //! Replicates console histories (the recent output of serial consoles) so that they survive the
 //! failure of a conductor. The owner of a node, the conductor that manages it, sends new output to
 //! the heir: the conductor that would own the node next. A new owner asks all other conductors for
-//! output that it lacks. Copies are in memory only. Each copy belongs to one tenant of the machine,
-//! who is identified by the Raft log index at which the tenancy began.
+//! output that it lacks.
+//!
+//! Copies are in memory only. Each copy belongs to one tenant of the machine. A tenant is
+//! identified by the Raft log index at which the machine was given to that tenant.
 
 use baton_config::sections::ConsoleSection;
 use baton_model::console::{Excerpt, History, is_enabled};
@@ -31,8 +33,9 @@ const CALL_MAX: Duration = Duration::from_secs(2);
 /// How long a console waits for other conductors to send its history: enough to fetch the full
 /// histories of 1,000 consoles at 200 Mbit/s.
 const FETCH_MAX: Duration = Duration::from_secs(10);
-/// Maximum of concurrent requests for copies. Raft proposals use the same connection and queue
-/// behind these requests. With the default history size, eight requests carry at most 2 MiB.
+/// Maximum number of concurrent requests that send or fetch histories. Raft proposals use the same
+/// connection between conductors, and must wait behind these requests. With the default history
+/// size, eight requests carry at most 2 MiB.
 const CALLS_MAX: usize = 8;
 
 /// The history of one tenant of a node. Clones share the text.
@@ -55,7 +58,8 @@ pub(crate) struct Copies {
     state: StateView,
     peers: Arc<dyn Peers>,
     bytes_max: usize,
-    /// Maximum of histories: the conductor's own consoles, plus the same number of copies.
+    /// Maximum number of histories kept here: one for each console that this conductor is allowed
+    /// to have, plus equally many copies for other conductors.
     count_max: usize,
     calls: Semaphore,
     /// The history of each node, with the time at which this conductor last needed it.
@@ -166,8 +170,8 @@ impl Copies {
     ) -> Result<Option<Excerpt>, ()> {
         let _permit = self.calls.acquire().await;
         // The target conductor may have died while this request waited for a permit. A request to a
-        // dead conductor would hold the permit until its timeout, and delay the fetching of
-        // histories for the nodes that are being taken over.
+        // dead conductor would hold the permit until the request times out. That would delay other
+        // requests, which fetch the histories of the nodes that are being taken over.
         if !self.others().contains(&to) {
             return Err(());
         }
@@ -201,8 +205,9 @@ impl Copies {
     /// just started has no copy, and even the copy of an heir lacks the latest output.
     pub(super) async fn fetch(&self, kept: &TenantHistory) {
         let all = async {
-            // If a request fails, ask that conductor again while it is alive. It may have the only
-            // copy, and the first output that this conductor sends to it would replace that copy.
+            // If a request fails, ask the other conductor again as long as it is alive. It might
+            // have the only copy of the history. If this conductor gave up and later sent it new
+            // output, the new output would replace that copy.
             let mut left: VecDeque<_> = self.others().into_iter().collect();
             while let Some(other) = left.pop_front() {
                 let end = kept.lock().end();

@@ -1,5 +1,5 @@
-//! The state shared by the BMC session and the users of one console: the history, and the input
-//! queued for the BMC.
+//! The state that the users of one serial console share with the task that talks to the BMC: the
+//! history (the recent output), and the keystrokes queued for the BMC.
 
 use super::copies::TenantHistory;
 use super::shared::Consoles;
@@ -16,11 +16,11 @@ use std::time::Duration;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
-/// Maximum of readers of one console: enough for a team, but too few to use up the conductor's
-/// limit on the readers of all consoles.
+/// Maximum number of readers of one console. This is enough for a team, but keeps one console from
+/// using up the conductor's limit for all consoles together.
 const READERS_MAX: usize = 16;
-/// How long a request waits for output, or for space in the input queue. This is less than the five
-/// seconds after which the router, which forwards requests between conductors, gives up.
+/// How long a request waits for output, or for space in the input queue. The wait must be shorter
+/// than the five-second timeout of the router, which forwards requests between conductors.
 const WAIT: Duration = Duration::from_secs(3);
 
 /// The value of `problem` until the first connection attempt has ended.
@@ -45,8 +45,8 @@ struct State {
     boot: Option<Screen>,
     /// The reason why there is no BMC session.
     problem: Option<String>,
-    /// The URL of the TCP port, or the reason why there is no port. `None` before the first attempt
-    /// to bind.
+    /// The URL of the TCP port on which this conductor serves the console, or the reason why there
+    /// is no port. `None` before the first attempt to bind.
     url: Option<Result<Option<String>, String>>,
     viewer: Option<String>,
     keys: Vec<u8>,
@@ -232,7 +232,8 @@ impl Line {
             return Err(NodeError::NotOwner(None));
         }
         match request {
-            // `Copies` handles these requests before they reach a node actor.
+            // `Copies`, which replicates histories between conductors, handles `Copy` requests, so
+            // they never get here.
             ConsoleRequest::Copy(_) => Err(NodeError::NotOwner(None)),
             ConsoleRequest::Viewer => {
                 let known = self.wait_for(|state| match state.problem.as_deref() {
@@ -324,9 +325,10 @@ impl Terminal for Line {
         }))
     }
 
-    /// Whether this conductor may take the BMC's only console away from another BMC session. That
-    /// requires a valid lease (the time-limited right to manage nodes): a partitioned conductor
-    /// must not take the console back from the conductor that now manages the node.
+    /// Whether this conductor is allowed to take the BMC's only serial console away from another
+    /// client of the BMC. That requires a valid lease (the time-limited right to manage nodes): a
+    /// partitioned conductor must not take the console back from the conductor that now manages the
+    /// node.
     fn has_priority(&self) -> bool {
         self.state().is_enabled && !self.all.lease.remaining().is_zero()
     }

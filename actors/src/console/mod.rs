@@ -31,9 +31,10 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct Console {
     pub(crate) tenancy: Tenancy,
     pub(crate) line: Arc<Line>,
-    /// The BMC session, with the node's `login_reason` at its start: the Raft log index of the
-    /// latest reason to try a login, such as new credentials. A refused login is retried only after
-    /// `login_reason` changes.
+    /// The BMC session: its target, the node's `login_reason` when the session started, and its
+    /// task. `login_reason` is the Raft log index of the latest event that justifies a login
+    /// attempt, such as new credentials. A refused login is retried only after `login_reason`
+    /// changes.
     session: Option<(ConsoleTarget, LogIndex, Task)>,
     boot: Option<Task>,
     /// The task that serves the TCP port. Set while the console is enabled.
@@ -90,7 +91,8 @@ impl Console {
         }
     }
 
-    /// Calls `report` with the last lines whenever there is new output. `None` stops the reports.
+    /// Calls `report` with the last lines of the booting machine's output whenever there is new
+    /// output. `None` stops the reports.
     pub(crate) fn report_boot(&mut self, report: Option<impl Fn(String) + Send + 'static>) {
         let Some(report) = report else {
             self.boot = None;

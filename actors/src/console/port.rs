@@ -18,8 +18,8 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 /// Delay between attempts to bind a port or to accept a connection, and between checks of the lease
-/// (this conductor's time-limited right to manage nodes). It must allow for retries within the
-/// three seconds that the API waits for the port.
+/// (this conductor's time-limited right to manage nodes). The API waits three seconds for the port,
+/// so the delay must be short enough for retries within that time.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The protocol served on the port.

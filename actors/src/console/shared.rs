@@ -10,11 +10,12 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
 
-/// Maximum of booting machines whose console output is read at the same time. Each needs a socket,
-/// and one of the few sessions that its BMC allows.
+/// Maximum number of booting machines whose console output is read at the same time. Each machine
+/// needs a socket, and one of the few login sessions that its BMC allows.
 const BOOTS_MAX: usize = 256;
-/// Maximum of readers of all consoles together. A connection between two conductors carries at most
-/// 1024 concurrent requests, and readers must leave some of that capacity for power requests.
+/// Maximum number of readers of all consoles together. The request of a reader can be forwarded
+/// over a connection between two conductors, which carries at most 1024 concurrent requests. Some
+/// of that capacity must remain free for power requests.
 const READERS_MAX: usize = 512;
 
 pub(super) type Task = AbortOnDropHandle<()>;

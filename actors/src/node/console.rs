@@ -16,13 +16,14 @@ use baton_model::port::console::ConsoleRequest;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse, PRINTS};
 
 impl NodeActor {
-    /// Keeps a console session only while the console is enabled or the machine boots the ramdisk,
-    /// because a BMC has few sessions.
+    /// Opens or closes the connection to the BMC's console. A BMC allows few sessions, so the
+    /// connection is open only while the console is enabled or the machine boots the agent's
+    /// ramdisk.
     pub(super) fn update_console(&mut self, ctx: &Context<Self>) {
         let record = self.core.record().clone();
-        // Consoles need feature level 2 (the version of the data format that all cluster members
-        // support). Below that level, the record's `tenant_since` cannot keep the console histories
-        // of different tenants apart.
+        // Consoles need feature level 2. The feature level is the version of the data format that
+        // all cluster members support. Below level 2, the record's `tenant_since` cannot tell
+        // tenants apart, so one tenant could see the console output of another.
         let enabled =
             is_enabled(&record) && self.is_owner() && self.shared.state.read().level() >= 2;
         // Do not read the boot output during maintenance, because an operator may need the BMC's

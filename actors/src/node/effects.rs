@@ -29,8 +29,8 @@ use std::time::Duration;
 /// read.
 const USER_READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Timeout of a background read, including queueing. Half of the time after which the core
-/// considers a response lost.
+/// Timeout of a background read, including queueing. The core treats a response as lost after twice
+/// this time.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Timeout of a slow call, such as one that reads about a hundred Redfish resources. Shorter than
@@ -163,7 +163,8 @@ impl NodeActor {
         self.resolved_bmc.get_or_insert_with(find).clone()
     }
 
-    /// Makes a call that does not go to the BMC, and so bypasses the sync pool.
+    /// Makes a provisioning call, for example to the agent. Such a call does not go to the BMC, so
+    /// it bypasses the sync pool (the scheduler of BMC calls).
     fn call_provisioner(&self, ticket: Ticket, call: &ProvisionCall, ctx: &mut Context<Self>) {
         let record = self.core.record();
         let (lease, checked) = (&self.shared.lease, Call::Provision(call.clone()));
@@ -209,8 +210,8 @@ impl NodeActor {
                 return;
             }
         };
-        // Refuse the call if another node already controls this machine. Ending a BMC session is
-        // exempt, because it is harmless even then.
+        // Refuse the call if another node already controls this machine. Logging out of the BMC
+        // (`EndSession`) is still allowed, because it cannot harm the other node's machine.
         if !matches!(call, Call::EndSession(_))
             && let Some(error) = self.ownership_conflict(&resolved)
         {
@@ -304,10 +305,10 @@ impl NodeActor {
         });
     }
 
-    /// Handles a change of `driver_info`: ends old BMC sessions, and closes the circuit breaker
-    /// that blocks calls after a refused login, so that calls are allowed again. If `driver_info`
-    /// still names the same machine, queued calls are sent with the new credentials. Otherwise they
-    /// are never sent.
+    /// Handles a change of `driver_info`. Logs out of the BMC sessions that used the old values.
+    /// Also allows calls again if a refused login has blocked them (closes the circuit breaker). If
+    /// `driver_info` still names the same machine, queued calls are sent with the new credentials.
+    /// Otherwise the queued calls are never sent.
     fn driver_info_changed(&mut self) {
         let old = self.resolved_bmc.take().and_then(Result::ok);
         let new = self.resolve_bmc().ok();

@@ -39,9 +39,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Mailbox capacity of a node actor. The running work, such as a power action, waits for at most
-/// one `BmcReport` at a time. The other messages are requests and `Poke`s, which are refused or
-/// retried if the mailbox is full.
+/// Mailbox capacity of a node actor. The running operation, such as a power action, waits for at
+/// most one `BmcReport` at a time. The other messages are requests and `Poke`s, which are refused
+/// or retried if the mailbox is full.
 pub const MAILBOX: usize = 64;
 
 /// Owns one node: its lock, its state and its timer.
@@ -61,13 +61,14 @@ pub struct NodeActor {
     published_freshness: Option<(Watch, Option<Mono>)>,
 }
 
-/// The BMC of a node, and the keys that identify it in the sync pool and among nodes.
+/// The BMC of a node. `endpoint` identifies the BMC in the sync pool (the scheduler of BMC calls).
+/// `machine` is used to detect two nodes that name the same machine.
 #[derive(Clone)]
 struct ResolvedBmc {
     target: BmcTarget,
     endpoint: Endpoint,
     machine: Option<MachineKey>,
-    /// Whether `target` has the previous password.
+    /// Whether `target` uses the password that `driver_info` had before the latest password change.
     is_previous: bool,
 }
 
@@ -95,8 +96,8 @@ impl NodeActor {
     /// Passes one input to the core and carries out the resulting effects.
     fn handle_input(&mut self, input: Input, ctx: &mut Context<Self>) {
         let settings = self.shared.settings();
-        // The context must be built from the record that the core will have when it decides. If the
-        // input is a new record, that is the new record.
+        // Build the core's context from the record that the core will use for its decision: the
+        // record in the input if there is one, otherwise the record that the core already has.
         let record = match &input {
             Input::Record(record) => record.clone(),
             _ => self.core.record().clone(),
@@ -125,8 +126,9 @@ impl NodeActor {
         }
     }
 
-    /// Passes the current record to the core if the record has changed. Called before the core gets
-    /// the result of a proposal, so that the core already sees the changes that the proposal made.
+    /// Passes the current node record to the core if the record has changed. This is called before
+    /// the core gets the result of a Raft proposal, so that the core already sees the changes that
+    /// the proposal made.
     fn refresh(&mut self, ctx: &mut Context<Self>) {
         let record = self.shared.state.read().node(self.id).cloned();
         if let Some(record) = record.filter(|record| record.revision > self.core.record().revision)
@@ -143,7 +145,8 @@ impl Drop for NodeActor {
     }
 }
 
-/// Returns the stored objects that the node's current work reads.
+/// Returns the stored objects that the node's running operation reads: for an inspection, the
+/// rules, ports, inventory and report; for cleaning, the runbook.
 fn work_inputs(shared: &Shared, settings: &NodeSettings, record: &NodeRecord) -> Vec<Arc<Object>> {
     match (record.provision_state, &settings.cleaning_runbooks) {
         (ProvisionState::Inspecting | ProvisionState::InspectWait, _) => {
@@ -207,7 +210,7 @@ impl Actor for NodeActor {
     }
 }
 
-// --- Poke ---------------------------------------------------------------------------------------
+// --- Poke ----------------------------------------------------------------------------------------
 
 impl Handler<Poke> for NodeActor {
     type Result = ();
@@ -220,7 +223,7 @@ impl Handler<Poke> for NodeActor {
     }
 }
 
-// --- Retire -------------------------------------------------------------------------------------
+// --- Retire --------------------------------------------------------------------------------------
 
 impl Handler<Retire> for NodeActor {
     type Result = ();
@@ -266,7 +269,7 @@ impl Handler<HandleRequest> for NodeActor {
     }
 }
 
-// --- BmcReport ----------------------------------------------------------------------------------
+// --- BmcReport -----------------------------------------------------------------------------------
 
 impl Handler<BmcReport> for NodeActor {
     type Result = ();
@@ -282,9 +285,9 @@ impl Handler<BmcReport> for NodeActor {
 }
 
 /// Converts the failure of a job in the sync pool (the scheduler of BMC calls) into an error for
-/// the core. The pool may refuse to make a call. If the reason is an earlier error of the BMC, the
-/// refusal counts as that error. If the reason is queueing, the refusal does not count as a failure
-/// of the BMC. In both cases the operator sees the refusal's message.
+/// the core. The pool sometimes refuses to make a call. If it refuses because of an earlier error
+/// of the BMC, the core gets that error (`BreakerOpen`). If it refuses because of its own queue,
+/// the BMC is not blamed (`QueueFull`). In both cases the operator sees the pool's message.
 fn call_error(failure: Failure) -> CallError {
     match failure {
         Failure::Bmc(error) => CallError::Bmc(error),

@@ -1,5 +1,5 @@
-//! Switches the power of a node's relatives, that is, its parent or its children: sends the
-//! requests to the conductors that manage them, and waits for the results in the replicated state.
+//! Powers a node's relatives (its parent or its children) on or off: sends the requests to the
+//! conductors that manage the relatives, and waits for the results in the replicated state.
 
 use super::NodeActor;
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};

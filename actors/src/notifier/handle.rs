@@ -1,5 +1,6 @@
-//! A view of the notifier (the actor that sends power events to Nova) that other components can
-//! read without sending the actor a message.
+//! A view of the notifier that other components can read without sending it a message. The notifier
+//! is the actor that sends power events to Nova, which tell Nova that a machine was powered on or
+//! off.
 
 use baton_model::env::Env;
 use baton_model::node::power::PowerRequest;

@@ -1,10 +1,11 @@
 //! The notifier: the actor that sends the power events of this conductor's nodes to Nova. A power
-//! event tells Nova that the machine of an instance was switched (Nova's `power-update`).
+//! event tells Nova that the machine of an instance was powered on or off (Nova's `power-update`).
 //!
-//! [`Outbox`], the queue of undelivered events, makes all decisions. This actor passes it the
-//! changes of the replicated state and Nova's responses, and carries out its decisions. One such
-//! pass is a round. A round runs when an event is added or removed and when the outbox's timer
-//! expires. The actor also rescans all events periodically.
+//! [`Outbox`], the queue of undelivered events, makes all decisions. This actor works in rounds. In
+//! a round, it passes the changes of the replicated state to the outbox, and carries out the
+//! outbox's decisions. A round runs when an event is added or removed and when the outbox's timer
+//! expires. The actor also passes Nova's responses to the outbox, and rescans all events
+//! periodically.
 //!
 //! No other actor waits for the notifier, so a slow or dead Nova delays nothing else. Without a
 //! Nova client the notifier only tracks the events, so that an operator can see what is not sent.
@@ -33,14 +34,14 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use uuid::Uuid;
 
-/// Mailbox capacity: for the results of requests and proposals in flight, and for one notification
-/// from the feed at a time.
+/// Mailbox capacity. The mailbox holds the results of Nova requests and of Raft proposals, and at
+/// most one notification from the change feed.
 const MAILBOX: usize = 64;
 /// Minimum delay of a round that the outbox's timer triggers.
 const MIN_ROUND_DELAY: Duration = Duration::from_millis(10);
-/// Interval for rescanning all events. When an operator pins a node to a conductor or changes its
-/// conductor group, the node moves without any change to its event, so only a rescan notices the
-/// move.
+/// Interval for rescanning all events. A node moves to another conductor when an operator assigns
+/// it to that conductor or changes its conductor group. The node's event does not change then, so
+/// only a rescan notices the move.
 const RESCAN_EVERY: Duration = Duration::from_secs(10);
 /// Interval for publishing statistics, whether the notifier is idle or busy.
 const PUBLISH_EVERY: Duration = Duration::from_secs(1);
@@ -65,8 +66,8 @@ pub struct NotifierActor {
 }
 
 impl NotifierActor {
-    /// A notifier that sends with `compute` on `runtime`. `feed` has to be registered with the
-    /// state machine.
+    /// Creates a notifier that sends with the Nova client `compute` on `runtime`. `feed` must be
+    /// registered with the Raft state machine.
     #[must_use]
     pub fn new(
         shared: Arc<Shared>,
@@ -102,7 +103,8 @@ impl NotifierActor {
         vital::start(vitals, "the notifier", MAILBOX, self)
     }
 
-    /// Runs one round: reads the changes, sends the events that are due, and proposes the results.
+    /// Runs one round: reads the changes of the replicated state, sends the events that are due,
+    /// and proposes Raft log entries that record the results.
     fn run_round(&mut self, ctx: &mut Context<Self>) {
         let now = self.shared.env.clock.now();
         self.refresh(now);
@@ -156,7 +158,8 @@ impl NotifierActor {
         let Batch { id, events } = batch;
         let (shared, session) = (self.shared.clone(), self.session);
         let request_max = self.request_max;
-        // A second task awaits this task, so that a panic in the client also produces a result.
+        // A second task awaits this task, so that the actor gets a result even if the Nova client
+        // panics.
         let request = self.runtime.spawn(async move {
             if planted("lost-events") && id > 1 {
                 return Ok(Ok(vec![ItemResult(200); events.len()]));
@@ -196,9 +199,10 @@ impl NotifierActor {
     }
 
     fn claim(&mut self, now: Mono, ctx: &Context<Self>) {
-        // A claim records this conductor's session as the sender of the events. Without a valid
-        // lease (the time-limited right to act), the cluster would refuse the claim, or a claim of
-        // the next session would supersede it.
+        // A claim is a Raft log entry that makes this conductor, in its current session, the sender
+        // of the events. Claiming is pointless without a valid lease (the time-limited right to
+        // act): either the cluster would refuse the claim, or the conductor's next session would
+        // claim the events again.
         if self.claiming || now >= self.shared.lease.until() {
             return;
         }
@@ -319,7 +323,7 @@ impl Actor for NotifierActor {
     }
 }
 
-// --- Changed ------------------------------------------------------------------------------------
+// --- Changed -------------------------------------------------------------------------------------
 
 impl StreamHandler<Changed> for NotifierActor {
     fn handle(&mut self, _: Changed, ctx: &mut Context<Self>) {
@@ -361,7 +365,7 @@ impl Handler<BatchSent> for NotifierActor {
     }
 }
 
-// --- Checked ------------------------------------------------------------------------------------
+// --- Checked -------------------------------------------------------------------------------------
 
 /// The result of reading power states back from Nova.
 #[derive(Debug, Message)]
@@ -382,7 +386,7 @@ impl Handler<Checked> for NotifierActor {
     }
 }
 
-// --- Proposed -----------------------------------------------------------------------------------
+// --- Proposed ------------------------------------------------------------------------------------
 
 #[derive(Clone, Copy, Debug)]
 enum Proposal {
@@ -391,7 +395,8 @@ enum Proposal {
     Report,
 }
 
-/// A proposal has finished. Its effect is visible in the replicated state.
+/// A Raft proposal has finished. If it was `applied`, its effect is visible in the replicated
+/// state.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 struct Proposed {
@@ -410,22 +415,23 @@ impl Handler<Proposed> for NotifierActor {
                 self.releasing = false;
                 if applied {
                     self.core.released();
-                    // Rescan, so that events of nodes that have returned to this conductor
-                    // meanwhile are sent from here.
+                    // A node may have moved back to this conductor while its event was being
+                    // released for another conductor to send. Rescan, so that this conductor sends
+                    // such events.
                     self.rescan_at = Mono(0);
                 }
             }
         }
         // If the proposal was applied, its changes are already in the feed, so run a round now. If
-        // it failed, the proposer has already retried it, so leave the next attempt to the next
-        // round, which is at most a second away.
+        // the proposal failed, the proposer has already retried it. Further attempts can then wait
+        // for the next round, which is at most a second away.
         if applied {
             self.run_round(ctx);
         }
     }
 }
 
-// --- Configure ----------------------------------------------------------------------------------
+// --- Configure -----------------------------------------------------------------------------------
 
 /// New settings, from a reload.
 #[derive(Clone, Copy, Debug, Message)]
@@ -441,11 +447,12 @@ impl Handler<ConfigureOutbox> for NotifierActor {
     }
 }
 
-// --- Idle ---------------------------------------------------------------------------------------
+// --- Idle ----------------------------------------------------------------------------------------
 
-/// Asks whether the notifier has no request in flight and all its events are delivered or handed
-/// over. A conductor that is shutting down can then exit, and the conductors that take over its
-/// nodes need not wait for its requests to Nova to time out.
+/// Asks whether the notifier is idle: no request is in flight, and all its events are delivered or
+/// handed over to other conductors. A conductor waits for this at shutdown. Otherwise the
+/// conductors that take over its nodes would have to wait until its requests to Nova have timed
+/// out.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "bool")]
 pub struct IsIdle;

@@ -25,7 +25,8 @@ const ME: Session = Session {
     incarnation: Incarnation(1),
 };
 
-/// A fake Nova that returns the scripted responses, and success after those.
+/// A fake Nova that returns the scripted `responses`. When they are used up, every request
+/// succeeds.
 #[derive(Default)]
 struct Nova {
     responses: Mutex<Vec<Result<Vec<ItemResult>, ComputeError>>>,

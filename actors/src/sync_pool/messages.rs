@@ -11,7 +11,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::settings::PoolSettings;
 use tokio::sync::oneshot;
 
-// --- Submit -------------------------------------------------------------------------------------
+// --- Submit --------------------------------------------------------------------------------------
 
 /// Submits one call to a BMC. Exactly one [`BmcReport`] follows, unless the caller's mailbox is
 /// closed.
@@ -22,8 +22,9 @@ pub struct Submit {
     pub job: Job,
     /// How to reach the BMC.
     pub target: BmcTarget,
-    /// The recipient of the report. Must be a freshly created `Recipient`: actix lets each one send
-    /// one message beyond the mailbox capacity, so the report arrives even if the mailbox is full.
+    /// The recipient of the report. Must be a freshly created `Recipient`: actix lets each
+    /// `Recipient` send one message beyond the mailbox capacity, so the report arrives even if the
+    /// mailbox is full.
     pub reply_to: Recipient<BmcReport>,
 }
 
@@ -32,9 +33,10 @@ pub struct Submit {
 #[rtype(result = "()")]
 pub struct BmcReport(pub Report);
 
-// --- Probe --------------------------------------------------------------------------------------
+// --- Probe ---------------------------------------------------------------------------------------
 
-/// Like [`Submit`], for a node that has no actor here.
+/// Like [`Submit`], for a node that another conductor manages. Such a node has no actor here, so
+/// the report goes to a channel.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub struct Probe {
@@ -46,7 +48,7 @@ pub struct Probe {
     pub reply_to: oneshot::Sender<Report>,
 }
 
-// --- Forget -------------------------------------------------------------------------------------
+// --- Forget --------------------------------------------------------------------------------------
 
 /// Tells the pool that a node no longer uses a BMC, because the node was deleted, was handed over,
 /// or has another BMC now. The node's queued jobs are refused, and the pool's state for the BMC is
@@ -62,11 +64,12 @@ pub struct Forget {
     pub target: BmcTarget,
 }
 
-// --- CredentialsChanged -------------------------------------------------------------------------
+// --- CredentialsChanged --------------------------------------------------------------------------
 
-/// An operator changed `driver_info`. The circuit breaker that blocks calls after a refused login
-/// closes, so the next job can start, regardless of its priority. Queued jobs get the new
-/// credentials, because a refusal of the old credentials would open the breaker again.
+/// An operator changed `driver_info`. If a refused login has blocked calls to the BMC (opened the
+/// circuit breaker), calls are allowed again, so the next job can start regardless of its priority.
+/// Queued jobs get the new credentials, because a refusal of the old credentials would block calls
+/// again.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct CredentialsChanged {
@@ -82,9 +85,9 @@ pub struct CredentialsChanged {
 
 // --- BlockLogin ----------------------------------------------------------------------------------
 
-/// Reports that, according to the node record, the BMC has refused a login. The login was made by
-/// another conductor, or by this conductor in an earlier conductor session. The pool backs off as
-/// if its own login had been refused.
+/// Reports that, according to the node record, the BMC has refused a login. The login was attempted
+/// by another conductor, or by this conductor before it last registered with the cluster. The pool
+/// backs off as if its own login had been refused.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct BlockLogin {
@@ -114,7 +117,7 @@ impl BlockLogin {
     }
 }
 
-// --- GetStats -----------------------------------------------------------------------------------
+// --- GetStats ------------------------------------------------------------------------------------
 
 /// Requests the statistics of the pool. This iterates over all BMCs, so it is for operators and
 /// metrics scrapers, not for every request.
@@ -122,7 +125,7 @@ impl BlockLogin {
 #[rtype(result = "PoolStats")]
 pub struct GetStats;
 
-// --- Configure ----------------------------------------------------------------------------------
+// --- Configure -----------------------------------------------------------------------------------
 
 /// New pool settings, after a reload of the configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]

@@ -3,11 +3,11 @@
 //! calls that the core allows.
 //!
 //! One pool serves the whole process, because its limits bound the total load that the conductor
-//! puts on the network. Pools per arbiter or per rack would have to split these limits, and two
-//! nodes with the same BMC could call it concurrently. One actor is fast enough: a decision takes a
-//! few microseconds, and a conductor needs a few thousand decisions per second. The calls run on
-//! the tokio runtime passed to `new`, and each call sends its outcome back through a channel, even
-//! if the call panics.
+//! puts on the network. With one pool per arbiter or per rack, the limits would have to be split
+//! among the pools, and two pools could call the same BMC concurrently for different nodes. One
+//! actor is fast enough: a decision takes a few microseconds, and a conductor needs a few thousand
+//! decisions per second. The calls run on the tokio runtime passed to `new`, and each call sends
+//! its outcome back through a channel, even if the call panics.
 //!
 //! Invariant: a command is sent only if the conductor's lease (its time-limited right to manage
 //! nodes) is valid at that moment; the check comes immediately before the call.
@@ -41,10 +41,11 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 /// Mailbox capacity; 5 MiB when full. After a long suspension of the process, all node actors wake
-/// at once. With 100,000 nodes, a third of their jobs fit; the other actors get an error and retry.
+/// at once and submit a job. With 100,000 nodes, a third of the jobs fit into the mailbox; the
+/// other actors get an error and retry.
 pub const MAILBOX: usize = 32_768;
-/// Maximum of BMC sessions that are being closed concurrently. Closing the session of a node that
-/// has left this conductor is optional: beyond this limit, sessions are left to expire.
+/// Maximum number of BMC logouts that run concurrently. A logout is optional when a node leaves
+/// this conductor, so beyond this limit the BMC sessions are left to expire.
 const FORGETS_MAX: usize = 128;
 /// Timeout for closing a BMC session.
 const FORGET_BUDGET: Duration = Duration::from_secs(5);
@@ -68,8 +69,8 @@ pub struct SyncPoolActor {
     machines: Arc<dyn Machines>,
     lease: Arc<dyn LeaseCheck>,
     runtime: Handle,
-    /// The channel for the outcomes of calls. The core's limit on calls in flight bounds its
-    /// length.
+    /// The channel for the outcomes of calls. It cannot grow without bound, because the core limits
+    /// the number of calls in flight.
     results_tx: mpsc::UnboundedSender<FinishedCall>,
     results_rx: Option<mpsc::UnboundedReceiver<FinishedCall>>,
     forgets: Arc<Semaphore>,
@@ -109,8 +110,8 @@ impl SyncPoolActor {
         vital::start(vitals, "the sync pool", MAILBOX, self)
     }
 
-    /// Carries out the effects from the core and resets the timer. Every handler that changes the
-    /// core calls this last.
+    /// Carries out the actions that the core has put into `effects`, and resets the timer. Every
+    /// handler that changes the core calls this method last.
     fn run_effects(&mut self, ctx: &mut Context<Self>) {
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
@@ -213,7 +214,8 @@ impl SyncPoolActor {
 }
 
 fn send_report(reply_to: ReplyTo, report: Report) {
-    // If the recipient has ended, its replacement submits a new job.
+    // A failed send is ignored: if the node actor has ended, the actor that replaces it submits a
+    // new job.
     match reply_to {
         ReplyTo::Actor(actor) => drop(actor.try_send(BmcReport(report))),
         ReplyTo::Probe(sender) => drop(sender.send(report)),
@@ -230,7 +232,7 @@ impl Actor for SyncPoolActor {
     }
 }
 
-// --- Calls that ended ---------------------------------------------------------------------------
+// --- Calls that ended ----------------------------------------------------------------------------
 
 impl StreamHandler<FinishedCall> for SyncPoolActor {
     fn handle(&mut self, landed: FinishedCall, ctx: &mut Context<Self>) {
@@ -239,7 +241,7 @@ impl StreamHandler<FinishedCall> for SyncPoolActor {
     }
 }
 
-// --- Submit -------------------------------------------------------------------------------------
+// --- Submit --------------------------------------------------------------------------------------
 
 impl Handler<Submit> for SyncPoolActor {
     type Result = ();
@@ -261,7 +263,7 @@ impl Handler<Submit> for SyncPoolActor {
     }
 }
 
-// --- Probe --------------------------------------------------------------------------------------
+// --- Probe ---------------------------------------------------------------------------------------
 
 impl Handler<Probe> for SyncPoolActor {
     type Result = ();
@@ -277,7 +279,7 @@ impl Handler<Probe> for SyncPoolActor {
     }
 }
 
-// --- Forget -------------------------------------------------------------------------------------
+// --- Forget --------------------------------------------------------------------------------------
 
 impl Handler<Forget> for SyncPoolActor {
     type Result = ();
@@ -291,7 +293,7 @@ impl Handler<Forget> for SyncPoolActor {
     }
 }
 
-// --- CredentialsChanged -------------------------------------------------------------------------
+// --- CredentialsChanged --------------------------------------------------------------------------
 
 impl Handler<CredentialsChanged> for SyncPoolActor {
     type Result = ();
@@ -339,7 +341,7 @@ impl Handler<BlockLogin> for SyncPoolActor {
     }
 }
 
-// --- GetStats -----------------------------------------------------------------------------------
+// --- GetStats ------------------------------------------------------------------------------------
 
 impl Handler<GetStats> for SyncPoolActor {
     type Result = MessageResult<GetStats>;
@@ -349,7 +351,7 @@ impl Handler<GetStats> for SyncPoolActor {
     }
 }
 
-// --- Configure ----------------------------------------------------------------------------------
+// --- Configure -----------------------------------------------------------------------------------
 
 impl Handler<Configure> for SyncPoolActor {
     type Result = ();

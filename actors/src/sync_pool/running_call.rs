@@ -12,9 +12,9 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-/// How far a call may exceed its time budget before it is cancelled. The BMC client must finish
-/// within the budget; this limit only keeps a bug in the client from occupying one of the pool's
-/// slots for concurrent calls forever.
+/// How far a call is allowed to exceed its time budget before it is cancelled. The BMC client must
+/// finish within the budget, so this limit matters only if the client has a bug. A hung call would
+/// otherwise occupy one of the pool's slots for concurrent calls forever.
 const OVERTIME: Duration = Duration::from_secs(2);
 
 /// A call that the pool has allowed to start.
@@ -35,7 +35,8 @@ pub(super) struct FinishedCall {
     pub(super) outcome: Result<CallResponse, Failure>,
 }
 
-/// A guard that reports the call as lost if it panics, is dropped, or exceeds its budget.
+/// A guard that reports the call as lost if the call panics, is dropped, or is cancelled after
+/// `OVERTIME`.
 struct CompletionGuard {
     id: JobId,
     operation: &'static str,
@@ -81,9 +82,9 @@ impl RunningCall {
         let mut call = std::pin::pin!(self.call());
         let mut ended = timeout(self.budget, &mut call).await;
         if ended.is_err() {
-            // The overtime is counted from now, not from the end of the budget. If the process was
-            // suspended past the budget, the BMC client's own timers have only just fired too, and
-            // the client needs time to return its error.
+            // `OVERTIME` is counted from now, not from the end of the budget. The process might
+            // have been suspended until long after the budget ended. In that case the BMC client's
+            // own timers have only just fired, and the client needs time to return its error.
             ended = timeout(OVERTIME, call).await;
         }
         match ended {

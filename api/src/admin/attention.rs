@@ -26,8 +26,9 @@ const NAMES_MAX: usize = 100;
 const PROBLEMS_MAX: usize = 100;
 /// A rack counts as the common cause if at least this many of its nodes are affected.
 const RACK_MIN: u64 = 3;
-/// Maximum number of racks that the selector of a `Problem` excludes with `rack!=`. A longer
-/// selector is impractical to type.
+/// A `Problem` has a selector (a filter expression for nodes), which can exclude racks with
+/// `rack!=`. This is the maximum number of excluded racks; a longer selector is impractical to
+/// type.
 const EXCLUDED_MAX: usize = 10;
 /// Number of characters of a node's last error that are compared to group nodes.
 const GIST_CHARS_MAX: usize = 300;
@@ -90,10 +91,11 @@ impl Group {
     }
 }
 
-/// Returns the node's last error with `…` in place of each word that contains digits, because such
-/// words differ between nodes. Returns an empty string for a power failure and for a held node (one
-/// whose power state waits for an operator's decision), so that such nodes are grouped regardless
-/// of their errors.
+/// Returns the text by which nodes are grouped: the node's last error, with `…` in place of each
+/// word that contains digits, because such words differ between nodes.
+///
+/// Returns an empty string for a power failure and for a held node (one whose power state waits for
+/// an operator's decision). Such nodes are thus grouped regardless of their errors.
 fn error_pattern(kind: NodeProblem, node: &NodeRecord) -> String {
     let error = node.last_error.as_deref().unwrap_or_default();
     if kind == NodeProblem::Fault(Fault::Power.as_str()) || matches!(kind, NodeProblem::Held(..)) {
@@ -118,8 +120,8 @@ const fn colon(gist: &str) -> &'static str {
     if gist.is_empty() { "" } else { ": " }
 }
 
-/// Returns one entry per rack with several affected nodes, and one for the remaining nodes with the
-/// same error.
+/// Groups nodes with the same error into `Problem`s: one for each rack with several affected nodes,
+/// and one for all remaining nodes.
 fn by_cause(found: BTreeMap<(NodeProblem, String, Option<String>), Group>) -> Vec<Problem> {
     let entry = |group: Group, kind: NodeProblem, location: &str, gist: &str, filter: &str| {
         let what = format!("{}{location}{}{gist}", kind.description(), colon(gist));
@@ -151,8 +153,8 @@ fn by_cause(found: BTreeMap<(NodeProblem, String, Option<String>), Group>) -> Ve
     problems
 }
 
-/// Reminds the operator of a hold: an order that stops power sync from switching any machine back
-/// to its recorded power state.
+/// Reminds the operator of an active hold. A hold is an operator's order that stops power sync from
+/// powering any machine on or off to restore its recorded power state.
 fn hold(admin: &Admin, now: WallMs) -> Option<Problem> {
     let state = admin.ports.state.read();
     let hold = state.corrections().hold_at(now)?;
@@ -167,8 +169,8 @@ fn hold(admin: &Admin, now: WallMs) -> Option<Problem> {
     })
 }
 
-/// Reports problems of the cluster: a foreign conductor, no leader, conductors that are down or
-/// drained.
+/// Reports problems of the cluster: a conductor of another cluster that treats this conductor as a
+/// member, a missing Raft leader, and conductors that are down or drained (taken out of service).
 fn of_conductors(admin: &Admin) -> Vec<Problem> {
     let mut problems = Vec::new();
     let report = admin.ports.cluster.report();
@@ -247,7 +249,7 @@ async fn stale(admin: &Admin) -> Option<Problem> {
 /// unresponsive.
 const SILENT_MIN: u64 = 5;
 
-/// Reports unresponsive BMCs, long before their nodes get a fault.
+/// Reports unresponsive BMCs. This happens long before baton sets the `fault` field of their nodes.
 async fn silent(admin: &Admin) -> Option<Problem> {
     let reports = admin.power.get(admin).await;
     let pools = reports
@@ -291,7 +293,8 @@ pub(super) async fn list(State(admin): AdminState) -> Reply {
         }
         for kind in NodeProblem::of(node) {
             let key = match kind {
-                // Hardware problems are not grouped by last error or rack, which do not cause them.
+                // Hardware problems are grouped by kind only, because they have nothing to do with
+                // the node's last error or its rack.
                 NodeProblem::Health(_) | NodeProblem::Log => (kind, String::new(), None),
                 _ => (kind, error_pattern(kind, node), known_rack(node)),
             };

@@ -77,7 +77,8 @@ impl AdminToken {
         }
     }
 
-    /// Like [`AdminToken::check`], for responses that contain secrets: the token is always required.
+    /// Like [`AdminToken::check`], for responses that contain secrets: the token is always
+    /// required.
     pub(super) fn check_secret(&self, headers: &HeaderMap) -> Result<(), AdminError> {
         if self.has_token(headers) {
             return Ok(());
@@ -99,9 +100,10 @@ fn unauthorized(text: &str) -> AdminError {
     AdminError::new(StatusCode::UNAUTHORIZED, text)
 }
 
-/// Whether the caller named this machine by an IP address or as `localhost`. A web page whose host
-/// name resolves to 127.0.0.1 (DNS rebinding) passes the browser's same-origin check, but the
-/// browser sends that host name. Other programs may send no host at all.
+/// Whether the request addresses this host by an IP address or as `localhost`. This defends against
+/// DNS rebinding: a web page whose host name resolves to 127.0.0.1 passes the browser's same-origin
+/// check, but the browser sends that host name. A request without any host is accepted, because
+/// programs other than browsers can omit it.
 fn is_local(request: &Parts) -> bool {
     let host = request.headers.get(header::HOST);
     let host = host.map(|value| Authority::try_from(value.as_bytes()).ok());

@@ -1,5 +1,6 @@
-//! Reports on BMCs from the conductors' sync pools: the slowest, those that refuse the login, and
-//! pool statistics. Also tests the login at BMCs that have no node yet.
+//! Reports on BMCs: the slowest BMCs, those that refuse the login, and the statistics of each
+//! conductor's sync pool (its scheduler of BMC calls). Also tests the login at BMCs that are not
+//! yet enrolled as a node.
 
 use super::AdminState;
 use super::error::{AdminError, AdminResult};
@@ -22,8 +23,8 @@ use uuid::Uuid;
 /// Maximum number of rows per table.
 const ROWS_MAX: usize = 100;
 
-/// Maximum number of concurrent login tests. No sync pool counts them, so the limit is small
-/// compared with a pool's.
+/// Maximum number of concurrent login tests. The tests bypass the sync pool and its limit on
+/// concurrent calls, so this limit is much smaller than the pool's.
 pub(super) const TRIES_MAX: usize = 16;
 
 /// Timeout of a login test. Some BMCs need ten seconds for a login.
@@ -95,7 +96,7 @@ struct LoginTestRequest {
     driver_info: Map<String, Value>,
 }
 
-/// `POST /admin/v1/bmcs/try`: logs in to a BMC of which baton has no node, and reads the power
+/// `POST /admin/v1/bmcs/try`: logs in to a BMC that is not enrolled as a node, and reads the power
 /// state.
 pub(super) async fn try_login(State(admin): AdminState, body: Bytes) -> AdminResult {
     let wanted: LoginTestRequest = AdminError::parse(&body, r#""driver" and "driver_info""#)?;

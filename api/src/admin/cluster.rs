@@ -24,7 +24,8 @@ pub(super) const fn status(status: ConductorStatus) -> &'static str {
     }
 }
 
-/// `GET /admin/v1/members`: Raft members and conductors, joined.
+/// `GET /admin/v1/members`: one row per conductor, which combines its Raft membership with its
+/// conductor record.
 pub(super) async fn members(State(admin): AdminState) -> Reply {
     let report = admin.ports.cluster.report();
     let owned = Counts::of(&admin.ports.state).owned;
@@ -49,7 +50,8 @@ pub(super) async fn members(State(admin): AdminState) -> Reply {
                 "address": member.map(|member| &member.address),
                 "role": member.map(|member| member.role),
                 "leader": report.leader == Some(id),
-                // Only a cluster with a leader notices that a conductor has ended.
+                // Without a Raft leader, nobody marks a dead conductor as down, so the recorded
+                // status is unreliable.
                 "status": conductor.map(|one| match report.leader {
                     Some(_) => status(one.status),
                     None => "unknown",

@@ -1,6 +1,6 @@
-//! Admin reports on power events, which tell Nova that a machine was switched. An event is
-//! delivered, pending (in the outbox), or a dead letter: a failed event that is not retried
-//! automatically.
+//! Admin reports on power events, which tell Nova that a machine was powered on or off. An event is
+//! in one of three states: delivered, pending (in the queue called the outbox), or a dead letter. A
+//! dead letter is a failed event that is not retried automatically.
 
 use super::error::{AdminError, AdminResult};
 use super::{Admin, AdminState};
@@ -46,8 +46,8 @@ pub(super) fn last_event(state: &ClusterState, instance: Uuid) -> Value {
     }
 }
 
-/// `GET /admin/v1/compute`: the outbox of the whole cluster, and the statistics of this conductor's
-/// notifier.
+/// `GET /admin/v1/compute`: the pending events of the whole cluster, and the statistics of this
+/// conductor's notifier (the actor that sends the events).
 pub(super) async fn report(State(admin): AdminState) -> Reply {
     let now = admin.ports.env.clock.wall();
     let here = admin.ports.notifier.stats();

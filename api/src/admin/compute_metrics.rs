@@ -1,4 +1,5 @@
-//! The notifier's metrics, read from its statistics at each scrape.
+//! Metrics of the notifier, the actor that reports power changes to Nova. They are read from its
+//! statistics at each scrape.
 
 use super::scrape::{Scrape, on_scrape};
 use baton_model::port::compute::Notifier;

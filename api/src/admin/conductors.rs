@@ -1,4 +1,5 @@
-//! Conductors: their leases, and taking one out of service without stopping it.
+//! Admin routes for conductors: shows their leases (time-limited rights to manage nodes), and
+//! drains a conductor, that is, takes it out of service without stopping it.
 
 use super::cluster::status;
 use super::error::{AdminError, AdminResult};
@@ -13,9 +14,10 @@ use baton_model::ids::ConductorId;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// `GET /admin/v1/leases`: the session of every conductor (its leased right to manage nodes) and
-/// the number of node locks that it holds. Only the holder of a lease and the Raft leader know how
-/// long the lease remains valid, so `remaining_ms` is given only for the responding conductor.
+/// `GET /admin/v1/leases`: for every conductor, its session (the period during which it keeps
+/// renewing its lease) and the number of node locks that it holds. Only the holder of a lease and
+/// the Raft leader know how long the lease remains valid, so `remaining_ms` is given only for the
+/// responding conductor.
 pub(super) async fn leases(State(admin): AdminState) -> Reply {
     let me = admin.ports.cluster.report().me;
     let remaining = admin.ports.lease.remaining();
@@ -59,8 +61,8 @@ pub(super) fn find(admin: &Admin, host: &str) -> Result<ConductorId, AdminError>
     Ok(id)
 }
 
-/// `GET /admin/v1/drains`: the host names that an operator has drained, also of conductors that are
-/// down or gone.
+/// `GET /admin/v1/drains`: the host names that an operator has drained, including those of
+/// conductors that are down or were removed.
 pub(super) async fn drains(State(admin): AdminState) -> Reply {
     let state = admin.ports.state.read();
     let drains: Vec<Value> = state
@@ -79,9 +81,9 @@ pub(super) async fn drains(State(admin): AdminState) -> Reply {
     Reply::of(&json!({"drains": drains}))
 }
 
-/// `POST /admin/v1/conductors/{host}/drain`: moves all nodes away from the running conductor, and
-/// assigns it none until it is undrained, even after a restart. Running work finishes on that
-/// conductor.
+/// `POST /admin/v1/conductors/{host}/drain`: moves all nodes away from the running conductor. The
+/// conductor gets no nodes until it is undrained, even if it restarts. Operations that it has
+/// already started finish there.
 pub(super) async fn drain(State(admin): AdminState, Path(host): Path<String>) -> AdminResult {
     find(&admin, &host)?;
     order(&admin, host, true).await
@@ -89,7 +91,8 @@ pub(super) async fn drain(State(admin): AdminState, Path(host): Path<String>) ->
 
 /// `POST /admin/v1/conductors/{host}/undrain`: the conductor manages its share of the nodes again.
 pub(super) async fn undrain(State(admin): AdminState, Path(host): Path<String>) -> AdminResult {
-    // A removed host has no conductor record, only its drain order.
+    // A host that was removed from the cluster can still be marked as drained, although `find`
+    // would not find its conductor record.
     if !admin.ports.state.read().is_drained(&host) {
         find(&admin, &host)?;
     }

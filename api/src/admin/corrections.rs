@@ -1,9 +1,10 @@
-//! `/admin/v1/corrections`: the machines that power sync does not switch, and an operator's
-//! decisions about them.
+//! `/admin/v1/corrections`: the machines whose power state baton does not correct at present, and
+//! an operator's decisions about them.
 //!
-//! In a correction, power sync switches a machine back to its recorded power state. A node is
-//! *held* if its correction is suspended. An operator then either resumes the correction or accepts
-//! the machine's actual state. An operator can also put a *hold* on all corrections.
+//! In a correction, power sync powers a machine on or off to restore its recorded power state. A
+//! node is *held* if its correction is suspended. An operator then either resumes the correction or
+//! accepts the machine's actual state. Separately, an operator can suspend the corrections of all
+//! nodes; that order is called a *hold*.
 
 use super::error::{AdminError, AdminResult};
 use super::fleet::{each_node, name, selected};
@@ -22,10 +23,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// Longest list of held nodes; `/admin/v1/fleet?select=held!=none` has all of them.
+/// Maximum number of held nodes in the report; `/admin/v1/fleet?select=held!=none` lists all held
+/// nodes.
 const LISTED_MAX: usize = 1000;
 
-/// The hold of a node as operators see it.
+/// Renders why and since when a node is held, as JSON for operators.
 pub(super) fn held(held: &Held) -> Value {
     json!({
         "expected": held.expected,
@@ -102,8 +104,8 @@ pub(super) async fn hold(State(admin): AdminState, body: Bytes) -> AdminResult {
 }
 
 async fn propose(admin: &Admin, command: CorrectionsCommand) -> Result<(), AdminError> {
-    // The Raft state machine refuses none of these commands: it skips the nodes for which a command
-    // is not relevant. So the reply needs no check.
+    // The reply needs no check, because the Raft state machine never refuses a
+    // `CorrectionsCommand`. It only skips the nodes to which the command does not apply.
     let proposer = &admin.ports.proposer;
     proposer.propose(Command::Corrections(command)).await?;
     Ok(())
@@ -125,7 +127,8 @@ enum Decision {
 }
 
 impl Decision {
-    /// Returns the reason why the decision skips this held node, if it does.
+    /// Returns the reason why this decision cannot be applied to the held node, or `None` if it
+    /// can. `is_selected` means that the request has a selector.
     fn obstacle(self, node: &NodeRecord, held: &Held, is_selected: bool) -> Option<String> {
         let is_restored = held.reason == HoldReason::Restore;
         Some(match (self, &held.fault) {

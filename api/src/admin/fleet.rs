@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Number of nodes visited per acquisition of the state lock, as in the public node list.
+/// Number of nodes visited each time the read lock on the replicated state is taken. The node list
+/// of the Bare Metal API uses the same number.
 const SCAN_CHUNK: usize = 2048;
 
 /// Query parameters.
@@ -45,8 +46,9 @@ impl StringTable {
     }
 }
 
-/// The nodes in columns. `state`, `conductor`, `group` and `rack` hold indexes into the string
-/// lists.
+/// The nodes in columns: each column has one element per node. The columns `state`, `conductor`,
+/// `group` and `rack` hold indexes into the string lists `states`, `conductors`, `groups` and
+/// `racks`.
 #[derive(Default, Serialize)]
 struct Fleet {
     /// Number of all nodes, selected or not.
@@ -65,7 +67,8 @@ struct Fleet {
     power: Vec<u8>,
     /// 0: nothing, 1: locked, 2: in maintenance, 3: needs attention.
     care: Vec<u8>,
-    /// Indexes of the nodes in maintenance; `protected` has those of the protected nodes.
+    /// Indexes of the nodes in maintenance. Likewise, `protected` lists the indexes of the
+    /// protected nodes.
     in_maintenance: Vec<usize>,
     protected: Vec<usize>,
     /// Warning about a deprecated key in the selector.
@@ -112,8 +115,8 @@ pub(super) fn each_node(state: &StateView, mut visit: impl FnMut(&ClusterState, 
     }
 }
 
-/// Visits the nodes of a selector. Returns the number of all nodes, and a warning about the
-/// selector.
+/// Visits the nodes that match the selector `select` (a filter expression). Returns the total
+/// number of nodes, matching or not, and a warning about the selector.
 fn each_selected(
     admin: &Admin,
     select: &str,
@@ -138,7 +141,8 @@ fn each_selected(
     Ok((total, selector.warning()))
 }
 
-/// Returns the nodes that a change applies to, sorted by name, and a warning about the selector.
+/// Returns the nodes that match `select`, sorted by name, and a warning about the selector. This is
+/// for requests that change nodes, so an empty selector is an error.
 pub(super) fn selected(
     admin: &Admin,
     select: &str,

@@ -14,7 +14,9 @@ use std::time::Duration;
 /// Registers the host metrics.
 pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
     let (cluster, api, admin) = (&config.cluster, &config.api, &config.admin);
-    // The cluster reads its certificates only at startup; the listeners reload theirs.
+    // The certificates for connections between conductors are loaded only at startup, so their
+    // expiry is read once. The HTTP listeners reload their certificates, so those files are read at
+    // each scrape.
     let files = cluster.cert_file.iter().chain(&cluster.ca_file);
     let of_cluster = files.filter_map(|file| expiry(file)).min();
     let listeners = Vec::from_iter(api.cert_file.iter().chain(&admin.cert_file).cloned());

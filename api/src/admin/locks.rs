@@ -19,14 +19,16 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// Maximum number of locks in a list. A conductor works on a few hundred nodes at once.
+/// Maximum number of locks in a list. For comparison, a conductor holds a few hundred locks at
+/// once.
 const LOCKS_MAX: usize = 1000;
 
 /// The clean, deploy or service step that is running.
 struct RunningStep {
     /// `interface.step`
     name: String,
-    /// Whether it runs firmware or RAID jobs in the BMC, which continue without the lock.
+    /// Whether the step runs firmware or RAID jobs in the BMC. Such jobs continue even if the lock
+    /// is broken.
     writes: bool,
 }
 
@@ -62,14 +64,15 @@ impl RunningStep {
     }
 }
 
-/// Whether the BMC might be running a firmware or RAID job, or the deploy agent a firmware step.
+/// Whether the BMC might be running a firmware or RAID job, or the deploy agent might be running a
+/// firmware step.
 pub(super) fn may_write_firmware(node: &NodeRecord) -> bool {
     let is_in_band = |name: &str| name.starts_with("deploy.") && name.contains("firmware");
     node.unfinished.job
         || RunningStep::of(node).is_some_and(|step| step.writes || is_in_band(&step.name))
 }
 
-/// A lock as operators see it.
+/// Renders a lock as JSON for operators.
 pub(super) fn lock(state: &ClusterState, node: &NodeRecord, intent: &Intent, now: WallMs) -> Value {
     let age_ms = now.0.saturating_sub(intent.since.0);
     let limit_ms = u64::from(intent.limit_s).saturating_mul(1000);
@@ -140,8 +143,8 @@ struct BreakRequest {
     reason: String,
 }
 
-/// `POST /admin/v1/nodes/{node}/lock/break`: removes the lock, so that the cluster refuses further
-/// writes of the operation that held it.
+/// `POST /admin/v1/nodes/{node}/lock/break`: removes the lock. The cluster then refuses further
+/// changes to the node record by the operation that held the lock.
 pub(super) async fn break_lock(
     State(admin): AdminState,
     Path(ident): Path<String>,
@@ -181,7 +184,8 @@ pub(super) async fn break_current(
     reason: &str,
     is_meant: impl Fn(&NodeRecord) -> bool,
 ) -> Result<Option<(Epoch, Option<String>)>, AdminError> {
-    // The command is valid for one revision of the record, and running work changes the revision.
+    // The command succeeds only if the node record still has the revision that was read. The
+    // running operation can change the record in between, so retry.
     for _ in 0..ATTEMPTS_MAX {
         let decided = {
             let state = admin.ports.state.read();

@@ -1,8 +1,8 @@
-//! The admin endpoint: operator functions beyond Ironic's API, on a listener separate from the
-//! public one. `auth` controls access.
+//! The admin endpoint: functions for operators that Ironic's API does not have. It has its own
+//! listener, separate from that of the public API. The module `auth` controls access.
 //!
-//! Handlers read this conductor's local state without a read barrier, because they must respond
-//! even when the cluster is unavailable.
+//! Handlers read this conductor's local state without a Raft read barrier, because they must
+//! respond even when the cluster is unavailable.
 
 mod attention;
 mod auth;
@@ -76,38 +76,40 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Semaphore;
 use tower::ServiceExt;
 
-/// Largest body of an admin request; a lock break carries an id and a reason.
+/// Maximum size of the body of an admin request. Bodies are small: for example, a request to break
+/// a lock has only an id and a reason.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
-/// What the listeners need from the rest of the process.
+/// The components that the HTTP listeners need from the rest of the process.
 pub struct ApiPorts {
     /// Clock and randomness.
     pub env: Env,
     /// The replicated state.
     pub state: StateView,
-    /// Signals state changes; must be registered with the cluster member.
+    /// Signals changes of the replicated state; must be registered with the Raft member.
     pub changes: Arc<Changes>,
-    /// Changes the state.
+    /// Proposes changes of the replicated state to the Raft leader.
     pub proposer: Arc<dyn Proposer>,
     /// Reports the cluster status.
     pub cluster: Arc<dyn ClusterStatus>,
     /// Changes the cluster membership.
     pub members: Arc<dyn Members>,
-    /// Lets this conductor leave.
+    /// Makes this conductor leave the cluster.
     pub departure: Arc<dyn Departure>,
-    /// Sends work to the conductor that manages a node.
+    /// Sends requests, such as power actions, to the conductor that manages a node.
     pub nodes: Arc<dyn NodeGateway>,
-    /// The remaining time of this conductor's lease.
+    /// The remaining time of this conductor's lease (its time-limited right to manage nodes).
     pub lease: Arc<dyn OwnLease>,
     /// Reports the power events not yet delivered to Nova.
     pub notifier: Arc<dyn Notifier>,
     /// Reports how fresh the power states are.
     pub power: Arc<dyn PowerReports>,
-    /// Calls BMCs that have no node.
+    /// Calls BMCs directly, for BMCs that are not enrolled as a node.
     pub machines: Arc<dyn Machines>,
     /// Validates config drives.
     pub drives: Arc<dyn Drives>,
-    /// Validates requests for work, and decides how work ends when its lock is broken.
+    /// Validates requests to start an operation on a node, and decides how an operation ends when
+    /// an operator forcibly removes its lock.
     pub rules: &'static dyn WorkRules,
     /// The access policy, used if callers are authenticated.
     pub policy: Policy,
@@ -129,7 +131,8 @@ struct Admin {
 type AdminState = State<Arc<Admin>>;
 
 impl Admin {
-    /// Finds a node by UUID or name, or else the single node that `ident` matches as a selector.
+    /// Finds a node by UUID or name. Failing that, treats `ident` as a selector (a filter
+    /// expression, such as a MAC address), which must match exactly one node.
     fn node(&self, ident: &str) -> Result<Arc<NodeRecord>, AdminError> {
         let named = match parse_uuid(ident) {
             Some(uuid) => self.ports.state.read().node(NodeId(uuid)).cloned(),
@@ -216,9 +219,10 @@ impl AdminApi {
         Self { router, gate }
     }
 
-    /// Admits a request to the Bare Metal API. The caller is an administrator if the request has
-    /// the admin token, or if the API is open to everybody. Other callers go through the API's
-    /// normal authentication.
+    /// Admits a request that arrived at the admin endpoint and is passed on to the Bare Metal API
+    /// (a `/v1` path or a bulk action). The caller is an administrator if the request has the admin
+    /// token, or if the API is open to everybody. Other callers go through the API's normal
+    /// authentication.
     pub(crate) fn admit(&self, request: &mut Parts, is_open: bool) -> Result<(), AdminError> {
         self.gate.check(request)?;
         if is_open || self.gate.has_token(&request.headers) {

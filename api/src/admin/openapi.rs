@@ -2,7 +2,8 @@
 
 use serde_json::{Map, Value, json};
 
-/// Converts an example with type names as values (see `routes`) to a JSON schema.
+/// Converts an example body to a JSON schema. The example has type names, such as `"int"`, in place
+/// of values; see the module `routes`.
 fn schema(example: &Value) -> Value {
     match example {
         Value::Array(items) => {
@@ -106,7 +107,7 @@ pub(super) fn document(paths: Map<String, Value>) -> Value {
         "info": {"title": "baton admin API", "version": env!("CARGO_PKG_VERSION")},
         "paths": paths,
         "components": {"securitySchemes": {"token": {"type": "http", "scheme": "bearer"}}},
-        // Without `[admin] token` none is needed.
+        // `{}` makes the token optional, because no token is needed unless `[admin] token` is set.
         "security": [{"token": []}, {}],
     })
 }

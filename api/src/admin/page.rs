@@ -31,7 +31,8 @@ static FILES: [(&str, &str, &str); 15] = files! {
     "terminal.js": "text/javascript; charset=utf-8",
 };
 
-/// Content security policy: only these files may run, and they may connect only to this conductor.
+/// Content security policy: the browser is allowed to run only the dashboard's files, and their
+/// scripts are allowed to connect only to this conductor.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; base-uri 'none'; \
                       form-action 'none'; frame-ancestors 'none'";
 

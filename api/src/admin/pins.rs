@@ -1,5 +1,6 @@
 //! Pins: an operator assigns a node to a conductor, by host name. A pin applies while that
-//! conductor is up and serves the node's group, even if it rejoins with another id.
+//! conductor is up and belongs to the node's conductor group. Because the pin names the host, it
+//! still applies if the conductor rejoins the cluster with another id.
 
 use super::conductors;
 use super::error::{AdminError, AdminResult};
@@ -15,7 +16,8 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// Maximum number of pins in a list. Pins are for exceptions; conductor groups suit larger numbers.
+/// Maximum number of pins in a list. Pins are meant for a few exceptional nodes; to place many
+/// nodes, operators use conductor groups.
 const PINS_MAX: usize = 1000;
 
 /// The body of a request to pin a node.

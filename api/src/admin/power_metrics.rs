@@ -8,7 +8,8 @@ use prometheus_client::registry::Registry;
 use std::fmt;
 use std::sync::Arc;
 
-/// Registers the freshness and sensor metrics of this conductor's nodes.
+/// Registers the metrics of this conductor's nodes: the age of their power states, and their sensor
+/// readings.
 pub fn register_power_metrics(registry: &mut Registry, power: Arc<dyn PowerReports>) {
     on_scrape(registry, move |out| write(out, &*power));
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// The maximum length of a label in DNS or Kubernetes.
+/// Maximum length of a rack name; the same as that of a label in DNS or Kubernetes.
 const NAME_BYTES_MAX: usize = 63;
 
 /// Number of node edits that are proposed together, so that they share Raft log entries and writes
@@ -52,12 +52,14 @@ pub(super) async fn list(State(admin): AdminState) -> Reply {
 #[serde(deny_unknown_fields)]
 struct Assignment {
     select: String,
-    /// Null restores the default, the address block of the BMC. The field is required.
+    /// The rack name. The field is required. Null restores the default, which names the rack after
+    /// the subnet of the node's BMC.
     #[serde(deserialize_with = "Option::deserialize")]
     rack: Option<String>,
 }
 
-/// Whether the name can be typed in a selector, and has no other meaning there.
+/// Whether `name` is a valid rack name. It must be usable in a selector (a filter expression for
+/// nodes), so it must not contain characters that have a special meaning there.
 fn is_name(name: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/".contains(&byte);
     (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed)

@@ -18,7 +18,8 @@ use std::collections::BTreeMap;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RebalanceQuery {
-    /// Conductors assumed to drain or leave.
+    /// Conductors that are assumed to give up their nodes, because they are taken out of service or
+    /// leave the cluster.
     without: Option<String>,
     /// Conductors assumed to be up again.
     with: Option<String>,

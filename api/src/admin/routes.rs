@@ -1,10 +1,15 @@
 //! The routes of the admin endpoint, each with its purpose, request body and response.
 //!
-//! A body is described by an example with types in place of its values: `"int"`, `"number"`,
-//! `"text"`, `"flag"`, `"any"`. A type with a `?` can be null, and so can an object with the key
-//! `?`; a key with a `?` can be missing. `{"*": …}` has arbitrary keys. A key in parentheses is
-//! deprecated, and kept for older clients. `openapi.json` is generated from these examples, and a
-//! test checks real responses against it.
+//! A body is described by an example with type names in place of its values: `"int"`, `"number"`,
+//! `"text"`, `"flag"`, `"any"`. Further notation:
+//! - A type name with a `?`, such as `"text?"`, can be null.
+//! - An object that has the key `"?"` can be null.
+//! - A key whose name has a `?` can be missing.
+//! - `{"*": …}` has arbitrary keys.
+//! - A key in parentheses is deprecated, and kept for older clients.
+//!
+//! `openapi.json` is generated from these examples, and a test checks real responses against that
+//! file.
 
 use super::openapi::{document, operation};
 use super::{
@@ -73,7 +78,7 @@ impl Routes {
     }
 }
 
-/// All paths, and the document that describes them.
+/// Returns the router for all admin routes, including the route of their OpenAPI document.
 pub(super) fn router() -> Router<Arc<Admin>> {
     let routes = of_conductors(of_corrections(of_nodes(Routes::default())));
     let document = document(routes.paths);

@@ -38,7 +38,7 @@ impl Scrape<'_> {
         self.optional_gauge(name, help, Some(value))
     }
 
-    /// Without a value, only the description is written.
+    /// Writes a gauge. If `value` is `None`, writes only the metric's description.
     pub(super) fn optional_gauge(
         &mut self,
         name: &str,
@@ -82,7 +82,8 @@ impl Scrape<'_> {
         self.family(MetricType::Counter, name, help, [label], rows)
     }
 
-    /// Writes one gauge or counter for each row, which has a value for each label.
+    /// Writes one gauge or counter for each row. A row consists of one value for each of `labels`,
+    /// and the number to report.
     pub(super) fn family<const N: usize>(
         &mut self,
         kind: MetricType,

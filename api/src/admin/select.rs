@@ -1,7 +1,8 @@
-//! Node selectors, such as `state=deploy-failed group=r12 age>10m sim-*`. A node must match one of
-//! the names and all of the filters. MAC addresses, BMC addresses, the first eight characters of a
-//! UUID, host ranges and address blocks also count as names. The dashboard, its URL and the command
-//! line use the same syntax.
+//! Node selectors, such as `state=deploy-failed group=r12 age>10m sim-*`. Each word is a term: a
+//! filter if it contains `=`, `<` or `>`, and otherwise a name. A node must match one of the names
+//! and all of the filters. The following also count as names: a MAC address, a BMC address, the
+//! first eight characters of a UUID, a host range (`node[01-40]`) and an address block (a subnet of
+//! BMCs in CIDR notation). The dashboard, its URL and the command line use the same syntax.
 
 mod pattern;
 
@@ -21,12 +22,12 @@ use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// Maximum number of terms. A list of names may be long.
+/// Maximum number of terms. It is high because a selector can list many node names.
 const WORDS_MAX: usize = 2000;
 
-/// The deprecated key for `conductor`. In Ironic, the `owner` of a node is a project, so the key is
-/// accepted only where it cannot mean a project. Otherwise a user who expects Ironic's meaning
-/// could switch other people's machines.
+/// The deprecated filter key for `conductor`. In Ironic, the `owner` of a node is a project, so the
+/// key is accepted only where it cannot mean a project. Otherwise a user who expects Ironic's
+/// meaning could power other people's machines on or off.
 const DEPRECATED_KEY: &str = "owner";
 const AMBIGUOUS_OWNER: &str = "`owner` may mean the conductor or the project of a node; write `conductor` for the conductor. \
                        `baremetal node list --owner` lists the nodes of a project";
@@ -37,10 +38,12 @@ pub(super) struct Selector {
     names: Vec<String>,
     /// The names that could also be a MAC address, a BMC address or a UUID prefix.
     marks: Vec<MachineIdent>,
-    /// Host ranges, and address blocks of BMCs. As with patterns, not every member has to exist.
+    /// Host ranges; `blocks` has the address blocks of BMCs. Unlike a plain name, a range or block
+    /// is not an error if it covers names or addresses that no node has.
     ranges: Vec<HostRange>,
     blocks: Vec<Block>,
-    /// The names that are UUID patterns; computed when the first node is matched.
+    /// The names with `*` that are also matched against node UUIDs; computed when the first node is
+    /// matched.
     of_uuids: OnceLock<Vec<String>>,
     tests: Vec<NodeFilter>,
 }
@@ -130,7 +133,8 @@ impl FilterKey {
         )
     }
 
-    /// Whether the values may have host ranges. Values of other keys can contain literal brackets.
+    /// Whether the values of this key are allowed to contain host ranges. In the values of other
+    /// keys, brackets are literal characters.
     const fn has_ranges(self) -> bool {
         matches!(self, Self::Rack | Self::Conductor | Self::Group)
     }
@@ -239,7 +243,7 @@ impl Selector {
                 selector.tests.push(NodeFilter::parse(word)?);
             } else {
                 let word = word.to_lowercase();
-                // Lists are printed with a comma after each name.
+                // Ignore a trailing comma, so that a printed list such as `a, b, c` can be pasted.
                 for name in split_list(word.strip_suffix(',').unwrap_or(&word)) {
                     selector.add_name(name)?;
                 }
@@ -279,9 +283,9 @@ impl Selector {
         !self.blocks.is_empty() && address().is_some_and(is_in_block)
     }
 
-    /// Returns the terms that at least one node must match: the names without `*`, and the values
-    /// of negated free-form filters such as `rack!=r1`. A term that no node matches is probably a
-    /// typo.
+    /// Returns the terms that each must match at least one node, because a term without a match is
+    /// probably a typo. These terms are the names without `*`, and the values of negated free-form
+    /// filters, such as `r1` in `rack!=r1`.
     pub(super) fn expected(&self) -> Expected {
         let names = self.names.iter().filter(|name| !name.contains('*'));
         let marks = names
@@ -311,8 +315,8 @@ impl Selector {
     }
 
     /// Returns the patterns that are matched against UUIDs. A pattern is used for UUIDs only if it
-    /// matches no node name. Otherwise `db*`, meant for database servers, would also select the one
-    /// in 256 other nodes whose UUID starts with `db`.
+    /// matches no node name. Otherwise `db*`, meant for database servers, would also select every
+    /// node whose UUID happens to start with `db`, which is one node in 256.
     fn of_uuids(&self, state: &ClusterState) -> &[String] {
         self.of_uuids.get_or_init(|| {
             let may_be = |word: &&String| {
@@ -427,7 +431,7 @@ impl NodeFilter {
     }
 }
 
-/// See [`Selector::expected`].
+/// The names and values of a selector that no node has matched so far. See [`Selector::expected`].
 pub(super) struct Expected {
     names: HashSet<String>,
     /// The names that could also be a MAC address, a BMC address or a UUID prefix.
@@ -439,7 +443,7 @@ pub(super) struct Expected {
 }
 
 impl Expected {
-    /// Removes the names and values that this node has.
+    /// Removes the names and values that this node matches from those that are still expected.
     pub(super) fn observe(&mut self, state: &ClusterState, node: &NodeRecord) {
         if !self.names.is_empty() {
             let name = node.name.as_deref().unwrap_or_default().to_lowercase();

@@ -1,5 +1,5 @@
-//! The sensor readings and events of this conductor's nodes as metrics. No label names a node or a
-//! sensor.
+//! The sensor readings and events of this conductor's nodes as metrics. The metrics are aggregates:
+//! they have no label for individual nodes or sensors.
 
 use super::scrape::Scrape;
 use baton_model::machine::{Health, Measure, SensorCounts, SensorDigest, SensorKind, Unit};

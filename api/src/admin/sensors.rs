@@ -30,7 +30,8 @@ async fn fetch_report(admin: &Admin, node: &NodeRecord) -> Result<SensorReport, 
     Err("unexpected reply from the conductor of the node".into())
 }
 
-/// Returns the history of peak values in this unit, if the machine has such sensors.
+/// Returns the history of the highest readings among the sensors that measure in `unit`, or `None`
+/// if the machine has no such sensors.
 fn highest(report: &SensorReport, unit: Unit) -> Option<Value> {
     let points = report.history.iter().filter_map(|(at, peaks)| {
         Some(json!({"at": time(*at), "value": peaks[unit as usize]?.value()}))

@@ -1,9 +1,9 @@
-//! Staleness: the age of the last confirmed read of each node's power state. Power sync's service
-//! level is measured by it.
+//! Staleness: the time since a node's power state was last read successfully. It measures the
+//! service level of power sync.
 //!
-//! Every conductor keeps counts for its own nodes, and this module adds them up. Details are
-//! fetched only for the listed nodes, so a report costs the same for a hundred nodes and for a
-//! hundred thousand.
+//! Every conductor keeps counts for its own nodes, and this module adds them up. The report lists
+//! only the stalest nodes, and details are fetched only for those nodes. So a report costs the same
+//! for a hundred nodes and for a hundred thousand.
 
 use super::{Admin, AdminState};
 use crate::http::reply::Reply;

@@ -1,6 +1,6 @@
-//! The random token that a conductor generates if `[admin] token` is not set. It is stored in the
-//! data directory, so that `baton cluster backup` works without configuration, but only for users
-//! who can read the data anyway.
+//! The random token that a conductor generates if `[admin] token` is not set. The token is stored
+//! in the data directory, where `baton cluster backup` finds it without any configuration. Only
+//! local users who can read the data directory anyway can get the token.
 
 use super::AdminToken;
 use baton_config::Config;

@@ -1,5 +1,5 @@
-//! Classifies the problems of a node that need an operator. Used by the attention list, the fleet
-//! list and the health metric.
+//! Classifies the problems of a node that need an operator. Used by `GET /admin/v1/attention`,
+//! `GET /admin/v1/fleet` and the health metric.
 
 use baton_model::ids::WallMs;
 use baton_model::machine::Health;
@@ -8,22 +8,22 @@ use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::{Fault, NodeRecord, Onsets};
 
-/// Returns the health of a machine if it is bad. Nodes in maintenance are excluded: an operator
-/// already knows, and power sync does not refresh their health.
+/// Returns the health of a machine if it is worse than `Ok`. Nodes in maintenance are excluded,
+/// because an operator already attends to them, and power sync does not refresh their health.
 pub(super) fn bad_health(node: &NodeRecord) -> Option<Health> {
     node.health()
         .filter(|health| *health > Health::Ok && !node.maintenance)
 }
 
-/// Whether the BMC has recently logged a critical event. Nodes in maintenance are excluded, because
-/// power sync does not clear their alarm.
+/// Whether the node's log alarm is open, that is, the BMC has recently logged a critical event.
+/// Nodes in maintenance are excluded, because power sync does not clear their alarm.
 pub(super) fn has_log_alarm(node: &NodeRecord) -> bool {
     node.log_alarm.as_ref().is_some_and(|alarm| alarm.is_open) && !node.maintenance
 }
 
-/// Returns the current reason why power sync leaves a machine's power state to an operator's
-/// decision. A hardware fault overrides the original reason, unless the original reason is a
-/// restore from a backup.
+/// A node is held when power sync stops restoring its power state and waits for an operator's
+/// decision. Returns the current reason for that. A hardware fault overrides the original reason,
+/// unless the original reason is that the cluster was restored from a backup.
 pub(super) const fn held_for(held: &Held) -> HoldReason {
     match held.reason {
         HoldReason::Restore => HoldReason::Restore,
@@ -35,7 +35,8 @@ pub(super) const fn held_for(held: &Held) -> HoldReason {
 /// A problem of a node that needs an operator.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum NodeProblem {
-    /// The node waits for a decision: the reason, and its current power state.
+    /// The node's power state waits for an operator's decision. The fields are the reason and the
+    /// current power state.
     Held(HoldReason, Option<PowerState>),
     Login,
     Fault(&'static str),
@@ -47,7 +48,8 @@ pub(super) enum NodeProblem {
 
 impl NodeProblem {
     /// Returns the node's problems: a power state that waits for an operator's decision, at most
-    /// one management problem, and hardware problems.
+    /// one management problem (such as a refused login or a failed provision state), and hardware
+    /// problems.
     pub(super) fn of(node: &NodeRecord) -> impl Iterator<Item = Self> + use<> {
         node.awaiting_decision()
             .map(|held| Self::Held(held_for(held), node.power_state))
@@ -126,7 +128,8 @@ impl NodeProblem {
         }
     }
 
-    /// Returns the possible decisions for such nodes, as paths below `/admin/v1/corrections`.
+    /// Returns the decisions that an operator can make for a node with this problem, as paths below
+    /// `/admin/v1/corrections`.
     pub(super) const fn decisions(self) -> &'static [&'static str] {
         match self {
             Self::Held(HoldReason::Restore, _) => &["accept"],
@@ -178,7 +181,7 @@ impl NodeProblem {
     }
 }
 
-/// A power state as selectors write it.
+/// Returns the word for a power state in a node selector, such as `on` in `power=on`.
 pub(super) const fn power_word(state: Option<PowerState>) -> &'static str {
     match state {
         Some(PowerState::On) => "on",

@@ -1,8 +1,9 @@
-//! `GET /admin/v1/watch`: node changes as this conductor applies them, as server-sent events.
+//! `GET /admin/v1/watch`: streams node changes as server-sent events, when this conductor applies
+//! them from the Raft log.
 //!
-//! Each event carries the node's state after the change, so a client needs no second request;
-//! consecutive changes of one node may be merged. A client that falls behind gets `reset` and must
-//! read everything again.
+//! Each event carries the node's state after the change, so a client needs no second request.
+//! Consecutive changes of one node can be merged into one event. A client that falls behind gets a
+//! `reset` event and must read all nodes again.
 
 use super::AdminState;
 use super::error::AdminError;

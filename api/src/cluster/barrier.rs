@@ -1,8 +1,9 @@
-//! Shares one read barrier among concurrent reads.
+//! Shares one Raft read barrier among concurrent reads. A barrier waits until the local state
+//! contains all changes that were acknowledged before the barrier started.
 //!
 //! A read must not return stale data, so it waits for a barrier that *starts* after the read
-//! arrived. All reads that arrive while one barrier runs share the next. Under load, the cost of
-//! barriers thus depends on their round-trip time, not on the number of reads.
+//! arrived. All reads that arrive while one barrier runs share the next barrier. Under load, the
+//! number of barriers thus depends on their round-trip time, not on the number of reads.
 
 use baton_model::port::cluster::{ProposeError, Proposer};
 use futures_util::FutureExt;
@@ -22,7 +23,7 @@ struct Queue {
     pending: bool,
 }
 
-/// Shares barriers among reads. Dropping a waiting read harms no other.
+/// Shares barriers among reads. Cancelling a waiting read does not affect the other reads.
 pub(crate) struct Barriers {
     proposer: Arc<dyn Proposer>,
     queue: Arc<Mutex<Queue>>,
@@ -36,7 +37,7 @@ impl Barriers {
         }
     }
 
-    /// Waits until the local state has everything that was acknowledged before the call.
+    /// Waits until the local state contains every change that was acknowledged before this call.
     pub(crate) fn wait(&self) -> SharedBarrier {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         if let (true, Some(newest)) = (queue.pending, &queue.newest) {

@@ -1,13 +1,13 @@
-//! `Changes`: notifies waiting requests that the replicated state has changed, and watchers which
-//! nodes changed.
+//! `Changes` notifies two kinds of listeners. Waiting requests learn that the replicated state has
+//! changed. Watchers (clients of `GET /admin/v1/watch`) learn which nodes have changed.
 
 use baton_model::ids::{LogIndex, NodeId};
 use baton_model::port::cluster::ChangeSink;
 use baton_model::state::Change;
 use tokio::sync::{broadcast, watch};
 
-/// How many changes a watcher may lag behind before it gets a reset. At a thousand changes a
-/// second, that is four seconds.
+/// How many changes a watcher can lag behind before it gets a `reset` event and must read
+/// everything again. At a thousand changes a second, that is four seconds.
 const BEHIND_MAX: usize = 4096;
 
 /// An update for watchers.
@@ -39,7 +39,7 @@ impl Default for Changes {
 }
 
 impl Changes {
-    /// Returns a receiver that is notified of entries applied from now on.
+    /// Returns a receiver that is notified of Raft log entries applied from now on.
     pub(crate) fn listen(&self) -> watch::Receiver<LogIndex> {
         self.applied_index.subscribe()
     }
@@ -57,14 +57,14 @@ impl Changes {
 
 impl ChangeSink for Changes {
     fn applied(&self, index: LogIndex, changes: &[Change]) {
-        // Usually there are no receivers, and then this costs two atomic loads.
+        // Usually neither channel has a receiver, and this method then costs only two atomic loads.
         if self.applied_index.receiver_count() > 0 {
             self.applied_index.send_replace(index);
         }
         if self.updates.receiver_count() > 0 {
             for change in changes {
                 if let Change::Node(id) = change {
-                    // The last watcher may just have gone.
+                    // The send fails if the last watcher has just disconnected, which is harmless.
                     drop(self.updates.send(WatchUpdate::Node(*id)));
                 }
             }

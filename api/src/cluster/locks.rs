@@ -1,4 +1,5 @@
-//! Waiting for the locks of nodes.
+//! Lets API requests wait for node locks. A node is locked while an operation, such as a power
+//! action, runs on it.
 
 use super::changes::Changes;
 use crate::http::error::ApiError;
@@ -11,8 +12,9 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-/// How many requests may wait for node locks at once; each holds a connection and its body. Further
-/// requests for a locked node get 409 immediately, which clients retry.
+/// Maximum number of requests that wait for node locks at once. Each occupies a connection and
+/// memory for its body. Further requests for a locked node get 409 immediately, and clients retry
+/// them.
 const WAITERS_MAX: usize = 1024;
 
 /// Lets requests wait until nodes are unlocked.
@@ -48,9 +50,9 @@ impl Locks {
         self.until(deadline, || self.held(nodes)).await
     }
 
-    /// Waits until the node is unlocked or its provision state differs from that in `node`. A new
-    /// state ends the wait because a user is allowed to abort an operation once that operation
-    /// waits for the machine, even though the node is still locked.
+    /// Waits until the node is unlocked or its provision state differs from that in `node`. The new
+    /// state could be a wait state, such as `clean wait`. In a wait state a user is allowed to
+    /// abort the operation although the node is still locked, so there is no need to wait longer.
     ///
     /// # Errors
     /// Ironic's 409 at the deadline.
@@ -97,7 +99,7 @@ impl Locks {
     }
 }
 
-/// A lock, who holds it, and what for.
+/// A locked node, the host of the conductor that holds the lock, and the purpose of the lock.
 struct Held {
     node: NodeId,
     host: Box<str>,

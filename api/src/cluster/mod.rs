@@ -1,5 +1,6 @@
-//! `Cluster`: the handlers' access to the cluster. Handlers read its state behind a barrier, change
-//! it with proposals, and send work to the conductors of nodes.
+//! `Cluster`: the handlers' access to the cluster. Handlers read the replicated state after a Raft
+//! read barrier, change it with Raft proposals, and send operations such as power actions to the
+//! conductor that manages the node.
 //!
 //! Changes use optimistic concurrency: read, decide, propose with the revision that was read, and
 //! retry if the record has changed. So two clients that patch one node concurrently both succeed,
@@ -39,7 +40,8 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 /// Maximum number of attempts when the record changes concurrently. Each conflict means that
-/// another change succeeded, so more conflicts in a row indicate a client that hammers one record.
+/// another change succeeded, so this many conflicts in a row indicate a client that changes one
+/// record incessantly.
 const ATTEMPTS_MAX: u32 = 16;
 
 /// What the API needs from the rest of the process.
@@ -48,24 +50,24 @@ pub struct Deps {
     pub state: StateView,
     /// Proposes changes of the state.
     pub proposer: Arc<dyn Proposer>,
-    /// Sends work to the conductor that manages a node.
+    /// Sends requests, such as power actions, to the conductor that manages a node.
     pub nodes: Arc<dyn NodeGateway>,
     /// Clock and randomness.
     pub env: Env,
-    /// Signals state changes; must be registered with the state machine.
+    /// Signals changes of the replicated state; must be registered with the Raft state machine.
     pub changes: Arc<Changes>,
-    /// Reports the power events not yet delivered to Nova.
+    /// Reports the power changes that Nova has not been told about yet.
     pub notifier: Arc<dyn Notifier>,
     /// Validates config drives.
     pub drives: Arc<dyn Drives>,
-    /// Validates requests for work.
+    /// Validates requests to start an operation, such as a deployment, on a node.
     pub rules: &'static dyn WorkRules,
     /// The access policy.
     pub policy: Policy,
 }
 
-/// A request extension that marks a request as part of a bulk action. The power-ons of such
-/// requests are spread over time.
+/// A request extension that marks a request as part of a bulk action (one action on many nodes).
+/// The machines of such requests are powered on gradually instead of all at once.
 #[derive(Clone, Copy)]
 pub(crate) struct Paced;
 
@@ -86,7 +88,7 @@ pub(crate) struct Cluster {
     locks: Locks,
 }
 
-/// A command, and the nodes whose locks it may have to wait for.
+/// A command for the Raft log, and the nodes whose locks can block it.
 #[derive(Clone)]
 pub(crate) struct Change {
     pub(crate) nodes: Vec<NodeId>,
@@ -128,8 +130,8 @@ impl Cluster {
 
     // --- Reading ---------------------------------------------------------------------------------
 
-    /// Waits until the local state has everything that was acknowledged before the call, by any
-    /// conductor.
+    /// Waits until the local state contains every change that any conductor acknowledged before
+    /// this call.
     pub(crate) async fn fresh(&self) -> Result<(), ApiError> {
         Ok(self.barriers.wait().await?)
     }
@@ -190,13 +192,13 @@ impl Cluster {
         )))
     }
 
-    /// Proposes a change that depends on nothing that was read.
+    /// Proposes a fixed change, one that was not computed from the current state.
     pub(crate) async fn propose(&self, what: String, change: &Change) -> Result<(), ApiError> {
         self.change(what, || Ok(Some(change.clone()))).await
     }
 
-    /// Applies the edits that `decide` computes from the newest record of the node in the first
-    /// path segment. An empty list means that there is nothing to do.
+    /// Edits the node that the first segment of the path names. `decide` computes the edits from
+    /// the node's newest record; an empty list means that there is nothing to do.
     pub(crate) async fn edit<F>(&self, call: &Call, decide: F) -> Result<(), ApiError>
     where
         F: Fn(&NodeRecord) -> Result<Vec<NodeEdit>, ApiError> + Send + Sync,
@@ -229,8 +231,8 @@ impl Cluster {
 
     // --- Work ------------------------------------------------------------------------------------
 
-    /// Sends work to the node's conductor. Returns when the work is accepted or done, depending on
-    /// the kind of request.
+    /// Asks the node's conductor to run an operation. Returns when the operation is accepted or
+    /// done, depending on the kind of request.
     pub(crate) async fn work(
         &self,
         call: &Call,
@@ -294,8 +296,9 @@ impl Cluster {
         log_power_request(call, node.id, &request);
         let mut id = call.request_id();
         if let NodeRequest::Connect(Rewiring::Detach(_)) = request {
-            // A detach may roll back an attach of the same call, and must not be taken for a retry
-            // of that attach.
+            // One API call can attach a network port and then detach it to roll back. The detach
+            // gets its own request id, so that the conductor does not mistake it for a retry of the
+            // attach.
             id.0 = format!("{id}-detach").into();
         }
         Ok(self.nodes.request(node.id, id, request).await?)
@@ -332,7 +335,7 @@ fn log_power_request(call: &Call, node: NodeId, request: &NodeRequest) {
     );
 }
 
-/// The node of this uuid or name, if the caller may know that it exists.
+/// Finds a node by UUID or name, if the caller is allowed to know that it exists.
 pub(crate) fn visible_node<'a>(
     state: &'a ClusterState,
     call: &Call,
@@ -361,7 +364,8 @@ pub(crate) fn visible_node<'a>(
     Ok(found)
 }
 
-/// Finds a node by UUID or name, and checks that the caller may perform the request's action on it.
+/// Finds a node by UUID or name, and checks that the caller is allowed to perform the request's
+/// policy action on it.
 pub(crate) fn find_node<'a>(
     state: &'a ClusterState,
     call: &Call,
@@ -372,7 +376,7 @@ pub(crate) fn find_node<'a>(
     Ok(found)
 }
 
-/// Returns the node's owner and lessee, for policy checks.
+/// Returns the node's `owner` and `lessee` projects, for policy checks.
 pub(crate) fn node_tenancy(node: &NodeRecord) -> ResourceOwnership {
     ResourceOwnership::to(node.owner.as_deref(), node.lessee.as_deref())
 }

@@ -1,5 +1,4 @@
-//! The bodies of requests: how large they may be, how long they may take, and how their text is
-//! encoded.
+//! Request bodies: their size limits, their read timeout, and their text encoding.
 
 use super::budget::Reservation;
 use super::error::ApiError;
@@ -16,18 +15,19 @@ use tokio::time::timeout;
 
 /// Largest body of most requests (Ironic `[api]max_json_body_size`).
 pub(crate) const BODY_BYTES_MAX: usize = 1 << 20;
-/// Largest body of `PUT …/states/provision`, which may carry a config drive, and of an agent's
-/// inventory, with which it sends its logs.
+/// Size limit for two large kinds of body: that of `PUT …/states/provision`, which can carry a
+/// config drive, and a deploy agent's inventory, which includes the agent's logs.
 const LARGE_BODY_BYTES_MAX: usize = 64 << 20;
-/// Maximum number of JSON values in an agent's inspection data. The limit is generous, so that it
-/// refuses only what no real machine sends. That is safe because the data is parsed in parts, and
-/// the inspection continues without the data of the agent's collectors if that data is too large.
+/// Maximum number of JSON values in an agent's inspection data. The limit is so high that no real
+/// machine reaches it. A high limit is safe for two reasons. The data is parsed in parts. And if
+/// the output of the agent's inspection collectors is too large, the inspection continues without
+/// that output.
 const INSPECTION_VALUES_MAX: usize = 10 * VALUES_MAX;
-/// How long a client may take to send its body. A config drive of 64 MiB over 10 Mbit/s takes 54 s.
+/// Timeout for receiving a body. A config drive of 64 MiB over 10 Mbit/s takes 54 s.
 const BODY_READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long the client of a refused request may pause before its connection is closed. A lost
-/// packet is sent again sooner.
+/// While the body of a refused request is being discarded, the connection is closed if the client
+/// sends nothing for this long. TCP retransmits a lost packet in less time.
 const DISCARD_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// A request body that is still being received. When this value is dropped, the rest of the body is
@@ -98,8 +98,9 @@ impl RequestBody {
         self.is_deferred
     }
 
-    /// Returns the body read so far, converted to UTF-8 if it has a byte-order mark. The memory
-    /// stays reserved until the last clone is dropped.
+    /// Returns the body, or an empty body if it has not been read yet. A body with a byte-order
+    /// mark is converted to UTF-8. The body counts against the memory budget for bodies until the
+    /// last clone of the result is dropped.
     pub(crate) fn text(&self) -> Bytes {
         self.text.get().cloned().unwrap_or_default()
     }
@@ -184,8 +185,8 @@ fn too_large(bytes_max: usize) -> ApiError {
     ApiError::guard(StatusCode::PAYLOAD_TOO_LARGE, text)
 }
 
-/// Decodes a body that starts with a byte-order mark, as Windows files do: UTF-8 from the editor,
-/// UTF-16 from PowerShell.
+/// Decodes a body that starts with a byte-order mark. Files made on Windows often do: the editor
+/// writes UTF-8 with a mark, and PowerShell writes UTF-16.
 fn decoded(body: Bytes) -> Result<Bytes, ApiError> {
     let unit: fn([u8; 2]) -> u16 = match &body[..] {
         [0xef, 0xbb, 0xbf, ..] => return Ok(body.slice(3..)),

@@ -1,16 +1,17 @@
-//! The memory that request bodies may take at the same time, and each caller's share of it.
+//! Limits the memory that all request bodies together use, and each caller's share of it.
 //!
-//! A body counts with its text and with its parsed values. A handler makes a few copies of both, so
-//! the process needs up to five times these numbers.
+//! Both the text of a body and its parsed JSON values count towards the limits. A handler makes a
+//! few copies of both, which are not counted, so the process can need up to five times the limits.
 
 use super::error::{ApiError, RETRY_AFTER_S};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Bytes per request that are not counted: as much as the buffer of its connection. So heartbeats
-/// and power requests are never refused.
+/// The first this many bytes of each request are not counted; the connection's buffer is that large
+/// anyway. So small requests, such as heartbeats and power requests, are never refused.
 const FREE_BYTES: usize = 64 << 10;
-/// For one account: the largest body with the most values, or a hundred usual config drives.
+/// The limit for one `Account`. It is enough for one body of the maximum size with the maximum
+/// number of JSON values, or for a hundred typical config drives.
 const ACCOUNT_BYTES_MAX: usize = 128 << 20;
 /// The limit for all projects together. It is 64 MiB more than one account can use, so another
 /// project still has room for a body of the maximum size.
@@ -21,7 +22,7 @@ const PROJECTS_BYTES_MAX: usize = 192 << 20;
 pub(super) enum Account {
     /// All callers of the paths that need no login.
     Anonymous,
-    /// Callers who have logged in; `None` for all without a project.
+    /// Authenticated callers of one project; `None` is shared by all callers without a project.
     Project(Option<Box<str>>),
 }
 
@@ -40,7 +41,7 @@ impl Budget {
     }
 }
 
-/// A part of the budget, until it is dropped.
+/// The part of the budget that one request uses. Dropping the reservation frees that part.
 pub(super) struct Reservation {
     budget: Budget,
     account: Account,

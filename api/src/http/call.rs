@@ -17,7 +17,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// The data that the outer service determines for a request before routing.
+/// The data about a request that is determined before the request is routed.
 #[derive(Clone)]
 pub(crate) struct RequestInfo {
     pub(crate) version: Version,
@@ -30,7 +30,7 @@ pub(crate) struct RequestInfo {
     pub(crate) options: Arc<ApiOptions>,
 }
 
-/// One routed, allowed request.
+/// A request that has been routed and authorized.
 pub(crate) struct Call {
     pub(crate) method: Method,
     /// The negotiated microversion.
@@ -58,13 +58,13 @@ impl Call {
         self.params.get(at).map_or("", String::as_str)
     }
 
-    /// The request's id, to be carried by the work it starts.
+    /// Returns the request's id, which is passed on to the operation that the request starts.
     pub(crate) fn request_id(&self) -> RequestId {
         RequestId(self.request_id.to_str().unwrap_or_default().into())
     }
 
-    /// Returns 406 if the microversion is below 1.`since`, which introduced a filter, value or
-    /// verb.
+    /// Returns 406 if the request's microversion is below 1.`since`. `since` is the version that
+    /// introduced a filter, value or verb that the request uses.
     pub(crate) fn require_version(&self, since: u16) -> Result<(), ApiError> {
         if self.version.has(since) {
             Ok(())
@@ -87,7 +87,8 @@ impl Call {
         ])
     }
 
-    /// Whether the body may be large, and is empty until [`Call::read_body`].
+    /// Whether reading the body is deferred because the body can be large. If so, `body` is empty
+    /// until [`Call::read_body`] is called.
     pub(crate) fn is_body_deferred(&self) -> bool {
         self.source.is_deferred()
     }

@@ -1,20 +1,21 @@
 //! Protection against cross-site request forgery.
 //!
-//! If no login is needed, or the browser logs in automatically, any page that an operator visits
-//! could change something here, because browsers submit forms without a CORS preflight. But they
-//! identify the page: in `Sec-Fetch-Site`, for TLS and local addresses, and in `Origin` with each
-//! POST (Fetch standard, "Append a request `Origin` header"; W3C Fetch Metadata). Other programs
-//! send neither header, and are admitted whatever their `Content-Type`.
+//! Browsers submit forms without a CORS preflight. So if no login is needed, or the browser logs in
+//! automatically, any web page that an operator visits could change something here. But browsers
+//! identify the requesting page in two headers. They send `Sec-Fetch-Site` to TLS and local
+//! addresses, and `Origin` with each POST (Fetch standard, "Append a request `Origin` header"; W3C
+//! Fetch Metadata). Other programs send neither header, and are admitted regardless of their
+//! `Content-Type`.
 //!
-//! For any change but a plain POST, browsers first send a preflight `OPTIONS`, which baton never
-//! grants.
+//! Before any modifying request other than a POST that a form could send, browsers send a preflight
+//! `OPTIONS`. baton never grants a preflight.
 
 use super::error::ApiError;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode, header};
 
-/// Refuses a modifying request from a page of another site. `names` are this listener's names in
-/// URLs, with the port if there is one.
+/// Refuses a modifying request from a page of another site. `names` are the host names under which
+/// clients reach this listener, each with its port if the URL has one.
 pub(crate) fn refuse_foreign_page(request: &Parts, names: &[&str]) -> Result<(), ApiError> {
     if request.method.is_safe() || !is_foreign(request, names) {
         return Ok(());
@@ -34,8 +35,8 @@ fn is_foreign(request: &Parts, names: &[&str]) -> bool {
     let Some(origin) = headers.get(header::ORIGIN) else {
         return false;
     };
-    // A proxy may have rewritten the host name. Requests that need a preflight are safe without
-    // comparing names.
+    // A request that needs a preflight cannot come from another site, because baton grants no
+    // preflight. Do not compare host names for such a request: a proxy may have rewritten `Host`.
     if request.method != Method::POST || is_json(headers) {
         return false;
     }
@@ -66,7 +67,7 @@ fn is_same_origin(origin: &str, name: &str) -> bool {
     !rest.is_empty() && bare(rest) == bare(name)
 }
 
-/// Whether the body is declared as JSON, which no form can do.
+/// Whether the body is declared as JSON. An HTML form cannot send that content type.
 fn is_json(headers: &HeaderMap) -> bool {
     let declared = headers.get(header::CONTENT_TYPE);
     let declared = declared.and_then(|value| value.to_str().ok());
@@ -104,7 +105,8 @@ mod tests {
             ("POST", &[("origin", "null")], true),
             ("POST", &[("origin", "")], true),
             ("GET", &[("origin", "http://evil.example")], false),
-            // A cross-site preflight would have failed, so this is our own page behind a proxy.
+            // Another site cannot send a PUT, because its preflight would fail. So this request
+            // comes from baton's own page behind a proxy.
             ("PUT", &[("origin", "http://bm.example")], false),
             (
                 "POST",

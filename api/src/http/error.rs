@@ -1,5 +1,5 @@
-//! Error responses with Ironic's bodies: a JSON document whose `error_message` is itself JSON in a
-//! string.
+//! Error responses in Ironic's formats. Most bodies have a wrapper: a JSON object whose
+//! `error_message` is a string that itself contains JSON.
 
 use super::out::Out;
 use super::reply::Reply;
@@ -17,8 +17,9 @@ use std::borrow::Cow;
 /// (`docs/adr`), so the first retry mostly succeeds.
 pub(crate) const RETRY_AFTER_S: u32 = 1;
 
-/// Longest text of an error. Some quote the request, and a response stays in memory until its
-/// client has read it. The longest regular one is a `last_error` of 4,096 characters.
+/// Maximum length of an error text. A limit is needed because some errors quote the request, and a
+/// response stays in memory until the client has read it. The longest normal text is a `last_error`
+/// of 4,096 characters.
 const TEXT_BYTES_MAX: usize = 32 << 10;
 
 /// The shape of an error body.
@@ -28,7 +29,8 @@ enum Shape {
     Application,
     /// `code`, `title`, `description` inside the wrapper, as from Ironic's web framework.
     Framework,
-    /// `faultcode`, `faultstring` without the wrapper, as from Ironic's request guards.
+    /// `faultcode`, `faultstring` without the wrapper, as from the checks that Ironic runs before
+    /// the application, such as size limits.
     Bare,
     /// `message` and `code` under `error`, as from Ironic's basic authentication.
     Basic,
@@ -45,7 +47,7 @@ pub(crate) struct ApiError {
 }
 
 impl ApiError {
-    /// An error of the application.
+    /// Creates an ordinary error, with the body format `Shape::Application`.
     pub(crate) fn new(status: StatusCode, text: impl Into<Cow<'static, str>>) -> Self {
         let mut text = text.into();
         if text.len() > TEXT_BYTES_MAX {
@@ -99,7 +101,8 @@ impl ApiError {
         Self::new(StatusCode::CONFLICT, text)
     }
 
-    /// 406: the version allows no such field, filter, verb or value.
+    /// 406: the request's microversion does not have a field, filter, verb or value that the
+    /// request uses.
     pub(crate) fn not_acceptable() -> Self {
         Self::new(StatusCode::NOT_ACCEPTABLE, "Request not acceptable.")
     }
@@ -131,7 +134,7 @@ impl ApiError {
         Self::new(StatusCode::NOT_ACCEPTABLE, text).shaped(Shape::Framework)
     }
 
-    /// An error of the request guards, such as size limits, which run before the application.
+    /// Creates an error of a check that runs before the application, such as a size limit.
     pub(crate) fn guard(status: StatusCode, text: impl Into<Cow<'static, str>>) -> Self {
         Self::new(status, text).shaped(Shape::Bare)
     }
@@ -156,7 +159,8 @@ impl ApiError {
             Refusal::Moved { .. } => Self::conflict(format!(
                 "Node {node} was changed by another request; please retry."
             )),
-            // These refusals apply only to commands of conductors, never to those of users.
+            // Only commands that a conductor issues for itself can get these refusals. Commands
+            // that come from API requests never do.
             Refusal::Fenced { .. } | Refusal::SessionOver | Refusal::HostTaken => {
                 Self::internal("Internal error: unexpected refusal.")
             }

@@ -3,8 +3,8 @@
 use baton_model::env::Entropy;
 use uuid::{Builder, Uuid};
 
-/// A uuid that a client wrote. Only the hyphenated form counts: the others would make names such as
-/// `deadbeef…` ambiguous.
+/// Parses a UUID that a client sent. Only the hyphenated form is accepted. Otherwise a name that
+/// consists of 32 hex digits would be mistaken for a UUID.
 pub(crate) fn parse_uuid(text: &str) -> Option<Uuid> {
     (text.len() == 36)
         .then(|| Uuid::try_parse(text).ok())

@@ -14,8 +14,8 @@ struct Request {
     status: u16,
 }
 
-/// Upper bounds of the duration histogram, in seconds: from a read in memory to a write that waited
-/// for a lock.
+/// Upper bounds of the duration histogram, in seconds. They range from a read that is served from
+/// memory to a write that had to wait for a node's lock.
 const DURATION_BUCKETS_S: [f64; 9] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.05, 0.25, 1.0, 5.0];
 
 /// The metrics of one public API.

@@ -1,7 +1,9 @@
-//! [`Origin`]: whether a request may come from a deploy agent that has no token yet.
+//! [`Origin`]: decides whether a request is accepted as coming from a deploy agent that has no
+//! token yet.
 //!
 //! A machine that boots from the network has no secret, and every previous tenant knows its MAC
-//! addresses. Only the source of the request distinguishes the agent from them.
+//! addresses. Only the network source of the request distinguishes the real agent from a previous
+//! tenant who impersonates it.
 
 use super::identity::Peer;
 use crate::cluster::Cluster;
@@ -11,7 +13,7 @@ use baton_model::inspection::subnet::is_in;
 use std::convert::Infallible;
 use std::net::IpAddr;
 
-/// A request extension that marks requests to `[deploy] listen`.
+/// A request extension that marks requests that arrived at the deploy listener (`[deploy] listen`).
 #[derive(Clone, Copy, Debug)]
 pub struct DeployListener;
 
@@ -24,17 +26,19 @@ pub(crate) struct Origin {
 
 impl Origin {
     /// Whether the request's source is accepted for a deploy agent. If `agent_networks` is set, the
-    /// caller's address decides. Otherwise the deploy listener is always accepted, and so is the
-    /// API port, unless two conditions hold: projects can use that port (Keystone), and the cluster
-    /// has feature level 3, which means that no older conductor still accepts agents there.
+    /// caller's address must be in one of those networks. Otherwise requests to the deploy listener
+    /// are always accepted. Requests to the API port are accepted too, unless both of these hold:
+    /// - The API uses Keystone, so tenants' projects can use that port.
+    /// - All conductors are upgraded (the cluster has feature level 3), so no older conductor still
+    ///   accepts agents on that port.
     pub(crate) fn may_be_agent(self, cluster: &Cluster) -> bool {
         let options = cluster.options();
         let is_api_closed = options.auth.has_projects() && cluster.state().level() >= 3;
         self.is_accepted(&options.agent_networks, is_api_closed)
     }
 
-    /// `networks` is `[deploy] agent_networks`. A refusal is logged, because the agent shows the
-    /// refusal only on the console of its machine.
+    /// Whether the source is accepted; `networks` is `[deploy] agent_networks`. A refusal is logged
+    /// here, because the agent shows the refusal only on the console of its machine.
     fn is_accepted(self, networks: &[String], is_api_closed: bool) -> bool {
         let peer = self.peer.map(|peer| peer.to_canonical().to_string());
         let peer = peer.unwrap_or_default();

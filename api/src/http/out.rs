@@ -1,5 +1,5 @@
-//! `Out`: writes JSON directly into bytes. It renders lists of a thousand nodes, so it builds no
-//! tree.
+//! `Out`: writes JSON directly into bytes. It builds no `serde_json::Value` tree, because it must
+//! render lists of a thousand nodes quickly.
 
 use baton_model::ids::WallMs;
 use baton_model::json::Json;
@@ -7,7 +7,8 @@ use baton_model::mask::{Audience, mask, may_hold_secret};
 use serde_json::Value;
 use uuid::Uuid;
 
-/// A growing JSON text. The caller is responsible for its grammar; strings are escaped here.
+/// A growing JSON text. The caller must make the overall structure valid JSON; `Out` escapes the
+/// strings.
 #[derive(Default)]
 pub(crate) struct Out(Vec<u8>);
 
@@ -98,8 +99,8 @@ impl Out {
         self.raw("]")
     }
 
-    /// Masks the secrets in the value that begins at `start`. Only texts that may hold a secret are
-    /// parsed.
+    /// Masks the secrets in the JSON value that was written from byte offset `start` on. The value
+    /// is parsed only if its text suggests that it could contain a secret.
     pub(crate) fn mask_from(&mut self, start: usize, audience: impl FnOnce() -> Audience) {
         let written = self.0.get(start..).map(std::str::from_utf8);
         let Some(text) = written

@@ -1,9 +1,9 @@
-//! JSON patch (RFC 6902) with Ironic's rules: `add`, `replace` and `remove` only, in order, all or
-//! nothing.
+//! JSON patch (RFC 6902) with Ironic's rules: only `add`, `replace` and `remove` are allowed, the
+//! operations are applied in order, and either all take effect or none.
 //!
-//! Paths are real RFC 6901 pointers of any depth; Ironic's own path pattern refuses `.`, `~0` and
-//! spaces although 1.98 promises them. The patched document is the unmasked one, so a client
-//! changes single secrets without knowing others.
+//! Paths are full RFC 6901 pointers of any depth. (Ironic's own path pattern refuses `.`, `~0` and
+//! spaces, although API version 1.98 promises to accept them.) The patch is applied to the document
+//! with its secrets unmasked, so a client can change one secret without knowing the others.
 
 use super::error::ApiError;
 use super::query::{JSON_DEPTH_MAX, parse_json};
@@ -12,7 +12,8 @@ use baton_model::mask::{Audience, MASK, mask};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
-/// Most operations of one patch. `nova` sends about 25; openstacksdk one for each changed key.
+/// Maximum number of operations in one patch. Nova sends about 25; openstacksdk sends one for each
+/// changed JSON key.
 const OPERATIONS_MAX: usize = 1000;
 
 /// Longest rendering of a patch in an error text.
@@ -31,7 +32,7 @@ pub(crate) struct Operation {
     op: Op,
     /// The path as the client sent it.
     pub(crate) path: String,
-    /// Its decoded parts; never empty.
+    /// The decoded segments of the path; never empty.
     tokens: Vec<String>,
 }
 
@@ -73,8 +74,9 @@ impl Patch {
         self.0.iter().map(Operation::root).collect()
     }
 
-    /// Whether the patch sets a value for `key` in the object `root`, alone or with the whole
-    /// object. [`MASK`] does not count: it stands for the stored value.
+    /// Whether the patch sets a value for `key` in the top-level object `root`, either directly or
+    /// by replacing the whole object. Setting [`MASK`], the placeholder for a secret, does not
+    /// count, because it means "keep the stored value".
     pub(crate) fn sets_value(&self, root: &str, key: &str) -> bool {
         let last = self.0.iter().rev().find_map(|operation| {
             let (Op::Add(value) | Op::Replace(value)) = &operation.op else {
@@ -161,7 +163,8 @@ fn parse_operation(item: Value) -> Result<Operation, String> {
     Ok(Operation { op, path, tokens })
 }
 
-/// `~1` is a slash, `~0` a tilde, and nothing else may follow a tilde (RFC 6901 §3).
+/// Decodes one segment of a path: `~1` is a slash and `~0` is a tilde. Any other character after a
+/// tilde is an error (RFC 6901 §3).
 fn decode(token: &str) -> Option<String> {
     let mut decoded = String::with_capacity(token.len());
     let mut rest = token.chars();

@@ -7,7 +7,7 @@ use baton_model::json::{Size, VALUES_MAX};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value};
 
-/// Deepest JSON nesting accepted; Ironic's guard has the same number.
+/// Maximum nesting depth of JSON in a request body. Ironic has the same limit.
 pub(crate) const JSON_DEPTH_MAX: u32 = 25;
 
 /// A decoded query string, in its order.
@@ -36,8 +36,8 @@ impl Query {
             .map(|(_, value)| value.as_str())
     }
 
-    /// The items of a list: with commas between them, as Python clients send it, or with a key for
-    /// each, as Go clients do.
+    /// Returns the items of a list parameter, in either form: `key=a,b`, as Python clients send it,
+    /// or `key=a&key=b`, as Go clients do.
     pub(crate) fn list<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a str> {
         self.all(key)
             .flat_map(|list| list.split(','))
@@ -54,7 +54,8 @@ impl Query {
         refuse_unexpected(self.0.iter().map(|(key, _)| key), known)
     }
 
-    /// The pairs except these keys, for a `next` link.
+    /// Returns all key-value pairs except those with one of `keys`, to build the link to the next
+    /// page.
     pub(crate) fn without(&self, keys: &[&str]) -> impl Iterator<Item = &(String, String)> {
         self.0
             .iter()
@@ -62,7 +63,7 @@ impl Query {
     }
 }
 
-/// The arguments of a PUT: the members of the JSON body, and whatever the query adds.
+/// The arguments of a PUT: the members of the JSON body, plus the query parameters.
 #[derive(Debug)]
 pub(crate) struct Arguments(Map<String, Value>);
 

@@ -23,7 +23,8 @@ impl Reply {
         }
     }
 
-    /// 200 with a small document. Lists of nodes are written by hand instead.
+    /// 200 with a small document, serialized by serde. Lists of nodes do not use this function:
+    /// their JSON is written without serde.
     pub(crate) fn of(value: &impl Serialize) -> Self {
         // This crate's documents have only string keys, so serializing cannot fail; the fallback is
         // an empty object.

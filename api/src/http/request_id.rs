@@ -1,5 +1,5 @@
-//! The id of each request: `req-<uuid>`, in two response headers, in logs, and on the work that the
-//! request starts.
+//! The id of each request: `req-<uuid>`. It appears in two response headers and in logs, and is
+//! attached to any operation on a node that the request starts.
 
 use super::ident::random_uuid;
 use axum::http::{HeaderName, HeaderValue};

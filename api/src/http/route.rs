@@ -43,7 +43,8 @@ impl Table {
 
     /// The row of a matched route.
     pub(crate) fn find(&self, method: &Method, path: &str) -> Option<&Row> {
-        // axum serves HEAD from GET routes; `service` allows that only for version discovery.
+        // axum serves HEAD from the GET routes, so HEAD uses the GET row. `service.rs` allows HEAD
+        // only for version discovery.
         let method = if *method == Method::HEAD {
             &Method::GET
         } else {

@@ -29,7 +29,8 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use tower::ServiceExt;
 
-/// Marks a reply of the router's fallback, which gets no version headers outside `/v1`.
+/// Marks the reply to a request that matched no route. If the path is outside `/v1`, such a reply
+/// gets no version headers.
 #[derive(Clone, Copy)]
 pub(crate) struct NotRouted;
 
@@ -52,7 +53,8 @@ struct Inner {
 }
 
 impl PublicApi {
-    /// Builds an API with these routes; `new` uses those of the Bare Metal API.
+    /// Builds an API with the given routes. `PublicApi::new` calls this with the routes of the Bare
+    /// Metal API.
     pub(crate) fn serving(
         (router, table): (Router, Table),
         options: LiveOptions,
@@ -84,7 +86,8 @@ impl PublicApi {
         self.0.metrics.register(registry);
     }
 
-    /// Whether callers may be users of projects, who are not trusted with the cluster.
+    /// Whether a caller can be a user of a Keystone project (a tenant). Such users are not trusted
+    /// to administer the cluster.
     pub(crate) fn has_projects(&self) -> bool {
         self.0.options.get().auth.has_projects()
     }
@@ -176,10 +179,10 @@ impl PublicApi {
     }
 }
 
-/// Whether the client is python-ironicclient, which fails with a `TypeError` on any error but 413
-/// that carries `Retry-After` (its `common/apiclient/exceptions.py` passes the value to
-/// constructors that do not take it). Without the header, it retries 409 and 503 on its own
-/// schedule.
+/// Whether the client is python-ironicclient. That client fails with a `TypeError` if an error
+/// response other than 413 has a `Retry-After` header: its `common/apiclient/exceptions.py` passes
+/// the value to constructors that do not take it. Without the header, the client retries 409 and
+/// 503 on its own schedule.
 fn fails_on_retry_after(headers: &HeaderMap) -> bool {
     headers
         .get(header::USER_AGENT)
@@ -252,7 +255,8 @@ impl Inner {
         response
     }
 
-    /// Scheme and authority of links: the configured one, or what the client used to get here.
+    /// Returns the base URL for links in responses: the configured public endpoint, or else the
+    /// scheme and host that the client used for this request.
     fn base(&self, parts: &Parts) -> Arc<str> {
         let options = self.options.get();
         if let Some(endpoint) = &options.public_endpoint {
@@ -260,7 +264,8 @@ impl Inner {
         }
         let text = |name: &str| {
             let value = parts.headers.get(name)?.to_str().ok()?;
-            // Proxies append; the first one is what the client saw.
+            // Each proxy appends a value to the header, so the first value is the one that the
+            // client used.
             value.split(',').next().map(str::trim)
         };
         let forwarded = |name: &str| text(name).filter(|_| options.proxy_headers);
@@ -313,8 +318,8 @@ const fn is_link_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~' | b'/')
 }
 
-/// Whether a `Host` can go into links: a name or address with an optional port, nothing that could
-/// break out of them.
+/// Whether the value of a `Host` header is safe to put into links: a name or address with an
+/// optional port, and no character that could break out of a link.
 fn is_authority(text: &str) -> bool {
     (1..=300).contains(&text.len())
         && text.bytes().all(|byte| {
@@ -322,8 +327,8 @@ fn is_authority(text: &str) -> bool {
         })
 }
 
-/// Normalizes a path for routing: removes `/v1`, a trailing slash and (below 1.91) `.json`. `None`
-/// if unchanged.
+/// Normalizes a path for routing: removes `/v1`, a trailing slash and, for microversions below
+/// 1.91, the suffix `.json`. Returns `None` if the path is unchanged.
 fn normalise(uri: &Uri, version: Version) -> Option<Uri> {
     let original = uri.path();
     let mut path = original;
@@ -339,7 +344,8 @@ fn normalise(uri: &Uri, version: Version) -> Option<Uri> {
     if !version.has(91)
         && let Some(bare) = path.strip_suffix(".json")
     {
-        // A node name may end in `.json`; the node lookup tries both forms.
+        // `.json` can be part of a node's name, so it is not removed here. The node lookup tries
+        // the name with and without the suffix.
         let is_node = bare
             .strip_prefix("/nodes/")
             .is_some_and(|name| !name.contains('/') && name != "detail" && name != "validate");

@@ -18,7 +18,7 @@ pub(crate) const HEADER_MAX: HeaderName =
     HeaderName::from_static("x-openstack-ironic-api-maximum-version");
 /// The common header of all services: `OpenStack-API-Version: baremetal 1.72`.
 const HEADER_COMMON: HeaderName = HeaderName::from_static("openstack-api-version");
-/// The service type in that header.
+/// The service type of the Bare Metal API in the header `OpenStack-API-Version`.
 const SERVICE: &str = "baremetal";
 
 /// A negotiated version, by its minor; the major is always 1.
@@ -125,7 +125,7 @@ pub(crate) enum TooOldResponse {
 /// The minimum microversion of a route.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct VersionGate {
-    /// The first minor that has it.
+    /// The first minor version that has the route.
     pub(crate) since: u16,
     /// The response for older versions.
     pub(crate) below: TooOldResponse,

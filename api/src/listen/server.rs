@@ -25,7 +25,8 @@ use tokio::time::{sleep, timeout};
 pub struct ServeOptions {
     /// The certificate for TLS; `None` serves plain HTTP.
     pub tls: Option<Arc<Certificate>>,
-    /// Connections served at once; further ones wait in the system's accept queue.
+    /// Maximum number of connections served at the same time. Further connections wait in the
+    /// operating system's accept queue.
     pub connections_max: usize,
     /// How long a client may take to send a request's head, so that idle half-open clients do not
     /// pile up.
@@ -38,8 +39,8 @@ impl Default for ServeOptions {
     fn default() -> Self {
         Self {
             tls: None,
-            // A fleet's worth of compute services and operators; each idle connection costs about
-            // 20 KiB.
+            // Enough for the Nova compute services and the operators of a whole fleet. Each idle
+            // connection costs about 20 KiB.
             connections_max: 4096,
             header_timeout: Duration::from_secs(30),
             drain: Duration::from_secs(10),
@@ -126,8 +127,8 @@ where
         });
     }
     drop(listener);
-    // Clients that have just connected get time to send their request: idle connections are closed
-    // without a response.
+    // The graceful shutdown below closes idle connections without a response. So first give clients
+    // that have just connected time to send their request.
     sleep(LINGER).await;
     if timeout(options.drain, graceful.shutdown()).await.is_err() {
         tracing::warn!(

@@ -8,8 +8,8 @@ use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
-/// Minimum interval between checks of the files' modification times, which happen on new
-/// connections.
+/// Minimum interval between two checks of the certificate files' modification times. A check is
+/// made only when a new connection arrives.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The certificate of a listener.

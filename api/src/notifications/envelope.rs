@@ -36,7 +36,8 @@ impl Envelope {
         let Notification {
             action, status, at, ..
         } = notification;
-        // Listeners filter by the names of Ironic's services.
+        // Consumers of notifications filter by the name of the Ironic service that sent them, so
+        // use the name that Ironic would.
         let service = match action {
             Action::Create | Action::Update | Action::Delete | Action::MaintenanceSet => "api",
             Action::PowerSet(_) | Action::PowerStateCorrected(_) | Action::ProvisionSet { .. } => {
@@ -74,8 +75,8 @@ impl Envelope {
             message["_unique_id"] = random_uuid(&*self.entropy).simple().to_string().into();
             let mut body =
                 json!({"oslo.version": "2.0", "oslo.message": message.to_string()}).to_string();
-            // The backlog limit counts only the length of each body, so spare capacity would be
-            // uncounted memory.
+            // The memory limit for unsent messages counts only the length of each body, so spare
+            // capacity would be uncounted memory.
             body.shrink_to_fit();
             Message {
                 queue: format!("{topic}.{level}"),

@@ -1,12 +1,13 @@
-//! Counters of notifications, for Prometheus and for the log. A notification counts once for each
-//! topic.
+//! Counters of notifications, for Prometheus and for the log. A notification is counted once for
+//! each topic that it is sent to.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use std::time::Duration;
 
-/// Least time between two lines about drops, so that an outage does not fill the log.
+/// Minimum time between two log lines about dropped notifications, so that an outage of the broker
+/// does not fill the log.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
 
 /// The notification counters of one conductor. Clones share the values.

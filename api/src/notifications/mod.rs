@@ -34,16 +34,18 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc::{self, Receiver, Sender, UnboundedReceiver, UnboundedSender};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-/// Capacity of the inbox, for notifications not yet converted to messages: four for each of the
-/// 4096 proposals that a conductor can have in flight.
+/// Capacity of the inbox, which holds notifications not yet converted to messages. A conductor can
+/// have 4096 Raft proposals in flight, and this allows four notifications for each proposal.
 const INBOX_MAX: usize = 16_384;
 
-/// Maximum number of messages in a batch, for which the broker's publisher confirms are awaited
-/// together. After a lost connection the batch is sent again, so its messages can be delivered
-/// twice.
+/// Maximum number of messages in a batch. The sender waits for the broker's publisher confirms of a
+/// whole batch together. After a lost connection the batch is sent again, so its messages can be
+/// delivered twice.
 const BATCH_MAX: usize = 200;
 
-/// Capacity of the queue of sensor reads: 12 s of reads at 10,000 machines a minute, about 10 MiB.
+/// Capacity of the queue of sensor reads; one read has all sensors of one machine. If 10,000
+/// machines are read per minute, the queue holds the reads of 12 s. A full queue takes about 10
+/// MiB.
 const READINGS_MAX: usize = 2048;
 
 /// Sensor reads per batch. Other notifications wait for at most one such batch.
@@ -61,14 +63,16 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// How long a stopping conductor waits for the broker. A healthy broker needs milliseconds.
 const FLUSH_LIMIT: Duration = Duration::from_secs(2);
 
-/// The sender of one conductor. It has to be registered with the state machine.
+/// Sends the notifications of one conductor to the broker. It has to be registered with the Raft
+/// state machine, which produces the notifications.
 pub struct Notifications {
     /// `None`: nothing is sent.
     level: Option<NotificationLevel>,
     topics: u64,
-    /// `None` ends the task, after it has sent all earlier notifications.
+    /// The queue to the sending task. A `None` item ends the task, after the task has sent all
+    /// earlier notifications.
     inbox: Sender<Option<Notification>>,
-    /// 0: no readings are sent.
+    /// The number of topics for sensor readings. 0: no readings are sent.
     sensor_topics: u64,
     readings: Sender<SensorData>,
     metrics: NotificationMetrics,
@@ -217,7 +221,7 @@ impl Backlog {
                     self.metrics.dropped.inc();
                 }
             }
-            // The API and Raft run on the same threads.
+            // Yield, because the API and Raft run on the same threads as this task.
             tokio::task::yield_now().await;
         }
     }
@@ -228,7 +232,8 @@ impl Backlog {
         mut readings: Receiver<SensorData>,
         mut broker: impl Broker,
     ) {
-        // An empty batch, so that a wrong login is logged at the start.
+        // Send an empty batch first, so that wrong credentials for the broker are logged at
+        // startup.
         deliver(&mut broker, &[]).await;
         // After a failure to send readings, the time until which they are paused.
         let mut paused = None;

@@ -51,8 +51,8 @@ impl SensorData {
     }
 }
 
-/// Formats a sensor like `ipmitool sdr -v`. Ceilometer names its meter after the group, and its
-/// resource after the id.
+/// Formats a sensor like `ipmitool sdr -v`. Ceilometer uses `group` as the name of its meter, and
+/// the `Sensor ID` as the name of its resource.
 fn of_ipmi(sensor: &Sensor, number: u8, sensor_type: u8) -> Option<Row> {
     let group = match sensor_type {
         0x01 => "Temperature",

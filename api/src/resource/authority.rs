@@ -1,5 +1,6 @@
-//! The only place that records the author of a change, and refuses changes to values that are
-//! reserved for operators.
+//! The only place that records who made a change (its author), and that refuses changes to reserved
+//! values. A reserved value is one that only operators should set, such as a switch port or a URL
+//! that the conductor would open.
 
 use crate::cluster::{Change, Cluster, node_tenancy};
 use crate::http::call::Call;
@@ -9,7 +10,8 @@ use axum::http::StatusCode;
 use baton_model::authority::attribute;
 use baton_model::authority::reserved::{Reason, Reserved};
 
-/// The rule for choosing a UUID by which Nova, Cinder or Neutron find what belongs to a machine.
+/// The policy rule for choosing a UUID that Nova, Cinder or Neutron use to find the resources of a
+/// machine, such as its volume attachments.
 pub(crate) const CHOOSE_UUID: Action = "baremetal:reserved:uuid";
 
 /// Records the caller as the author of the values that the change sets, and checks the reserved

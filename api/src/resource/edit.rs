@@ -1,8 +1,9 @@
 //! Showing, creating, patching and deleting one item of any resource.
 //!
-//! A patch is applied to the unmasked values of the fields that it names. The result is proposed
-//! with the revision that was read, so a patch is atomic and concurrent patches do not overwrite
-//! each other.
+//! A patch is applied to the stored values of the fields that it names, with their secrets
+//! unmasked. The result is proposed to Raft together with the revision of the item that was read,
+//! and is refused if the item has changed in the meantime. So a patch is atomic, and concurrent
+//! patches do not overwrite each other.
 
 use super::authority::authorize;
 use super::field::Field;
@@ -40,7 +41,8 @@ pub(crate) async fn item<T: Item>(
     find(cluster, call, resource, call.segment(0))
 }
 
-/// An item in the local state.
+/// Looks up an item in this conductor's copy of the replicated state, without first waiting for the
+/// copy to be up to date.
 pub(crate) fn find<T: Item>(
     cluster: &Cluster,
     call: &Call,
@@ -80,7 +82,7 @@ pub(crate) async fn create<T: Editable>(
     Ok(created(call, resource, &item))
 }
 
-/// Validates the request body and builds the draft of a new item.
+/// Validates the request body and builds a draft: the new item before it is proposed to Raft.
 pub(crate) async fn draft<T: Editable>(
     cluster: &Cluster,
     call: &Call,
@@ -183,8 +185,8 @@ pub(crate) async fn update<T: Editable>(
 /// The owner field of resources that belong to a project directly, not through their node.
 const OWNER: &str = "owner";
 
-/// Makes a project-scoped caller the owner of a new item, and checks the policy of each guarded
-/// field that the body sets.
+/// Makes the project of a project-scoped caller the owner of a new item. Also checks the policy for
+/// each field in the body that needs a permission of its own (see `Editable::guard`).
 fn assign_owner<T: Editable>(
     call: &Call,
     resource: &Resource<T>,

@@ -20,7 +20,7 @@ pub(crate) struct RenderContext<'a> {
     pub(crate) path: &'a str,
     /// The caller's permissions. `None` for internal use, where no secret is masked.
     pub(crate) access: Option<&'a Access>,
-    /// Whether it is an item of a plain list.
+    /// Whether the document is an item of a list that shows only the summary fields.
     pub(crate) brief: bool,
 }
 
@@ -34,7 +34,8 @@ impl RenderContext<'_> {
         brief: false,
     };
 
-    /// Writes the `self` and `bookmark` links of an item, or of its sub-path `below`.
+    /// Writes the `self` and `bookmark` links of an item. `below` is appended to the item's path,
+    /// to link to a sub-resource.
     pub(crate) fn links<'o>(&self, out: &'o mut Out, ident: &str, below: &str) -> &'o mut Out {
         for (begin, version, rel) in [("[", "/v1/", "self"), (",", "/", "bookmark")] {
             out.raw(begin)
@@ -54,7 +55,8 @@ impl RenderContext<'_> {
     }
 }
 
-/// Which documents show a field. `links` are in all of them.
+/// Which JSON responses (documents) show a field. A full document is one with all fields. The field
+/// `links` is in every document.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Show {
     /// Full documents, and documents that request the field with `fields=`.
@@ -67,7 +69,8 @@ pub(crate) enum Show {
 
 /// Writes a value.
 type Write<T> = for<'a> fn(&'a mut Out, &T, &RenderContext<'_>) -> &'a mut Out;
-/// Puts a checked value where it is stored; null is "unset".
+/// Stores a validated value in a draft, which is a new or changed item that is not committed yet.
+/// Null unsets the field.
 type Set<T> = fn(&mut <T as Item>::Draft, Value);
 /// Whether a caller is allowed to change the field.
 type IsAuthor<T> = fn(&T, &Access) -> bool;
@@ -92,8 +95,8 @@ pub(crate) struct Field<T: Item> {
     pub(crate) patch: bool,
     /// Must be given when an item is created, and cannot be removed.
     pub(crate) required: bool,
-    /// If set, secrets in the value are masked; fewer are masked for callers who may write the
-    /// field.
+    /// If set, secrets in the value are masked. The function tells whether the caller is allowed to
+    /// write the field; such a caller sees more of the value.
     secrets: Option<IsAuthor<T>>,
     /// Renders the value as JSON. If `None`, the value is copied from the record's JSON map.
     write: Option<Write<T>>,
@@ -102,8 +105,9 @@ pub(crate) struct Field<T: Item> {
 }
 
 impl<T: Item> Field<T> {
-    /// Declares a field in the record's JSON map, which baton stores for its users but does not
-    /// interpret. It is read-only unless a builder method such as `settable` follows.
+    /// Declares a field that baton stores for its users but does not interpret. The value is kept
+    /// in the record's JSON map. The field is read-only unless a builder method such as `settable`
+    /// is called on the result.
     pub(crate) const fn kept(name: &'static str, since: u16, form: Form) -> Self {
         Self {
             name,
@@ -131,7 +135,8 @@ impl<T: Item> Field<T> {
         self
     }
 
-    /// Sets the form and a custom setter, for a field outside the record's map.
+    /// Sets the valid values (`form`) and a custom setter, for a field that is not stored in the
+    /// record's JSON map.
     pub(crate) const fn stored(mut self, form: Form, set: Set<T>) -> Self {
         self.form = form;
         self.set = Some(set);
@@ -180,13 +185,15 @@ impl<T: Item> Field<T> {
         self.masked_for(|_, _| false)
     }
 
-    /// Masks secrets; callers who may write the field see it as an [`Audience::Author`].
+    /// Masks secrets. Callers for whom `is_author` is true are allowed to write the field, and get
+    /// the lighter masking of [`Audience::Author`].
     pub(crate) const fn masked_for(mut self, is_author: IsAuthor<T>) -> Self {
         self.secrets = Some(is_author);
         self
     }
 
-    /// Restores the secrets that a client has written back in their masked form.
+    /// If a client writes back a value in which secrets were masked, replaces the masks in `new`
+    /// with the secrets from `stored`.
     pub(crate) fn unmask(&self, new: &mut Value, stored: &Value) {
         if self.secrets.is_some() {
             unmask(new, stored);
@@ -215,13 +222,14 @@ impl<T: Item> Field<T> {
     pub(crate) fn value(&self, item: &T) -> Value {
         let mut out = Out::with_capacity(256);
         self.write(&mut out, item, &RenderContext::PLAIN);
-        // Every writer makes valid JSON; null would read as "unset".
+        // Every writer produces valid JSON, so parsing cannot fail. The fallback, null, means
+        // "unset".
         serde_json::from_slice(&out.into_bytes()).unwrap_or(Value::Null)
     }
 
     /// Returns bytes that sort like the field's value: null first, numbers numerically.
     pub(crate) fn sort_key(&self, item: &T) -> Vec<u8> {
-        /// More digits than any number has.
+        /// Numbers are padded to this width so that they sort as text. No number has more digits.
         const DIGITS: usize = 20;
         let mut out = Out::with_capacity(40);
         self.write(&mut out, item, &RenderContext::PLAIN);
@@ -236,13 +244,13 @@ impl<T: Item> Field<T> {
 
     /// Its value when nothing was given.
     pub(crate) fn default_value(&self) -> Value {
-        // The tables hold valid JSON; a test reads them all.
+        // The defaults in the field tables are valid JSON; a test parses them all.
         serde_json::from_str(self.default).unwrap_or(Value::Null)
     }
 }
 
 impl<T: Editable> Field<T> {
-    /// Puts a checked value where it is stored.
+    /// Stores a validated value in the draft of a new or changed item.
     pub(crate) fn set(&self, draft: &mut T::Draft, value: Value) {
         match self.set {
             Some(set) => set(draft, value),

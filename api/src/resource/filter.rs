@@ -40,7 +40,7 @@ pub(crate) struct Filter<T: Item> {
     since: u16,
     /// The default value. If `None`, an absent filter matches everything.
     otherwise: Option<&'static str>,
-    /// At most one of the filters so marked may be given.
+    /// A request is allowed to have at most one of the filters that have this flag.
     alone: bool,
     read: fn(&mut FilterSet<T>, &FilterParam<'_>) -> Result<(), ApiError>,
 }

@@ -7,8 +7,8 @@ use baton_model::driver::python;
 use baton_model::mask::{Audience, MASK, is_secret_key, mask};
 use serde_json::Value;
 
-/// Most items of a list: traits, candidate nodes, steps. The longest real firmware runs have some
-/// forty steps.
+/// Maximum number of items in a list of traits, candidate nodes or steps. The longest real firmware
+/// updates have about forty steps.
 const ITEMS_MAX: usize = 1000;
 
 /// Longest part of a wrong value that an error text repeats.
@@ -19,7 +19,7 @@ const SHOWN_MAX: usize = 255;
 pub(crate) enum Form {
     /// Never set by clients.
     ReadOnly,
-    /// A text of at most so many characters.
+    /// A string with at most this many characters.
     Text(usize),
     /// A name of RFC 3986's unreserved characters.
     Name,
@@ -31,7 +31,7 @@ pub(crate) enum Form {
     Texts,
     /// A boolean, also as a string such as `yes`.
     Flag,
-    /// A whole number of at least this.
+    /// An integer with this minimum value.
     Int(i64),
     /// A JSON object.
     Object,
@@ -44,8 +44,8 @@ pub(crate) enum Form {
 }
 
 impl Form {
-    /// Validates a non-null value and normalizes it for storage. The error completes
-    /// `Schema error for …: `.
+    /// Validates a non-null value and normalizes it for storage. The error text is meant to be
+    /// appended to the prefix `Schema error for …: `.
     pub(crate) fn validate(self, call: &Call, name: &str, value: &Value) -> Result<Value, String> {
         let text = || text(name, value);
         let fits = |fits: bool, what: &str| {
@@ -99,16 +99,17 @@ pub(crate) fn is_free_name(text: &str) -> bool {
     is_name(text) && parse_uuid(text).is_none()
 }
 
-/// Six pairs of hexadecimal digits.
+/// Whether the text is a MAC address: six pairs of hexadecimal digits, with one of `separators`
+/// between the pairs.
 pub(crate) fn is_mac(text: &str, separators: &[char]) -> bool {
     let parts: Vec<&str> = text.split(separators).collect();
     let pair = |part: &&str| part.len() == 2 && part.bytes().all(|byte| byte.is_ascii_hexdigit());
     parts.len() == 6 && parts.iter().all(pair)
 }
 
-/// First parts of the standard traits' names (os-traits). Ironic checks against that package's full
-/// list; baton takes any well-formed name of these families, so that a new hardware trait needs no
-/// new release.
+/// The prefixes of valid trait names (from the package os-traits). Ironic checks a name against
+/// that package's full list. baton accepts any well-formed name with one of these prefixes, so that
+/// a new hardware trait needs no new release of baton.
 const FAMILIES: [&str; 6] = ["CUSTOM_", "HW_", "STORAGE_", "COMPUTE_", "MISC_", "OWNER_"];
 
 /// Whether a text is a well-formed trait.

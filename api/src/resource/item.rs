@@ -1,4 +1,5 @@
-//! The traits that connect nodes, conductors and objects to the generic resource code.
+//! The Rust traits that connect nodes, conductors and all other resources (called objects) to the
+//! generic code for listing, showing and editing.
 
 use crate::cluster::{Change, Cluster};
 use crate::http::call::Call;
@@ -14,13 +15,14 @@ pub(crate) trait Item: Sized + Send + Sync + 'static {
     type Record: Send + Sync;
     /// Selects the records that a list scans: all of a kind, or those in an index.
     type Source: Clone + Send + Sync;
-    /// A new or changed item before it is proposed.
+    /// A new or changed item before it is proposed to Raft.
     type Draft: Send + Sync;
 
-    /// Whether a list's marker has to be a uuid.
+    /// Whether the pagination parameter `marker` of a list has to be a UUID.
     const MARKED_BY_UUID: bool = true;
 
-    /// Records in creation order, each with its serial, after the one with serial `after`.
+    /// Returns the records in creation order, each with its serial (its position in that order). If
+    /// `after` is given, starts after the record with that serial.
     fn records<'a>(
         state: &'a ClusterState,
         source: &'a Self::Source,
@@ -30,7 +32,8 @@ pub(crate) trait Item: Sized + Send + Sync + 'static {
     /// The item of a record.
     fn of(state: &ClusterState, serial: u64, record: &Self::Record) -> Self;
 
-    /// The item that a path or marker names.
+    /// Finds the item named by `ident`, which comes from a path or from the pagination parameter
+    /// `marker`.
     fn find(
         state: &ClusterState,
         source: &Self::Source,
@@ -44,7 +47,8 @@ pub(crate) trait Item: Sized + Send + Sync + 'static {
     /// Returns the immutable identifier used in paths and markers.
     fn ident(&self) -> String;
 
-    /// The JSON text of a field that is kept in the record's map.
+    /// Returns the JSON text of a field in the record's JSON map, which holds the fields that have
+    /// no Rust field of their own.
     fn kept(&self, name: &str) -> Option<&str>;
 
     /// Returns the ownership of a record, for policy checks.
@@ -77,7 +81,7 @@ pub(crate) trait Editable: Item {
     /// Returns a draft for changing this item.
     fn draft(&self) -> Self::Draft;
 
-    /// Puts a value into the record's map; null removes it.
+    /// Puts a value into the JSON map of the draft's record; null removes the value.
     fn keep(draft: &mut Self::Draft, name: &'static str, value: Value);
 
     /// Returns the new item's identifier and the change that creates it.

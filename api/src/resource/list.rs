@@ -18,8 +18,8 @@ use crate::http::reply::Reply;
 use baton_model::state::ClusterState;
 use std::collections::BTreeMap;
 
-/// Records visited per acquisition of the state lock. At about 50 ns each, a chunk takes 0.1 ms,
-/// less than one fsync.
+/// Records visited per acquisition of the state lock. A record takes about 50 ns, so a chunk delays
+/// the state machine by 0.1 ms, which is less than one fsync takes.
 const CHUNK: usize = 2048;
 
 /// Visits records in creation order, one chunk at a time, until `visit` returns `false`.
@@ -95,7 +95,7 @@ pub(crate) async fn list<T: Item>(
     Ok(Reply::json(selection.list(call, &items, Some(&page))))
 }
 
-/// The field to sort by; none is creation order.
+/// Returns the field to sort by; `None` means creation order.
 fn sort_field<T: Item>(
     call: &Call,
     resource: &'static Resource<T>,
@@ -112,7 +112,7 @@ fn sort_field<T: Item>(
     }
 }
 
-/// The item that the page begins after.
+/// Returns the item that the parameter `marker` names. The page begins after this item.
 fn marked<T: Item>(
     state: &ClusterState,
     call: &Call,
@@ -134,8 +134,8 @@ fn matching<T: Item>(
     limit: usize,
 ) -> Vec<T> {
     let mut items = Vec::new();
-    // Caches visibility by ownership: a fleet belongs to few projects, and a lookup is faster than
-    // evaluating the rule.
+    // Caches, for each combination of owner and lessee, whether the caller can see such an item. A
+    // fleet belongs to few projects, and a cache lookup is faster than evaluating the policy rule.
     let mut known = BTreeMap::new();
     let mut sees = |of: ResourceOwnership| {
         let judge = |of: &ResourceOwnership| call.access.sees(|| of.clone());
@@ -151,7 +151,8 @@ fn matching<T: Item>(
     items
 }
 
-/// A page in another order, ties in creation order.
+/// Sorts `items` as the request asks, and returns the requested page. Items with equal values are
+/// ordered by creation.
 fn sorted<T: Item>(
     call: &Call,
     items: Vec<T>,

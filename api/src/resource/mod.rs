@@ -6,8 +6,8 @@
 //! objects are in [`item::Item`] and [`item::Editable`]; documents, lists, creation and PATCH are
 //! implemented once on top of these traits.
 //!
-//! Uniqueness constraints, and when an item may change, are enforced by the model, which sees the
-//! whole state.
+//! This module does not enforce uniqueness constraints or the rules for when an item is allowed to
+//! change. The crate `model` does that, because it sees the whole replicated state.
 
 pub(crate) mod authority;
 pub(crate) mod edit;

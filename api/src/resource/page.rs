@@ -1,5 +1,5 @@
-//! Pages of lists: `limit`, `marker`, `sort_dir`, and the `next` link that keeps every other
-//! parameter.
+//! Pagination of lists: `limit`, `marker`, `sort_dir`, and the `next` link, which repeats all other
+//! query parameters of the request.
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -8,8 +8,9 @@ use crate::http::query::encode_into;
 /// Query parameters of every list.
 pub(crate) const PARAMETERS: [&str; 4] = ["limit", "marker", "sort_key", "sort_dir"];
 
-/// A page ends with the item that makes the page exceed this size. A thousand typical nodes with
-/// all fields take a third of this size, but users can put up to 1 MiB into each node.
+/// Size limit of a page: the item that makes the page exceed this size is the page's last. A
+/// thousand typical nodes with all fields take only a third of this size. The limit is needed
+/// because users can put up to 1 MiB into each node.
 const BYTES_MAX: usize = 16 << 20;
 
 /// The wanted page.
@@ -49,8 +50,8 @@ impl Page {
         Ok(Self { limit, descending })
     }
 
-    /// Whether the page is full with this many items and bytes. As in Ironic, a full page links to
-    /// a next page even if it is the last.
+    /// Whether the page is full with this many items and bytes. As in Ironic, a full page has a
+    /// `next` link even if no more items exist.
     pub(crate) const fn is_full(&self, items: usize, bytes: usize) -> bool {
         items == self.limit || bytes > BYTES_MAX
     }

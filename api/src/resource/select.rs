@@ -118,7 +118,8 @@ impl<T: Item> Selection<T> {
         out.into_bytes()
     }
 
-    /// A list. A page that is full, by its number of items or its size, links to the next one.
+    /// Renders a list. If the page is full, by its number of items or by its size, the list has a
+    /// link to the next page.
     pub(crate) fn list(&self, call: &Call, items: &[T], page: Option<&Page>) -> Vec<u8> {
         let key = self.path.rsplit('/').next().unwrap_or_default();
         let mut next = None;

@@ -21,7 +21,7 @@ pub(crate) enum Detail {
     Whole,
 }
 
-/// The policies of a resource.
+/// The policy actions that authorize each operation on a resource.
 pub(crate) struct Actions {
     pub(crate) list: Action,
     pub(crate) get: Action,
@@ -30,8 +30,8 @@ pub(crate) struct Actions {
     pub(crate) delete: Action,
 }
 
-/// Builds [`Actions`] from the resource's name in Ironic's policy names and the suffix of its list
-/// action.
+/// Builds [`Actions`]. `$word` is the resource's part of Ironic's policy names, such as `port` in
+/// `baremetal:port:get`. `$list` is the last part of the list action, such as `list_all`.
 macro_rules! actions {
     ($word:literal, $list:literal) => {
         $crate::resource::table::Actions {
@@ -70,7 +70,7 @@ pub(crate) struct Resource<T: Item> {
     pub(crate) source: T::Source,
     /// Its fields, in the order of the documentation.
     pub(crate) fields: &'static [Field<T>],
-    /// The fields of a plain list's items; empty means all.
+    /// The fields that a list shows without `detail` or `fields=`. Empty means all fields.
     pub(crate) summary: &'static [&'static str],
     /// What `detail` means.
     pub(crate) detail: Detail,
@@ -98,8 +98,8 @@ impl<T: Item> Resource<T> {
         FilterSet::all(self.source.clone())
     }
 
-    /// Returns 400 for an invalid value. Messages that are already complete sentences of Ironic get
-    /// no prefix.
+    /// Returns 400 for an invalid value, with the prefix `Schema error for …: ` before `text`. The
+    /// prefix is omitted if `text` is already one of Ironic's complete messages.
     pub(crate) fn schema(&self, text: &str) -> ApiError {
         if text.starts_with("Expected ") || text.starts_with("Schema error") {
             return ApiError::bad(text.to_owned());

@@ -1,8 +1,8 @@
-//! The endpoints for the deploy agent, which runs in a machine while it is deployed, cleaned or
-//! serviced (Ironic `api/controllers/v1/ramdisk.py`).
+//! The endpoints for the deploy agent, which runs in a machine while the machine is deployed,
+//! cleaned or serviced (Ironic `api/controllers/v1/ramdisk.py`).
 //!
-//! They need no login: an agent authenticates with the token of its current boot. So they must not
-//! reveal which nodes exist.
+//! These endpoints need no login: an agent authenticates with a token that is valid for its current
+//! boot. Because anybody can call them, they must not reveal which nodes exist.
 
 use super::nodes::node::{Node, unknown_machine};
 use crate::cluster::{Change, Cluster, Handle, edited};
@@ -39,10 +39,11 @@ const MACS_MAX: usize = 64;
 const TOKENS: u16 = 62;
 
 /// The keys of `properties`, `instance_info` and `driver_internal_info` that a lookup returns. The
-/// other keys are withheld: lookups are unauthenticated, and the agent gets the whole node with
-/// each command anyway. These keys are needed because the agent repeats the lookup before it writes
-/// an image, and uses them to choose the disk and its partition table (`hardware.py`,
-/// `get_os_install_device`; `utils.py`, `get_node_boot_mode`).
+/// agent repeats the lookup before it writes an image, and uses these keys to choose the disk and
+/// its partition table (`hardware.py`, `get_os_install_device`; `utils.py`, `get_node_boot_mode`).
+///
+/// All other keys are withheld, because lookups are unauthenticated. The agent gets the whole node
+/// with each command anyway.
 const LOOKUP_KEYS: [&str; 4] = [
     "root_device",
     "skip_block_devices",
@@ -88,7 +89,8 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
     let token =
         token_to_give(&node).filter(|_| call.version.has(TOKENS) && origin.may_be_agent(&cluster));
     if token.is_some() {
-        // Committing this ensures that a second lookup gets no token, on any conductor.
+        // Records in the Raft log that the token was handed out, so that a second lookup gets no
+        // token, on any conductor.
         let id = node.id;
         cluster
             .change(format!("node {id}"), || {
@@ -100,7 +102,8 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
             })
             .await?;
     }
-    // Omits `agent_containers`, which would override the ramdisk's own container settings.
+    // The configuration for the agent. It omits `agent_containers`, which would override the
+    // ramdisk's own container settings.
     let mut config = json!({
         "metrics": {
             "backend": "noop", "prepend_host": false, "prepend_uuid": false, "prepend_host_reverse": true,
@@ -132,8 +135,9 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
     })))
 }
 
-/// The node of this uuid, or the one that owns ports with these addresses, if an agent may run in
-/// its machine now.
+/// Returns the node with this UUID or, without a UUID, the node that has ports with these MAC
+/// addresses. With `restrict_lookup`, the node must also be in a provision state in which an agent
+/// is expected to run.
 fn find(cluster: &Cluster, uuid: Option<&str>, macs: &[String]) -> Option<Arc<NodeRecord>> {
     let state = cluster.state();
     let id = match uuid {
@@ -167,7 +171,8 @@ pub(crate) async fn heartbeat(cluster: Handle, call: Call) -> Result<Reply, ApiE
     cluster.fresh().await?;
     let named =
         parse_uuid(call.segment(0)).and_then(|id| cluster.state().node(NodeId(id)).cloned());
-    // Heartbeats are also accepted while no work is running: see `fast_track`.
+    // Heartbeats are also accepted while no operation is running on the node, because the option
+    // `fast_track` leaves the agent running between operations.
     let node = named
         .filter(|node| Ramdisk::of(node).is_some())
         .ok_or_else(resource_not_found)?;
@@ -198,9 +203,11 @@ pub(crate) async fn heartbeat(cluster: Handle, call: Call) -> Result<Reply, ApiE
     Ok(Reply::accepted(None))
 }
 
-/// `POST /v1/continue_inspection`: an agent sends the data of its collectors, and gets the UUID of
-/// its node, which may have no ports yet. The inventory of an existing node is not taken from this
-/// request: it is read from the agent after that has authenticated with its token.
+/// `POST /v1/continue_inspection`: an agent sends the data of its inspection collectors, and gets
+/// the UUID of its node. It is possible that the node has no ports yet.
+///
+/// The inventory of an existing node is not taken from this unauthenticated request. The conductor
+/// fetches the inventory from the agent later, after the agent has authenticated with its token.
 pub(crate) async fn continue_inspection(
     cluster: Handle,
     origin: Origin,
@@ -232,8 +239,8 @@ pub(crate) async fn continue_inspection(
     Ok(Reply::of(&json!({ "uuid": id })))
 }
 
-/// Finds the only node under inspection that has this machine's BMC, if no port identifies the
-/// machine.
+/// Identifies a machine by its BMC address if none of its NICs has a port. Returns the node that is
+/// being inspected and has this BMC, if there is exactly one such node.
 fn unmanaged(cluster: &Cluster, found: &Inventory) -> Option<Arc<NodeRecord>> {
     if !cluster.options().inspection.allows_unmanaged || has_port(cluster, found) {
         return None;
@@ -244,7 +251,7 @@ fn unmanaged(cluster: &Cluster, found: &Inventory) -> Option<Arc<NodeRecord>> {
     cluster.state().node(node).cloned()
 }
 
-/// Whether a node has a port for one of the cards of this machine.
+/// Whether any node has a port with the MAC address of one of this machine's NICs.
 fn has_port(cluster: &Cluster, found: &Inventory) -> bool {
     let state = cluster.state();
     let mut ports = found.ports.iter();
@@ -253,8 +260,9 @@ fn has_port(cluster: &Cluster, found: &Inventory) -> bool {
 
 async fn keep_report(cluster: &Cluster, node: &NodeRecord, call: &Call) -> Result<(), ApiError> {
     let collected = report::kept(collected(&call.body));
-    // Below feature level 2 (while some conductors run an older version), the report is not stored,
-    // and the inspection continues without it.
+    // The feature level is the version of the cluster's data format. It stays below 2 while some
+    // conductors run an older version of baton. In that case the agent's report is not stored, and
+    // the inspection continues without the report.
     let is_taken = {
         let state = cluster.state();
         state.level() >= 2 && report::after(&state, node, &collected).is_some()
@@ -304,13 +312,14 @@ fn inventory(call: &Call) -> Result<Option<Inventory>, ApiError> {
     Ok(Inventory::from_agent(&parse_json(found.as_bytes())?))
 }
 
-/// Discovery stops at this many nodes in `enroll`, because it is unauthenticated. More than a few
-/// racks of new machines at a time are rare.
+/// Auto-discovery creates no more nodes when this many are in the state `enroll`. The limit is
+/// needed because discovery requests are unauthenticated. Sites rarely add more than a few racks of
+/// machines at a time.
 const ENROLLING_MAX: u64 = 500;
 
 /// Maximum size of the inventory of a machine without a node. Every conductor stores the inventory,
-/// and `plugin_data` of up to the same size. With `ENROLLING_MAX` nodes, unauthenticated callers
-/// can thus use up to 256 MiB of each conductor's memory.
+/// and `plugin_data` of up to the same size, so 512 KiB per node. With `ENROLLING_MAX` nodes,
+/// unauthenticated callers can thus use up to 256 MiB of each conductor's memory.
 const DISCOVERED_BYTES_MAX: usize = 256 << 10;
 
 /// Creates a node for an unknown machine, if auto-discovery is enabled.
@@ -340,7 +349,8 @@ async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<N
         rules.map(Arc::clone).collect()
     };
     if let Some(other) = with_bmc(cluster, found, |_| true).first() {
-        // If two nodes had the same BMC, they would switch the machine on and off in turns.
+        // If two nodes had the same BMC, one would power the machine on and the other off, again
+        // and again.
         tracing::warn!(node = %other, address = %port.mac, "an unknown machine has the BMC of a node; create its ports");
         return Err(resource_not_found());
     }

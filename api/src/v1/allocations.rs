@@ -1,5 +1,5 @@
-//! `/v1/allocations`: claims for nodes, the search for nodes that fit, and the routes that reach an
-//! allocation through its node.
+//! `/v1/allocations`. An allocation claims a node that fits its criteria. This module also has the
+//! search for such nodes, and the routes below `/v1/nodes/{node}/allocation`.
 
 use super::nodes::node::Node;
 use super::object::{
@@ -54,7 +54,7 @@ pub(crate) static ALLOCATIONS: Resource<ObjectItem> = Resource {
     summary: &[],
     detail: Detail::Whole,
     filters: &[
-        // An unknown node gives 400 here, as it does in a body.
+        // An unknown node gives 400 in this filter, like an unknown node in a request body.
         Filter::new("node", 1, |filters, param| {
             filters.source.node = Some(resolve_node(param.state, param.call, param.value)?);
             Ok(())
@@ -67,7 +67,7 @@ pub(crate) static ALLOCATIONS: Resource<ObjectItem> = Resource {
     actions: actions!("allocation", "list_all"),
 };
 
-/// Given at creation only.
+/// Declares a field that can be set only when the allocation is created.
 const fn at_creation(name: &'static str, since: u16, form: Form) -> Row {
     Row::kept(name, since, form).create()
 }
@@ -100,8 +100,8 @@ fn check(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
     Err(ApiError::bad(format!("Nodes cannot be found: {unknown}")))
 }
 
-/// Validates and returns the node for a backfilled allocation (Ironic `conductor/allocations.py`,
-/// `_do_backfill_allocation`).
+/// Validates and returns the node for a backfilled allocation, which is one that is created for an
+/// already deployed node (Ironic `conductor/allocations.py`, `_do_backfill_allocation`).
 fn backfilled(
     cluster: &Cluster,
     call: &Call,
@@ -128,7 +128,7 @@ fn backfilled(
             )));
         }
     }
-    // A backfilled allocation defaults to the UUID of the instance.
+    // If the request gives no UUID, a backfilled allocation gets the UUID of the node's instance.
     if let (Some(instance), true) = (node.instance_uuid, call.json()?["uuid"].is_null()) {
         draft.object.id = instance;
     }

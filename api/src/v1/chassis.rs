@@ -23,7 +23,7 @@ pub(crate) static CHASSIS: Resource<ObjectItem> = Resource {
         LINKS,
         body("description", 1, Form::Text(255)),
         object("extra", 1),
-        // A list in a list, as Ironic has always sent it.
+        // The links are wrapped in a second list (`[[…]]`), because Ironic has always sent them so.
         below("nodes", 1, |o, chassis, render| {
             o.raw("[");
             render.uuid_links(o, chassis.id, "/nodes").raw("]")

@@ -1,4 +1,4 @@
-//! `/v1/conductors`: read only, from the cluster's own membership.
+//! `/v1/conductors`: a read-only list of the members of the cluster.
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;

@@ -1,4 +1,4 @@
-//! `/v1/deploy_templates`: deploy steps under the name of a trait.
+//! `/v1/deploy_templates`: a template is a list of deploy steps that is named after a trait.
 
 use super::object::{CREATED, LINKS, ObjectItem, Source, UPDATED, UUID, body, name, object};
 use super::steps::{Kind as Steps, stored};

@@ -167,7 +167,8 @@ pub(crate) async fn properties(cluster: Handle, call: Call) -> Result<Reply, Api
     )))
 }
 
-/// Keys of a logical disk (Ironic `drivers/raid_config_schema.json`); the descriptions are ours.
+/// Keys of a logical disk (Ironic `drivers/raid_config_schema.json`), with descriptions that are
+/// baton's own.
 const LOGICAL_DISK: [(&str, &str); 10] = [
     (
         "controller",

@@ -1,6 +1,6 @@
-//! `/v1/events`: Neutron's port events. They are added to the node's timeline, and make work that
-//! waits for a switch port poll immediately. They are only hints: that work reads the state from
-//! Neutron itself.
+//! `/v1/events`: Neutron's port events. Each event is added to the node's timeline. If an operation
+//! on the node is waiting for a switch port, the event makes it poll Neutron immediately. An event
+//! is only a hint: the operation always reads the port's state from Neutron.
 
 use crate::cluster::Handle;
 use crate::http::call::Call;
@@ -21,8 +21,8 @@ const EVENTS: [&str; 3] = [
 /// The states of a port in Neutron, and the status of a deleted port.
 const STATES: [&str; 5] = ["ACTIVE", "BUILD", "DOWN", "ERROR", "DELETED"];
 
-/// Maximum number of events forwarded per request. Neutron sends the events of two seconds
-/// together.
+/// Maximum number of events from one request that are forwarded to the conductors of their nodes.
+/// Neutron collects events for two seconds and sends them in one request.
 const EVENTS_MAX: usize = 256;
 
 /// `POST /v1/events`.

@@ -8,8 +8,8 @@ use serde_json::json;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Timeout of the check. It is longer than a Raft election, during which all conductors would
-/// otherwise fail the check together. It is shorter than the two-second timeout of the load
+/// Timeout of the check. It is longer than a Raft election; otherwise all conductors would fail the
+/// check together during an election. It is shorter than the two-second timeout of the load
 /// balancer configuration in baton's manual.
 const TIMEOUT: Duration = Duration::from_millis(1500);
 

@@ -45,7 +45,7 @@ pub(crate) static RULES: Resource<ObjectItem> = Resource {
     actions: actions!("inspection_rule", "list_all"),
 };
 
-/// Ironic reserves other priorities for its built-in rules.
+/// The priorities that clients can give a rule. Ironic reserves all others for its built-in rules.
 const PRIORITIES: std::ops::RangeInclusive<i64> = 0..=9999;
 
 /// Writes the conditions or actions of a rule, or null if the rule is sensitive.

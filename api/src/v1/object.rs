@@ -1,5 +1,6 @@
-//! `ObjectItem`: every resource other than nodes and conductors as an item of the resource
-//! framework, and the fields and filters that these resources share.
+//! Every resource other than nodes and conductors, such as a port or a runbook, is stored as an
+//! `Object`. `ObjectItem` connects objects to the generic code in `crate::resource`. This module
+//! also has the fields and filters that these resources share.
 
 use crate::cluster::{Change, Cluster, find_node, node_tenancy};
 use crate::http::call::Call;
@@ -30,7 +31,7 @@ use std::sync::Arc;
 /// An object as clients see it.
 pub(crate) struct ObjectItem {
     object: Arc<Object>,
-    /// The fields of its body, as JSON texts.
+    /// The fields of the object's JSON body, each as JSON text.
     texts: BTreeMap<String, Box<str>>,
 }
 
@@ -47,7 +48,7 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// All of a kind.
+    /// Selects all objects of one kind.
     pub(crate) const fn all(kind: Kind) -> Self {
         Self {
             kind,
@@ -79,7 +80,7 @@ pub(crate) struct Draft {
 }
 
 impl Draft {
-    /// The object with its body.
+    /// Returns the object with the edited body stored in it.
     pub(crate) fn finish(self) -> Object {
         Object {
             body: Json::from_map(&self.body),
@@ -99,7 +100,8 @@ impl Deref for ObjectItem {
 impl From<Arc<Object>> for ObjectItem {
     fn from(object: Arc<Object>) -> Self {
         Self {
-            // Every constructor of a body checked that it is an object.
+            // `members` needs a JSON object. Every constructor of `body` has checked that it is
+            // one.
             texts: members(object.body.as_str())
                 .map(|(key, text)| (key, text.into()))
                 .collect(),
@@ -181,7 +183,8 @@ impl Item for ObjectItem {
         &self.object
     }
 
-    /// Returns the ownership of the object itself, or else that of its node.
+    /// Allocations and runbooks have an owner of their own. Any other object has the ownership of
+    /// its node.
     fn ownership(state: &ClusterState, object: &Arc<Object>) -> ResourceOwnership {
         if matches!(object.kind, Kind::Allocation | Kind::Runbook) {
             let body = object.body.to_map();
@@ -265,8 +268,9 @@ impl Editable for ObjectItem {
         }))
     }
 
-    /// Updates the MAC address of the port in Neutron (Ironic `port_changed`). This also runs for a
-    /// patch that changes nothing, so that a client can retry after a failure here.
+    /// Updates the MAC address of the port in Neutron (Ironic `port_changed`). This also runs if
+    /// the patch sets the address that is already stored, so that a client can repeat the patch
+    /// after the update in Neutron has failed.
     async fn publish(&self, cluster: &Cluster, call: &Call, patch: &Patch) -> Result<(), ApiError> {
         let is_port = matches!(self.kind, Kind::Port | Kind::Portgroup);
         if !is_port || !patch.roots().contains("address") || vif_of(self).is_none() {
@@ -339,7 +343,7 @@ pub(crate) const fn input(name: &'static str, since: u16, form: Form) -> Row {
     Row::kept(name, since, form).shown(Show::Never).create()
 }
 
-/// `name`, unique within a kind.
+/// Declares the field `name`, which is unique among the objects of one kind.
 pub(crate) const fn name(since: u16, form: Form) -> Row {
     Row::own("name", since, |o, thing, _| {
         o.opt_str(thing.name.as_deref())
@@ -453,7 +457,8 @@ fn of_nodes(
     Ok(())
 }
 
-/// Filters by the string field of the body that has the filter's name.
+/// Declares a filter that compares the parameter `key` with the string field of the same name in
+/// the object's body.
 pub(crate) const fn by(key: &'static str, since: u16) -> Filter<ObjectItem> {
     Filter::new(key, since, |filters, param| {
         has(filters, param.key, param.value.to_owned())

@@ -1,9 +1,9 @@
 //! The payloads of notifications: Ironic's versioned objects (`ironic/objects/*.py`), filled from
 //! the API's field tables.
 //!
-//! A payload version has a fixed set of fields, so a new API field does not appear here
-//! automatically. No policy restricts who reads a payload, so secrets are masked as for an API
-//! caller with read-only access.
+//! Each version of a payload has a fixed set of fields, so a new API field does not appear here
+//! automatically. No policy restricts who reads a payload, so secrets are masked in the same way as
+//! for an API caller with read-only access.
 
 use super::nodes::fields::NODES;
 use super::object::ObjectItem;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// The fields of every payload.
 const COMMON: &str = "uuid created_at updated_at extra";
 
-/// The further fields of every payload of a node.
+/// The fields that every payload about a node has in addition to `COMMON`.
 const NODE: &str = "name description driver conductor_group resource_class owner lessee traits properties instance_uuid \
     power_state target_power_state provision_state target_provision_state provision_updated_at clean_step deploy_step last_error \
     maintenance maintenance_reason fault protected protected_reason retired retired_reason console_enabled disable_power_off \
@@ -27,8 +27,8 @@ const NODE: &str = "name description driver conductor_group resource_class owner
     deploy_interface inspect_interface management_interface network_interface power_interface raid_interface rescue_interface \
     storage_interface vendor_interface";
 
-/// Returns the subject's name for the event type, and the payload; `None` for a kind of record
-/// without notifications.
+/// Returns the name of the notification's subject as it appears in the event type (such as `node`),
+/// and the payload. Returns `None` for a kind of record that has no notifications.
 pub(crate) fn payload(notification: &Notification) -> Option<(String, Value)> {
     let (word, name, version, mut data) = match &notification.subject {
         Subject::Node(node) => {
@@ -50,7 +50,8 @@ pub(crate) fn payload(notification: &Notification) -> Option<(String, Value)> {
                 &Arc::clone(object).into(),
                 &[COMMON, fields],
             );
-            // The properties hold the volume's credentials, under keys that depend on its driver.
+            // The properties are redacted as a whole: they hold the volume's credentials, under
+            // JSON keys that depend on the volume's driver.
             if object.kind == Kind::VolumeTarget && data["properties"] != json!({}) {
                 data["properties"] = json!({"redacted_contents": MASK});
             }

@@ -47,7 +47,8 @@ pub(crate) static PORTGROUPS: Resource<ObjectItem> = Resource {
     actions: actions!("portgroup", "list_all"),
 };
 
-/// Refuses to remove mandatory fields. They can only be set to null, which restores the default.
+/// Refuses a patch that removes a mandatory field. A patch can set such a field to null instead,
+/// which restores the default.
 fn check(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
     for name in ["mode", "standalone_ports_supported"] {
         if edit.before.contains_key(name) && !edit.after.contains_key(name) {

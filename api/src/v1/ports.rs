@@ -110,8 +110,8 @@ const LINK_KEYS: [&str; 8] = [
     "port_name",
 ];
 
-/// How a port is wired to its switch: `switch_id` and `port_id`, or `port_id` and `hostname`, or an
-/// unmanaged network.
+/// Validates `local_link_connection`, which says how a port is wired to its switch. It needs
+/// `switch_id` and `port_id`, or `port_id` and `hostname`, or the `network_type` `unmanaged`.
 fn local_link(call: &Call, name: &str, value: &Value) -> Result<Value, String> {
     let wrong = |reason: &str| Err(format!("Schema error for {name}: {reason}"));
     let Value::Object(link) = value else {

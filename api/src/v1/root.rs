@@ -1,4 +1,5 @@
-//! Discovery: `/` and `/v1`. Both are public; clients read the version range from them.
+//! Version discovery: `/` and `/v1`. Neither needs authentication. Clients read the supported range
+//! of microversions from them.
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -6,7 +7,7 @@ use crate::http::reply::Reply;
 use crate::http::version::{MAX, MIN};
 use serde_json::{Value, json};
 
-/// Collections linked from `/v1`, with the version each came with.
+/// The collections that `/v1` links to, each with the microversion that introduced it.
 const COLLECTIONS: [(&str, u16); 16] = [
     ("chassis", 1),
     ("nodes", 1),

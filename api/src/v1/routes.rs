@@ -2,7 +2,8 @@
 //! and handler.
 //!
 //! The router is built from this table, and each request's action and minimum version are looked up
-//! in it. `docs/reference/compatibility.md` is generated from it, and a test compares the two.
+//! in the table. `docs/reference/compatibility.md` is generated from the table too, and a test
+//! checks that the page is up to date.
 
 use super::allocations::{self, ALLOCATIONS};
 use super::chassis::{self, CHASSIS};
@@ -37,7 +38,7 @@ use axum::routing::{MethodFilter, on};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-/// Collects rows and the router that goes with them.
+/// Builds the table of endpoints and the matching router together.
 #[derive(Default)]
 pub(crate) struct Routes {
     rows: Vec<Row>,
@@ -90,7 +91,7 @@ impl Routes {
         self.add(Method::GET, path, action, gate, support, handler)
     }
 
-    /// A collection below a node.
+    /// Adds the route that lists one node's objects of a kind, such as `/nodes/{node}/ports`.
     fn of_node(
         self,
         resource: &'static Resource<ObjectItem>,
@@ -158,7 +159,8 @@ impl Routes {
         self.add(Method::DELETE, path, action, gate, support, handler)
     }
 
-    /// Adds the five routes of a resource, given the paths of the collection and of one item.
+    /// Adds the five routes of a resource (list, create, show, update, delete), given the paths of
+    /// the collection and of one item.
     fn resource<T: Editable>(
         self,
         resource: &'static Resource<T>,
@@ -171,7 +173,7 @@ impl Routes {
             .one(resource, one, gates, support)
     }
 
-    /// The three routes of one item.
+    /// Adds the three routes of one item: show, update and delete.
     fn one<T: Editable>(
         self,
         resource: &'static Resource<T>,
@@ -213,7 +215,8 @@ impl Gates {
         }
     }
 
-    /// Below version `since`, reads get the response `below`, and other methods get 405.
+    /// For clients with a microversion older than `since`: reads get the response given in `below`,
+    /// and other methods get 405.
     const fn since(since: u16, below: TooOldResponse) -> Self {
         Self {
             read: gate(since, below),
@@ -268,7 +271,7 @@ pub(crate) fn routes() -> Routes {
     Routes::default()
         .add(GET, "/", PUBLIC, None, Full, root::versions)
         .add(GET, "/v1", PUBLIC, None, Full, root::v1)
-        // --- Nodes ---
+        // --- Nodes -------------------------------------------------------------------------------
         .list(&NODES, "/nodes", None, Full)
         .list(&NODES, "/nodes/detail", None, Full)
         .create(&NODES, "/nodes", None, Full)
@@ -341,7 +344,7 @@ pub(crate) fn routes() -> Routes {
         .add(PATCH, "/nodes/{node}/vendor_passthru/{method}", "baremetal:node:vendor_passthru", None, Full, nodes::passthru::call)
         .add(DELETE, "/nodes/{node}/vendor_passthru/{method}", "baremetal:node:vendor_passthru", None, Full, nodes::passthru::call)
         .add(GET, "/nodes/{node}/volume", "baremetal:volume:list", hidden(32), Full, volume::of_node)
-        // --- Drivers and conductors ---
+        // --- Drivers and conductors --------------------------------------------------------------
         .add(GET, "/drivers", "baremetal:driver:get", None, Full, drivers::list)
         .add(GET, "/drivers/{driver}", "baremetal:driver:get", None, Full, drivers::show)
         .add(GET, "/drivers/{driver}/properties", "baremetal:driver:get_properties", None, Full, drivers::properties)
@@ -360,7 +363,7 @@ pub(crate) fn routes() -> Routes {
         .add(DELETE, "/drivers/{driver}/vendor_passthru/{method}", "baremetal:driver:vendor_passthru", None, Full, drivers::vendor)
         .list(&CONDUCTORS, "/conductors", hidden(49), Full)
         .show(&CONDUCTORS, "/conductors/{host}", hidden(49), Full)
-        // --- Objects ---
+        // --- Objects -----------------------------------------------------------------------------
         .resource(&PORTS, ["/ports", "/ports/{port}"], Gates::ALWAYS, Full)
         .list(&PORTS, "/ports/detail", None, Full)
         .of_node(&PORTS, "/nodes/{node}/ports", None)
@@ -401,7 +404,7 @@ pub(crate) fn routes() -> Routes {
         .add(GET, "/nodes/{node}/history/{event}", "baremetal:node:history:get", hidden(78), Full, history::event)
         .add(GET, "/nodes/{node}/inventory", "baremetal:node:inventory:get", hidden(81),
             Full, nodes::inventory::show)
-        // --- The rest ---
+        // --- The rest ----------------------------------------------------------------------------
         .add(GET, "/volume", "baremetal:volume:list", hidden(32), Full, volume::all)
         .add(GET, "/shards", "baremetal:shards:get", gate(82, SHARDS), Full, shards::list)
         .add(POST, "/events", "baremetal:events:post", hidden(54), Full, events::take)
@@ -412,7 +415,8 @@ pub(crate) fn routes() -> Routes {
             Full, agent::continue_inspection)
 }
 
-/// `docs/reference/compatibility.md`: every endpoint with its state.
+/// Generates `docs/reference/compatibility.md`, which lists every endpoint with its level of
+/// support.
 #[must_use]
 pub fn compatibility() -> String {
     let rows = routes().rows;

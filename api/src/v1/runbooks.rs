@@ -1,5 +1,5 @@
-//! `/v1/runbooks`: clean and service steps under a name, and the traits of the nodes that may use
-//! them.
+//! `/v1/runbooks`: a runbook is a named list of clean or service steps. Its traits determine which
+//! nodes can use it.
 
 use super::nodes::traits::{TraitEdit, check, wanted};
 use super::object::{CREATED, LINKS, ObjectItem, Source, UPDATED, UUID, body, name, object};
@@ -62,7 +62,8 @@ fn may_update(runbook: &ObjectItem, access: &Access) -> bool {
     access.allows("baremetal:runbook:update", whose)
 }
 
-/// Validates a runbook name: a trait name up to 1.111, any name from 1.112.
+/// Validates a runbook name. Up to microversion 1.111 it must be a trait name; from 1.112 any valid
+/// name is accepted.
 fn runbook_name(call: &Call, name: &str, value: &Value) -> Result<Value, String> {
     let wanted = text(name, value)?;
     if is_trait(wanted) || call.version.has(112) && is_free_name(wanted) {
@@ -90,7 +91,7 @@ fn traits_of(body: &Map<String, Value>) -> Vec<Box<str>> {
     names.map(Box::from).collect()
 }
 
-/// Changes the traits of a runbook, based on its newest state.
+/// Changes the traits of a runbook by applying `decide` to the traits that it currently has.
 async fn store(cluster: &Cluster, call: &Call, edit: TraitEdit<'_>) -> Result<Reply, ApiError> {
     let id = item(cluster, call, &RUNBOOKS).await?.ident();
     cluster

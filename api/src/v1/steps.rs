@@ -1,4 +1,5 @@
-//! Steps that users write: in the requests of provision verbs, in deploy templates and in runbooks.
+//! Validation of the deploy, clean and service steps that users write in provision requests, in
+//! deploy templates and in runbooks.
 
 use crate::http::ident::parse_uuid;
 use crate::resource::form::{list, show, unexpected_key, wrong_type};
@@ -77,8 +78,8 @@ pub(crate) fn check(kind: Kind, step: &Value) -> Result<(), String> {
     }
 }
 
-/// Validates the keys that select child nodes. An empty list is refused, because it could be
-/// mistaken for all children.
+/// Validates the keys of a step that select child nodes. An empty `limit_child_node_execution` is
+/// refused, because it could be misread as "all children".
 fn check_children(step: &Map<String, Value>) -> Result<(), String> {
     let (flag, limit) = ("execute_on_child_nodes", "limit_child_node_execution");
     if let Some(value) = step.get(flag).filter(|value| !value.is_boolean()) {

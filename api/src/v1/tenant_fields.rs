@@ -1,4 +1,5 @@
-//! `docs/reference/tenant-fields.md` has an entry for each field that a project can write.
+//! Tests that `docs/reference/tenant-fields.md` has an entry for each field that a Keystone project
+//! (a tenant) can write.
 
 use super::allocations::ALLOCATIONS;
 use super::nodes::fields::NODES;
@@ -15,7 +16,7 @@ use std::sync::Arc;
 /// A resource and one of its fields.
 type Entry = (String, String);
 
-/// Returns the fields that a user with every role can write in a project that owns the item.
+/// Returns the fields that a user can write who has every role in the project that owns the item.
 fn writable<T: Editable>(resource: &'static Resource<T>) -> Vec<Entry> {
     let caller = Identity::Person(Arc::new(Person {
         user_id: Some("user".into()),
@@ -32,7 +33,8 @@ fn writable<T: Editable>(resource: &'static Resource<T>) -> Vec<Entry> {
             return false;
         };
         let own = || ResourceOwnership::made_by(Some("red"));
-        // What a project creates gets that project as its owner.
+        // A new item always gets the caller's project as its `owner`, so setting that field at
+        // creation needs no extra permission.
         let is_own = field == "owner" && action == resource.actions.create;
         let guard = T::guard(&resource.source, field).filter(|_| !is_own);
         guard.is_none_or(|guard| access.check_also(guard, own).is_ok())
@@ -75,12 +77,14 @@ fn each_field_that_a_project_can_write_has_a_reason_why_it_is_safe() {
         writable(&inspection_rules::RULES),
     ];
     let mut fields: BTreeSet<Entry> = tables.into_iter().flatten().collect();
-    // That page is generated from the tables of the drivers.
+    // Adds the keys of `driver_info`. `driver-info.md` lists them all, because it is generated from
+    // the drivers' tables.
     for row in rows("driver-info.md") {
         fields.extend(names(&row[0]).map(|key| ("driver_info".to_owned(), key)));
     }
     let mut explained = BTreeSet::new();
-    // No table lists the keys of `instance_info`.
+    // The rows for `instance_info` are skipped, because the code has no list of its keys to compare
+    // them with.
     for row in rows("tenant-fields.md") {
         if row[0] != "instance_info" && !row[2].is_empty() {
             explained.extend(names(&row[1]).map(|field| (row[0].clone(), field)));

@@ -89,7 +89,7 @@ impl PowerReports for Reports {
     }
 }
 
-/// Every address has a BMC with the same password.
+/// A fake in which every address has an IPMI BMC with the password `right`.
 struct SameBmc;
 
 impl Machines for SameBmc {
@@ -154,7 +154,8 @@ impl ClusterStatus for SingleMemberCluster {
     }
 }
 
-/// A lease with half a second left.
+/// A fake lease (the conductor's time-limited right to manage nodes) that always has half a second
+/// left.
 struct HalfSecondLease;
 
 impl OwnLease for HalfSecondLease {
@@ -239,7 +240,7 @@ async fn operators_change_the_members_by_name_or_number() {
         200
     );
     assert_eq!(post("/admin/v1/cluster/leave", json!({})).await.0, 200);
-    // A backup holds secrets: no local process gets it without the token.
+    // A backup contains secrets, so even a local process needs the admin token to get one.
     let backup = "/admin/v1/cluster/backup?stale=true";
     assert_eq!(admin_request(&api, Method::GET, backup, None).await.0, 401);
     let request = Request::get(backup)
@@ -280,7 +281,7 @@ async fn a_token_closes_every_page_to_whoever_does_not_show_it() {
     assert_eq!(api.handle(request).await.status(), 200);
 }
 
-/// Returns the token of a conductor without `[admin] token`.
+/// Returns the admin token that a conductor generates if `[admin] token` is not configured.
 fn generated_token() -> AdminToken {
     AdminToken::Generated(Secret::new("d4awn".to_owned()))
 }
@@ -538,7 +539,8 @@ async fn the_page_is_whole() {
     }
 }
 
-/// Without a token an operator's browser is admitted, but not on behalf of other sites' pages.
+/// The admin endpoint accepts requests from an operator's browser without a token. It refuses
+/// requests that a page of another site makes that browser send.
 #[tokio::test]
 async fn foreign_pages_cannot_use_the_browser_of_an_operator() {
     let world = World::new();
@@ -603,7 +605,8 @@ async fn conductors_drain_and_serve_again_and_the_effect_is_told_before() {
     let preview = get(&api, "/admin/v1/rebalance?with=rack-2").await;
     assert_eq!(preview["moved"], moved);
 
-    // The drain order outlives the conductor, even if it rejoins with another id.
+    // The order to drain a conductor (move its nodes to others) stays in force after the conductor
+    // goes down, and even if the host rejoins with another id.
     world.cluster.apply(Command::ConductorDown(other));
     let drains = get(&api, "/admin/v1/drains").await;
     assert_eq!(drains["drains"][0]["host"], "rack-2");
@@ -659,8 +662,9 @@ async fn a_pin_moves_one_node_and_holds_while_its_conductor_is_up() {
     assert_eq!(get(&api, "/admin/v1/pins").await["total"], 0);
 }
 
-/// In Ironic, `owner` is a project. A user who means a project must not select, and switch off, the
-/// nodes of a conductor.
+/// The selector still accepts `owner=` as an alias of `conductor=`, but in Ironic `owner` is a
+/// project. A user who means a project must not select a conductor's nodes by accident, and then
+/// power them off.
 #[tokio::test]
 async fn the_former_word_for_a_conductor_selects_nothing_that_may_mean_a_project() {
     let world = World::new();
@@ -768,7 +772,8 @@ async fn a_machine_is_found_by_whatever_names_it_alone() {
     assert_eq!(status.as_u16(), 404);
 }
 
-/// The dashboard lists nodes with the Bare Metal API, which has its own users.
+/// The dashboard lists nodes through the Bare Metal API, so an operator can sign in as a user of
+/// that API.
 #[tokio::test]
 async fn an_operator_without_the_token_signs_in_as_a_user_of_the_api() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -794,7 +799,8 @@ async fn an_operator_without_the_token_signs_in_as_a_user_of_the_api() {
             status == 401
         );
     }
-    // Without projects, scripts on the conductor's host need no login for the admin API.
+    // Without Keystone there are no projects, so scripts on the conductor's host need no login for
+    // the admin API.
     let request = Request::get("/admin/v1/fleet").body(Full::new(Bytes::new()));
     let response =
         handle_admin_request(&operators, &world.api, false, request.expect("valid")).await;
@@ -813,7 +819,9 @@ async fn with_keystone_the_admin_api_is_for_operators() {
         (keystone("admin,member,reader"), 200, 404, 401),
         (("authorization", "Bearer d4awn"), 200, 404, 200),
     ] {
-        // Only a caller who sends a Keystone token can be refused the reads of baton's own data.
+        // `view` is the expected status for the dashboard, the metrics and the fleet view. These
+        // are refused only to a caller whose Keystone token lacks the permission; a caller without
+        // credentials gets them.
         let view = if read == 403 { read } else { 200 };
         for (method, path, expected) in [
             ("GET", "/", view),
@@ -827,7 +835,7 @@ async fn with_keystone_the_admin_api_is_for_operators() {
             ),
             ("DELETE", "/admin/v1/nodes/none/pin", change),
             ("GET", "/admin/v1/cluster/backup", backup),
-            // 400 for the missing body, once the caller is let in.
+            // An authorized caller gets 400, because the request has no body.
             ("POST", "/admin/v1/bulk/off", read.max(400)),
             (
                 "POST",

@@ -21,7 +21,7 @@ async fn a_lookup_returns_only_the_settings_that_baton_decides() {
     let id = world.enroll("one").await;
     let found = world.get(&format!("/v1/lookup?node_uuid={id}")).await;
     let config = found.expect(200).json()["config"].clone();
-    // This key would override the ramdisk's settings, even with empty values (`agent.py`,
+    // `agent_containers` would override the ramdisk's settings, even with empty values (`agent.py`,
     // `process_lookup_data`).
     assert_eq!(config.get("agent_containers"), None);
     assert_eq!(config["enable_bios_bootloader_install"], true);

@@ -20,7 +20,7 @@ pub(crate) fn users(dir: &Path, password: &str) -> std::path::PathBuf {
     file
 }
 
-/// The header of `user:password`.
+/// Returns the `Authorization` header value for `user:password`.
 pub(crate) fn basic(pair: &str) -> String {
     use base64::Engine as _;
     let token = base64::engine::general_purpose::STANDARD.encode(pair);
@@ -41,7 +41,7 @@ async fn only_known_users_get_in() {
     for public in ["/", "/v1", "/v1/"] {
         ask(public, None).await.expect(200);
     }
-    // A lookup needs no credentials, even for its 404.
+    // A lookup needs no credentials, so an unknown node gives 404 and not 401.
     let nobody = "/v1/lookup?node_uuid=00000000-0000-0000-0000-000000000000";
     ask(nobody, None).await.expect(404);
     // All other paths, whether they exist or not, require credentials first.
@@ -70,7 +70,8 @@ async fn only_known_users_get_in() {
     }
     ask("/v1/nodes", Some("Bearer x")).await.expect(400);
     ask("/v1/nodes", Some("Basic")).await.expect(400);
-    // A hash of another kind is the operator's mistake.
+    // The user `old` has a hash that is not bcrypt. That is the operator's mistake, not the
+    // client's, so the status is 500.
     ask("/v1/nodes", Some(&basic("old:x"))).await.expect(500);
 }
 
@@ -120,8 +121,8 @@ fn curl(authority: &Path, port: u16, path: &str) -> Option<String> {
         .then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Writes a new self-signed certificate with its key, and sets the files' times apart from older
-/// ones.
+/// Writes a new self-signed certificate and its key. The files' modification time is `age` seconds
+/// after a fixed date, so that the server notices a renewal with another `age`.
 fn renew(dir: &Path, age: u64) {
     let params = CertificateParams::new(["bm.example".to_owned()]).expect("a name");
     let key = KeyPair::generate().expect("a key");

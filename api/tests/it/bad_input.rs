@@ -1,5 +1,5 @@
-//! Malformed and oversized requests: Ironic's status (its 500s become 400s), never a failure of
-//! ours.
+//! Malformed and oversized requests get the same status as in Ironic, except that baton responds
+//! with 400 where Ironic responds with 500. No such request causes a server error.
 
 use crate::world::World;
 use axum::http::Method;
@@ -29,7 +29,8 @@ async fn json_is_taken_however_it_is_declared() {
     }
 }
 
-/// A cross-site request without a preflight could reach an API on the user's own computer.
+/// A web page of another site can make a browser send some requests without a CORS preflight. Such
+/// a request could reach an API that listens on the user's own computer.
 #[tokio::test]
 async fn a_foreign_web_page_changes_nothing() {
     let world = World::new();
@@ -118,8 +119,8 @@ async fn large_bodies_are_413() {
         refused.json().get("faultstring").is_some(),
         "guards do not wrap"
     );
-    // A config drive may be larger; here the verb is wrong, which is found only after the body was
-    // read.
+    // A request with a config drive is allowed a larger body. This request is refused for its
+    // provision verb, which is checked only after the whole body has been read.
     let drive = format!(
         "{{\"target\":\"active\",\"configdrive\":\"{}\"}}",
         "x".repeat(2 << 20)
@@ -212,7 +213,7 @@ proptest! {
     }
 }
 
-/// Every routed method and path pattern, as documented.
+/// Returns the method and path pattern of every route, read from the generated compatibility page.
 fn rows() -> Vec<(Method, String)> {
     baton_api::compatibility()
         .lines()

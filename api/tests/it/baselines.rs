@@ -1,4 +1,5 @@
-//! The comparison with a baseline stays small, however many machines differ.
+//! The response that compares the BIOS settings of machines with a baseline (the wanted settings)
+//! stays small, however many machines differ.
 
 use crate::admin::{admin, get};
 use crate::world::World;

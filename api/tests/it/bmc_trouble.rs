@@ -1,4 +1,5 @@
-//! What operators see of a previous password, and of a conductor that cannot reach a BMC.
+//! What operators are shown in two cases: a BMC login uses the node's previous password, or a
+//! conductor cannot reach a BMC.
 
 use crate::admin::{admin, get};
 use crate::world::World;
@@ -15,7 +16,7 @@ fn entry<'a>(attention: &'a Value, text: &str) -> Option<&'a Value> {
     entries.find(|entry| entry["what"].as_str().expect("a text").contains(text))
 }
 
-/// Whether the selector of an entry finds the node `one`.
+/// Whether the node selector in an entry of the `attention` list matches the node named `one`.
 async fn selects_one(api: &AdminApi, entry: &Value) -> bool {
     let selector = entry["select"].as_str().expect("a selector");
     let path = format!("/admin/v1/fleet?select={}", selector.replace('=', "%3D"));

@@ -31,7 +31,8 @@ struct Line {
     command: FleetCommand,
 }
 
-/// A cluster of this feature level with the nodes `n1` to `n9`.
+/// Returns a cluster with the nodes `n1` to `n9`. `level` is its feature level, the version of the
+/// cluster's data format.
 async fn fleet(level: u32) -> (World, Vec<NodeId>) {
     let world = World::new();
     world.cluster.apply(Command::RaiseLevel(level));
@@ -42,7 +43,8 @@ async fn fleet(level: u32) -> (World, Vec<NodeId>) {
     (world, nodes)
 }
 
-/// Runs a command. Returns its output, warnings and error, with a prefix for the last two.
+/// Runs a `baton` command line. Returns the output, the warnings and the error in one string;
+/// warnings and the error are marked by a prefix.
 async fn baton(world: &World, line: &str) -> String {
     baton_with(world, line, true).await
 }
@@ -285,9 +287,12 @@ async fn racks_are_named_listed_and_selected() {
     }
 }
 
-/// Returns a fleet in which `n1` to `n4` wait for an operator's decision because of the brake,
-/// which stops power corrections when many machines change at once. `n4` also has a fault, and `n5`
-/// differs from a backup.
+/// Returns a fleet in which `n1` to `n5` are held: each machine is unexpectedly off, and baton
+/// waits for an operator's decision instead of powering it on.
+///
+/// `n1` to `n4` are held by the brake, which stops automatic power corrections when many machines
+/// change at once. `n4` also has a fault. `n5` is held because its power state differs from that in
+/// a restored backup.
 async fn held_fleet() -> World {
     let (world, nodes) = fleet(LEVEL).await;
     for (number, node) in (1..=5).zip(nodes) {

@@ -78,7 +78,8 @@ async fn run(program: PathBuf, endpoint: &str, arguments: &[&str]) -> Output {
         .expect("it starts")
 }
 
-/// The `baremetal` command in a long-lived process, because each start takes a second of CPU time.
+/// Runs `baremetal` commands in one long-lived Python process, because starting a process for each
+/// command would take a second of CPU time.
 struct Client(Mutex<(ChildStdin, Lines<BufReader<ChildStdout>>)>);
 
 impl Client {

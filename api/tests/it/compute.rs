@@ -1,4 +1,5 @@
-//! Power events for Nova, as seen through the API and the admin endpoint.
+//! The events that tell Nova about power changes of machines, as seen through the API and the admin
+//! endpoint.
 
 use crate::admin::{admin, admin_request};
 use crate::world::World;
@@ -75,7 +76,8 @@ async fn the_compute_service_may_not_undo_a_change_that_it_has_not_heard_of() {
     assert_eq!(callers, [Caller::Compute, Caller::Operator]);
 }
 
-/// Otherwise Nova would record the state, undo the change, and then ignore the event.
+/// The API shows Nova the old power state until Nova has received the event about the change.
+/// Otherwise Nova would record the new state, undo the change, and then ignore the event.
 #[tokio::test]
 async fn the_compute_service_sees_no_change_before_it_hears_of_it() {
     let world = World::with(|options| options.compute_user = Some("nova".into()));

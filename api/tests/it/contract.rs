@@ -63,8 +63,8 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Returns valid bodies for a schema: one with only the required fields, and one for each
-/// additional field.
+/// Returns valid bodies for a schema: one with only the required fields, and one more for each
+/// optional field.
 fn bodies(schema: &Value) -> Vec<Value> {
     let value = |schema: &Value| match kind(schema).split(' ').next() {
         Some("integer") => json!(1),
@@ -89,8 +89,8 @@ fn bodies(schema: &Value) -> Vec<Value> {
         .collect()
 }
 
-/// Whether the admin endpoint accepts this path, method and body. A missing resource does not count
-/// as a rejection.
+/// Whether the admin endpoint accepts the request in `line`, which has a method, a path and
+/// optionally a body. A response that the named resource does not exist counts as accepted.
 async fn is_known(api: &AdminApi, line: &str) -> bool {
     let mut parts = line.splitn(3, ' ');
     let method = parts
@@ -144,7 +144,8 @@ async fn the_admin_api_keeps_its_requests_and_fields() {
             }
         }
     }
-    // A body that was once valid must still be accepted, whatever the OpenAPI description says.
+    // A request body that an earlier version accepted must still be accepted, even if the OpenAPI
+    // description no longer has it.
     let text = include_str!("../../../tests/contract/admin-api.txt");
     let mut known = BTreeSet::new();
     for line in text.lines().filter(|line| line.contains(" {")) {
@@ -161,7 +162,8 @@ async fn the_admin_api_keeps_its_requests_and_fields() {
     });
 }
 
-/// A cluster with a bit of everything.
+/// Returns a small cluster with nodes in various conditions, such as in maintenance or with a
+/// fault.
 pub(crate) async fn small_cluster() -> (World, AdminApi) {
     let world = World::new();
     let id = world.enroll("one").await;
@@ -217,7 +219,7 @@ enum TestedCommand {
     Cluster(MembersCommand),
 }
 
-/// The fields of a document with their kinds.
+/// Adds the path and JSON type of each field in `value` to `out`.
 fn sample(value: &Value, path: &str, out: &mut BTreeMap<String, &'static str>) {
     let kind = match value {
         Value::Null => "null",

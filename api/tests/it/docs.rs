@@ -48,7 +48,7 @@ async fn every_row_is_routed_and_none_fails() {
             && !path.contains("driver")
             && !path.contains("host")
         {
-            // Paths to a single object give 404, because none exists.
+            // A path that names a single object gives 404, because this test creates no objects.
             let one = pattern.replace("{node}", "").contains('{') || path.ends_with("/allocation");
             // These paths need a query parameter or a previous inspection.
             let unnamed = ["/vendor_passthru", "/inventory", "/lookup"]

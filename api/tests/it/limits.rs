@@ -1,4 +1,4 @@
-//! The memory of requests and responses, and the health check.
+//! The limits on the memory that requests and responses use, and the health check.
 
 use crate::auth::{basic, users};
 use crate::world::World;
@@ -12,7 +12,7 @@ use serde_json::json;
 
 const VERSION: (&str, &str) = ("x-openstack-ironic-api-version", "1.112");
 
-/// A request whose body stalls after so many MiB of one string.
+/// Returns a request whose body starts a JSON string, sends `mib` MiB of it, and then stalls.
 fn stalled(method: Method, path: &str, mib: usize) -> Request<Body> {
     let mebibyte = Bytes::from(vec![b'a'; 1 << 20]);
     let parts = [Bytes::from("\"")].into_iter().chain(vec![mebibyte; mib]);
@@ -39,7 +39,8 @@ async fn uploads_without_a_login_leave_room_for_config_drives_and_heartbeats() {
                 .handle(stalled(Method::POST, "/v1/continue_inspection", mib)),
         )
     };
-    // Uploads without data reserve no memory; the last two use up the anonymous budget.
+    // The five uploads that send no data reserve no memory. The two uploads of 40 MiB use up the
+    // memory budget for unauthenticated callers.
     let mut uploads = [0, 0, 0, 0, 0, 40, 40].map(upload);
     for upload in &mut uploads {
         assert!(upload.now_or_never().is_none());
@@ -62,7 +63,8 @@ async fn the_number_of_values_is_limited() {
     world.post("/v1/nodes", node(99_000)).await.expect(201);
     let refused = world.post("/v1/nodes", node(100_000)).await.expect(413);
     assert!(refused.json().to_string().contains("100000 JSON values"));
-    // The node is still looked up if the collectors' data is too large to keep.
+    // Data of the agent's inspection collectors that is too large to store does not fail the
+    // request: the node is still looked up, which gives 404 here.
     let data = |values: usize| json!({"inventory": {}, "data": vec![0; values]});
     let path = "/v1/continue_inspection";
     world.post(path, data(200_000)).await.expect(404);

@@ -21,8 +21,9 @@ struct Line {
     command: FleetCommand,
 }
 
-/// Lists and then breaks the lock of a node that runs this clean step, in a cluster of this
-/// feature level. Returns the output and the warnings.
+/// Lists and then forcibly releases ("breaks") the lock of a node that runs the clean step `step`.
+/// `level` is the feature level, the version of the cluster's data format. Returns the output and
+/// the warnings.
 async fn list_and_break(step: Value, level: u32) -> (String, String) {
     let world = World::new();
     let raised = world.cluster.propose(Command::RaiseLevel(level)).await;

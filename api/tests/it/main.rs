@@ -1,5 +1,5 @@
-//! Tests of the API through its real router, with a fake cluster that applies proposals immediately
-//! and a fake conductor that accepts all work.
+//! Tests of the API through its real router. A fake cluster applies each proposed change
+//! immediately, without Raft. A fake conductor accepts every operation on a node.
 
 mod admin;
 mod agents;

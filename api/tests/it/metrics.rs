@@ -30,7 +30,8 @@ struct Metric<'a> {
     labels: BTreeSet<&'a str>,
 }
 
-/// The metric families of an exposition, in which samples follow the `HELP` line of their family.
+/// Parses OpenMetrics text into metric families. A sample belongs to the family of the last `HELP`
+/// line before it.
 fn families(text: &str) -> BTreeMap<&str, Metric<'_>> {
     let mut all = BTreeMap::<&str, Metric<'_>>::new();
     let mut family = "";

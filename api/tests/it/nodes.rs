@@ -211,7 +211,7 @@ async fn creation_refuses_what_ironic_refuses() {
             response.fault()
         );
     }
-    // Null is accepted as an empty object, where Ironic responds with 500.
+    // baton accepts null as an empty object; Ironic responds with 500.
     let fine = json!({"driver": "fake-hardware", "properties": null, "extra": null, "name": null});
     let made = world.post("/v1/nodes", fine).await.expect(201).json();
     assert_eq!(made["properties"], json!({}));

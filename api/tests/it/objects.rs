@@ -123,7 +123,7 @@ async fn every_resource_is_made_shown_changed_and_deleted() {
                 .as_str()
                 .is_some_and(|next| next.contains("fields=uuid"))
         );
-        // Invalid requests change nothing.
+        // The following invalid patches leave the item unchanged.
         let before = world.get(&one).await.json();
         for bad in [
             json!([{"op": "add", "path": "/zz", "value": 1}]),
@@ -203,7 +203,8 @@ async fn ports_are_found_by_what_clients_know() {
         .patch(path, json!([{"op": "remove", "path": "/address"}]))
         .await
         .expect(400);
-    // Fields of newer microversions are hidden and refused.
+    // A field from a microversion newer than the client's is hidden in responses and refused in
+    // requests.
     let old = world
         .at("1.18")
         .get("/v1/ports/detail")

@@ -1,4 +1,5 @@
-//! PATCH of nodes: paths, values, rules, races, and that no patch causes a server error.
+//! PATCH of nodes: paths, values, rules and concurrent patches. Also checks that no patch causes a
+//! server error.
 
 use crate::world::World;
 use baton_model::node::provision::ProvisionState;
@@ -9,8 +10,8 @@ async fn patch(world: &World, ops: Value) -> crate::world::TestResponse {
     world.patch("/v1/nodes/one", ops).await
 }
 
-/// A stored password is never sent to an address that was set without it, whatever form the patch
-/// has.
+/// A patch that changes the BMC address without setting the password removes the stored password,
+/// so that the password is never sent to the new address. This holds for every form of patch.
 #[tokio::test]
 async fn a_new_bmc_address_does_not_get_the_old_password() {
     let old = json!({
@@ -46,7 +47,7 @@ async fn a_new_bmc_address_does_not_get_the_old_password() {
             None,
             Some("hunter3"),
         ),
-        // The mask does not count as a password.
+        // Writing back the mask `******` does not count as setting the password.
         (
             json!([
                 add("redfish_address", "b"),
@@ -68,7 +69,7 @@ async fn a_new_bmc_address_does_not_get_the_old_password() {
             Some("hunter2"),
             Some("hunter3"),
         ),
-        // A caller who provides the password may change the address.
+        // If the patch also sets a password, that password is stored with the new address.
         (
             json!([add(redfish, "new"), add("redfish_address", "https://b")]),
             Some("new"),
@@ -125,7 +126,7 @@ async fn roots_and_sub_keys_are_set_replaced_and_removed() {
     assert_eq!(node["description"], "text");
     assert_eq!(node["automated_clean"], false);
     assert_eq!(node["driver_info"], json!({"ipmi_password": "******"}));
-    // One key changes, the secret beside it stays what it was.
+    // Changing one key of `driver_info` leaves the stored password in another key unchanged.
     patch(
         &world,
         json!([{"op": "add", "path": "/driver_info/ipmi_username", "value": "u"}]),
@@ -349,7 +350,8 @@ async fn drivers_change_with_their_interfaces() {
 async fn an_interface_that_is_no_longer_enabled_blocks_nothing_else() {
     let world = World::new();
     world.enroll("one").await;
-    // The same state behind an API whose configuration has lost `fake` for BIOS.
+    // A second API gets the same node, but its configuration does not enable the BIOS interface
+    // `fake`.
     let other = World::with(|options| {
         options
             .enabled

@@ -13,8 +13,8 @@ use std::fmt::Write as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Returns Keystone's response for a token `ROLE,ROLE@PROJECT`, optionally followed by the user's
-/// `/DOMAIN`. Without a project the token has system scope.
+/// Returns Keystone's response for a token of the form `ROLE,ROLE@PROJECT/DOMAIN`, where `DOMAIN`
+/// is the user's domain. `/DOMAIN` is optional. Without `@PROJECT` the token has system scope.
 fn token(text: &str) -> Value {
     let (text, domain) = text.split_once('/').unwrap_or((text, "default"));
     let (roles, project) = text.split_once('@').unwrap_or((text, ""));
@@ -104,7 +104,7 @@ pub(crate) async fn request_as(
 pub(crate) const ADMIN: &str = "admin,manager,member,reader";
 const MEMBER: &str = "member,reader";
 
-/// A node with these fields.
+/// Creates a node with these fields, using the token `who`. Returns its UUID.
 async fn node(world: &World, who: &str, fields: Value) -> String {
     let mut body = json!({"driver": "fake-hardware"});
     let all = body.as_object_mut().expect("an object");
@@ -148,7 +148,8 @@ async fn secrets_in_urls_and_settings_are_for_those_who_may_write_them() {
         let args = &get("/v1/runbooks/CUSTOM_R").await["steps"][0]["args"];
         assert_eq!(args["settings"][0]["value"], setting, "{who}");
     }
-    // The history may concern a previous owner or lessee.
+    // Users of a project see no URLs in the history, because an entry can be from a previous owner
+    // or lessee.
     let error = NodeChange::LastError(Some(format!("no image at {url}").into()));
     world.cluster.act(NodeId(id.parse().unwrap()), vec![error]);
     let path = format!("/v1/nodes/{id}/history?detail=true");
@@ -174,7 +175,8 @@ async fn the_volume_connectors_of_a_project_go_with_its_lease() {
         let made = request_as(&world, who, Method::POST, all, body).await;
         let made = made.expect(201).json();
         assert!(!made.to_string().contains("authors"), "{made}");
-        // Editing `extra` does not change the connector's author.
+        // baton records who set a connector's values (the author). An edit of `extra` by another
+        // caller does not change the author.
         let remark = json!([{"op": "add", "path": "/extra/a", "value": 1}]);
         let path = format!("{all}/{}", made["uuid"].as_str().expect("a uuid"));
         let other = if who == blue { ADMIN } else { blue };
@@ -212,7 +214,8 @@ async fn steps_can_be_left_to_runbooks() {
         let refused = provision(&world, who, &id, clean.clone()).await.expect(403);
         assert!(refused.fault().contains("clean_steps"), "{refused:?}");
     }
-    // A runbook of the operators may contain any step. One of a project may not.
+    // An operator's runbook can run a step that the policy refuses to the caller. A project's own
+    // runbook cannot.
     let put = format!("/v1/nodes/{id}/traits");
     let traits = json!({"traits": ["CUSTOM_WIPE", "CUSTOM_OURS"]});
     request_as(&world, ADMIN, Method::PUT, &put, traits)
@@ -277,7 +280,8 @@ async fn callers_excluded_by_not_are_refused() {
     boot(&other).await.expect(204);
 }
 
-/// A caller who is limited to the own project's resources reaches no other resources, on any route.
+/// If the policy limits callers to the resources of their own project, no route gives them access
+/// to other resources.
 #[tokio::test]
 async fn every_route_checks_the_owner() {
     let mut rules = String::new();

@@ -15,7 +15,7 @@ fn set(path: &str, value: impl Into<Value>) -> Value {
     json!([{"op": "add", "path": path, "value": value.into()}])
 }
 
-/// A node whose network interface keeps VIFs.
+/// Creates a node with the network interface `flat`, which stores attached VIFs.
 async fn flat(world: &World, name: &str) -> String {
     let body = json!({"name": name, "driver": "fake-hardware", "network_interface": "flat"});
     made(world, "/v1/nodes", body).await
@@ -245,8 +245,8 @@ async fn lists_are_given_at_once_or_one_by_one() {
     }
 }
 
-/// If a server is deleted during its deployment, the request succeeds as soon as the deployment
-/// waits for the machine.
+/// If Nova deletes a server while its node is being deployed, the `deleted` request waits. It
+/// succeeds as soon as the deployment pauses to wait for the machine.
 #[tokio::test]
 async fn deletion_waits_for_the_moment_when_work_can_be_ended() {
     let world = World::new();
@@ -258,7 +258,8 @@ async fn deletion_waits_for_the_moment_when_work_can_be_ended() {
         "/v1/nodes/one/states/provision",
         json!({"target": "deleted"}),
     );
-    // The request is polled first, and then waits.
+    // `join!` polls the request first, so the request is already waiting when the deployment
+    // pauses.
     let (deleted, ()) = tokio::join!(deleted, async {
         world.cluster.act(id, vec![step(Verb::Wait)]);
     });
@@ -268,8 +269,8 @@ async fn deletion_waits_for_the_moment_when_work_can_be_ended() {
     assert_ne!(node.provision_state, ProvisionState::WaitCallBack);
 }
 
-/// From feature level 2 (all conductors are upgraded), the VIFs are removed together with the
-/// instance, so Nova can use the machine again.
+/// The VIFs are removed together with the instance, so Nova can use the machine again. This needs
+/// feature level 2, the version of the cluster's data format after all conductors are upgraded.
 #[tokio::test]
 async fn a_machine_is_free_of_vifs_after_its_instance() {
     let world = World::new();

@@ -1,6 +1,8 @@
-//! The projects red and blue cannot use what belongs to the other, whatever they write.
+//! Tenant isolation, tested with two Keystone projects named `red` and `blue`. Neither project can
+//! use what belongs to the other, no matter which values it writes.
 //!
-//! A resource of another service has its project in front of its name, as in `blue-image`.
+//! The name of a resource in another OpenStack service starts with the project that owns the
+//! resource, as in `blue-image`.
 
 mod properties;
 
@@ -84,7 +86,8 @@ impl Site {
         request_as(&self.0, who, Method::PUT, &path, body).await
     }
 
-    /// A machine that the operator has enrolled, with its BMC, cable and VLAN.
+    /// Enrolls a machine as the operator, with its BMC address, switch port and VLAN. `field` is
+    /// `owner` or `lessee`, and is set to `project`.
     async fn machine(&self, number: u8, field: &str, project: &str) -> Machine {
         let node = json!({
             "driver": "fake-hardware", "power_interface": "ipmitool", "network_interface": "neutron",
@@ -102,7 +105,7 @@ impl Site {
         }
     }
 
-    /// Changes the provision state as the work of a conductor does.
+    /// Applies provision verbs to the node directly, as a conductor does during an operation.
     fn advance(&self, node: &Machine, verbs: &[Verb]) {
         let step = |&verb: &Verb| NodeChange::Provision { verb, target: None };
         self.0
@@ -152,13 +155,15 @@ async fn a_value_has_the_authority_of_its_author_at_every_feature_level() {
             assert_eq!(authority(), [expected.clone(), expected], "{who}");
         }
         set(RED, "lessee", json!("blue")).await;
-        // An operator's tool writes the whole field back.
+        // An operator's tool writes back all of `instance_info` with the same image. The image must
+        // still count as chosen by `red`.
         let info = json!({"image_source": "d", "root_gb": 1});
         let shown = set(ADMIN, "instance_info", info).await;
         assert_eq!(authority(), [project("red"), project("red")]);
         assert!(shown.json().get("authors").is_none());
-        // The next owner inherits no authority from the previous one, even if an older version
-        // leaves the image in the record.
+        // An older version of baton can change the node's owner and leave the image and the network
+        // in the record. baton must then use them on behalf of no project, not on behalf of the new
+        // owner.
         site.0.cluster.apply(Command::NodeEdit(EditNode {
             node: node.id,
             expect: None,
@@ -341,7 +346,8 @@ async fn what_belongs_to_no_project_is_reserved_unless_the_policy_allows_it() {
             let what = body.to_string();
             check(site.post(RED, collection, body).await, &what);
         }
-        // Reserved values set by the operator do not block the project's other changes.
+        // The operator has set values that only operators are allowed to set. Those values do not
+        // block the project from changing other values.
         site.set(RED, port, "extra/note", json!("a"))
             .await
             .expect(200);

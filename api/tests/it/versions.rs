@@ -133,7 +133,7 @@ async fn fields_come_and_go_with_the_version() {
         assert!(!has(&oldest, key), "{key}");
     }
     assert!(has(&oldest, "ports") && has(&oldest, "chassis_uuid"));
-    // A name in the URL needs 1.5.
+    // Naming a node by its name in the URL needs microversion 1.5.
     world.at("1.4").get("/v1/nodes/one").await.expect(404);
     world.at("1.5").get("/v1/nodes/one").await.expect(200);
 }

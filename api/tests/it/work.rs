@@ -1,4 +1,5 @@
-//! Requests for the node's conductor (power, provision verbs, NMI), and waiting for locks.
+//! Tests of the requests that the API passes to the conductor that manages a node (power, provision
+//! verbs, NMI), and of edits that wait for a node's lock.
 
 use crate::world::World;
 use baton_model::command::{BreakLock, Command};
@@ -37,12 +38,12 @@ async fn power_requests_reach_the_owner_with_their_request_id() {
             caller: Caller::Operator,
         }
     );
-    // The first read after the 202 shows it.
+    // The first `GET` after the 202 response already shows the new power state.
     assert_eq!(
         world.get("/v1/nodes/one").await.json()["power_state"],
         "power on"
     );
-    // Query instead of body.
+    // The target can be given in the query string instead of the body.
     world
         .put("/v1/nodes/one/states/power?target=power%20off", json!({}))
         .await
@@ -86,7 +87,7 @@ async fn power_requests_are_checked() {
         )
         .await
         .expect(200);
-    // The messages start with Ironic's text, followed by advice.
+    // Each error message starts with Ironic's text and continues with advice for the user.
     let id = world.get("/v1/nodes/one").await.json()["uuid"].clone();
     let id = id.as_str().expect("a UUID");
     for (path, body, status, text) in [
@@ -320,7 +321,7 @@ async fn edits_wait_for_the_lock_and_then_get_ironics_409() {
         )
     );
     world.delete("/v1/nodes/one").await.expect(409);
-    // Once the lock is free, a waiting edit goes on.
+    // An edit that is waiting for the lock succeeds as soon as the lock is released.
     let release = async {
         tokio::task::yield_now().await;
         world.cluster.apply(Command::LockBreak(BreakLock {

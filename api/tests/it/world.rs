@@ -1,5 +1,5 @@
-//! The test fixture: a one-conductor cluster in memory, a fake conductor that manages all nodes,
-//! and an HTTP client without sockets.
+//! The test fixture `World`. It consists of an in-memory cluster with one conductor, a fake of that
+//! conductor's node management (`Owner`), and an HTTP client that needs no sockets.
 
 use axum::body::Bytes;
 use axum::http::{HeaderMap, Method, Request, StatusCode};
@@ -57,7 +57,7 @@ impl Drives for FakeDrives {
     }
 }
 
-/// A notifier that never delivers an event.
+/// A fake of the notifier, which sends power events to Nova. The fake never delivers an event.
 pub(crate) struct FakeNotifier(pub(crate) StateView);
 
 impl Notifier for FakeNotifier {
@@ -86,7 +86,8 @@ impl Notifier for FakeNotifier {
     }
 }
 
-/// Applies proposals immediately, unless an error is injected.
+/// A fake Raft cluster. It applies each proposed change to the records immediately, unless
+/// `injected_error` is set.
 pub(crate) struct Cluster {
     pub(crate) state: StateView,
     pub(crate) changes: Arc<Changes>,
@@ -185,14 +186,15 @@ impl Proposer for Cluster {
     }
 }
 
-/// A fake conductor that owns every node, carries out requests immediately, and records them.
+/// A fake conductor that manages every node. It records each request and carries it out
+/// immediately.
 pub(crate) struct Owner {
     cluster: Arc<Cluster>,
     pub(crate) requests: Mutex<Vec<(NodeId, RequestId, NodeRequest)>>,
     pub(crate) injected_error: Mutex<Option<NodeError>>,
 }
 
-/// Returns the fixed response of every node's BMC.
+/// Returns the canned BMC response to `call`. The response is the same for every node.
 fn bmc_response(call: &Call) -> machine::CallResponse {
     match call {
         Call::ReadBoot => machine::CallResponse::Boot(BootState {
@@ -230,7 +232,8 @@ impl NodeGateway for Owner {
                 return Err(error);
             }
             match request {
-                // In these tests, the id of a Neutron port starts with its project.
+                // In these tests, the id of a Neutron port starts with the id of the port's
+                // project.
                 NodeRequest::Ask(Call::Provision(machine::ProvisionCall::FindVif(lookup))) => {
                     let (vif, tenant) = *lookup;
                     if !tenant.may_use(vif.split('-').next()) {
@@ -334,7 +337,8 @@ impl TestResponse {
         serde_json::from_slice(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
 
-    /// The text of an error of any shape.
+    /// Returns the message of an error response: its `faultstring` or `description`, which can be
+    /// nested in `error_message`.
     pub(crate) fn fault(&self) -> String {
         let outer = self.json();
         let inner = match outer.get("error_message") {
@@ -385,7 +389,7 @@ impl World {
         Self::with_policy(Policy::default(), change)
     }
 
-    /// Creates a world with this policy.
+    /// Creates a `World` with these access rules. `change` adjusts the API options.
     pub(crate) fn with_policy(policy: Policy, change: impl FnOnce(&mut ApiOptions)) -> Self {
         let cluster = Cluster::new();
         let owner = Arc::new(Owner {

@@ -1,4 +1,4 @@
-//! The users of a simulated BMC and the guard that locks them out after bad logins.
+//! The user accounts of a simulated BMC, and their lockout after repeated failed logins.
 
 use baton_model::driver::ipmi::Privilege;
 use baton_model::env::Mono;
@@ -9,11 +9,11 @@ use std::time::Duration;
 /// A user account of a BMC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Account {
-    /// The name; IPMI allows the empty one.
+    /// The user name. IPMI allows an empty name.
     pub name: Arc<str>,
     /// The password; IPMI uses its first 20 bytes.
     pub password: Secret<Box<str>>,
-    /// The highest privilege.
+    /// The highest privilege level that this user is allowed to use.
     pub privilege: Privilege,
 }
 
@@ -47,8 +47,8 @@ pub struct LoginGuard {
 }
 
 impl LoginGuard {
-    /// Whether a login may be attempted. An attempt during a lockout returns false and restarts the
-    /// lockout.
+    /// Whether the BMC accepts a login attempt now. During a lockout, this returns false and
+    /// restarts the lockout.
     pub fn admits(&mut self, now: Mono, rule: Option<Lockout>) -> bool {
         let Some(rule) = rule else {
             *self = Self::default();

@@ -48,7 +48,7 @@ pub enum Event {
         /// Its name.
         step: String,
     },
-    /// The agent has stopped its API for good.
+    /// The agent has executed the command `system.lockdown`, which stops its API permanently.
     Lockdown,
     /// A virtual medium was inserted.
     MediumInserted,
@@ -56,7 +56,7 @@ pub enum Event {
     MediumEjected,
     /// A request for a firmware or RAID job arrived.
     JobReceived {
-        /// The firmware, such as `bios-2.0`, or the request to the RAID controller.
+        /// The firmware to install, such as `bios-2.0`, or the request to the RAID controller.
         job: String,
         /// Whether the BMC created a task for the request.
         accepted: bool,
@@ -70,7 +70,7 @@ pub enum Event {
     JobRunning {
         /// The job, as in `JobReceived`.
         job: String,
-        /// How long the job runs, unless the power changes.
+        /// How long the job runs, unless the machine's power state changes meanwhile.
         for_ms: u64,
     },
 }

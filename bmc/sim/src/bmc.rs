@@ -1,9 +1,9 @@
-//! A complete simulated BMC: an IPMI and a Redfish front end over a shared `Core`, with fault
-//! injection between them and the network.
+//! A complete simulated BMC: an IPMI and a Redfish front end that share their state (`Core`).
+//! Injected faults act between these front ends and the network.
 //!
-//! This module does no I/O: sockets are in [`super::farm`], simulated time is in the chaos harness.
-//! The caller carries out the [`Reaction`]: it waits, sends, sends nothing or closes the
-//! connection.
+//! This module does no I/O. The caller is either [`super::farm`], with real sockets, or the chaos
+//! tests, with simulated time. For each request, the BMC returns a [`Reaction`] that tells the
+//! caller to send a response after a delay, to send nothing, or to close the connection.
 
 use super::account::{Account, LoginGuard};
 use super::activity::Activity;
@@ -41,11 +41,12 @@ pub struct Blueprint {
     pub personality: &'static Personality,
     /// Session limits.
     pub limits: Limits,
-    /// Delays of the machine.
+    /// How long the machine's power changes take.
     pub timing: Timing,
     /// Whether the machine starts powered on.
     pub on: bool,
-    /// How many entries the machine keeps in its power journal, and how many in its activity log.
+    /// How many entries the machine keeps in each of its two logs: the journal (power commands and
+    /// power changes) and the activity log (boots and other events).
     pub journal_capacity: u16,
     /// The random seed that all BMCs of the simulator share. Each BMC combines the seed with its
     /// own number.
@@ -85,7 +86,7 @@ pub struct Bmc {
 }
 
 impl Bmc {
-    /// Creates a BMC in its state after power-on.
+    /// Creates a BMC that has just started. `number` is the index of its machine in the simulator.
     #[must_use]
     pub fn new(number: u32, blueprint: &Blueprint) -> Self {
         Self {
@@ -119,7 +120,7 @@ impl Bmc {
         self
     }
 
-    // --- IPMI -----------------------------------------------------------------------------------
+    // --- IPMI ------------------------------------------------------------------------------------
 
     /// Handles an IPMI datagram. `out` must be empty on entry; if the result is
     /// `Reaction::Respond`, `out` holds the bytes to send. `clear` is a scratch buffer for
@@ -172,7 +173,7 @@ impl Bmc {
         Reaction::Respond((), delay)
     }
 
-    // --- Redfish --------------------------------------------------------------------------------
+    // --- Redfish ---------------------------------------------------------------------------------
 
     /// Handles an HTTP request.
     pub fn request(&mut self, now: Mono, request: &Request<'_>) -> Reaction<RedfishResponse> {
@@ -246,7 +247,7 @@ impl Bmc {
         }
     }
 
-    // --- Control --------------------------------------------------------------------------------
+    // --- Control ---------------------------------------------------------------------------------
 
     /// Injects a fault. A `Reboot` fault immediately ends all IPMI and Redfish sessions.
     pub fn inject(&mut self, now: Mono, fault: Fault) {
@@ -262,7 +263,7 @@ impl Bmc {
         }
     }
 
-    /// Ends every session, as a firmware bug or an operator might.
+    /// Ends every IPMI and Redfish session on this BMC, as a firmware bug or an operator might.
     pub fn end_sessions(&mut self) {
         self.ipmi.clear_sessions();
         self.redfish.sessions.clear();
@@ -279,7 +280,8 @@ impl Bmc {
         self.core.machine.command(now, action, origin);
     }
 
-    /// Replaces the users, as an operator who rotates passwords does. Open sessions stay.
+    /// Replaces the user accounts, like an operator who rotates passwords. Open BMC sessions remain
+    /// valid.
     pub fn set_accounts(&mut self, accounts: Arc<[Account]>) {
         self.core.accounts = accounts;
         self.core.guard = LoginGuard::default();

@@ -55,11 +55,11 @@ pub struct BmcSimArgs {
     /// Password of that user. It is not a secret.
     #[arg(long, value_name = "TEXT", default_value = "password")]
     password: String,
-    /// Vendor firmware to simulate, by the names in `bmc/vendors`. Several are assigned
-    /// round-robin.
+    /// Vendor firmware to simulate, named as in `bmc/vendors`. Several names are assigned to the
+    /// machines round-robin.
     #[arg(long, value_name = "NAME", value_parser = personality, default_value = "generic", value_delimiter = ',')]
     personality: Vec<&'static Personality>,
-    /// Power state that machines start with. Default: off, or as it was recorded.
+    /// Power state that machines start with. Default: off, or with `--tree` the recorded state.
     #[arg(long, value_enum)]
     power: Option<Power>,
     /// How long a machine takes to change its power, in milliseconds.
@@ -128,7 +128,7 @@ impl BmcSimArgs {
     /// Starts the farm, and returns it with a text that lists the listening addresses.
     ///
     /// # Errors
-    /// As [`Farm::start`]; a farm without machines is refused too.
+    /// [`Farm::start`] fails, or the options ask for no machines at all.
     pub fn start(self) -> BoxFuture<'static, Result<(Farm, String), FarmError>> {
         Box::pin(async move {
             let credentials = format!("user `{}`, password `{}`", self.username, self.password);

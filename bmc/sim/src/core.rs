@@ -30,8 +30,8 @@ pub struct Limits {
 }
 
 impl Default for Limits {
-    /// At most 16 IPMI sessions with an idle timeout of 60 s (freeipmi and OpenBMC allow about as
-    /// many), and at most 16 Redfish sessions with an idle timeout of 30 min.
+    /// At most 16 IPMI sessions, with an idle timeout of 60 s, and at most 16 Redfish sessions,
+    /// with an idle timeout of 30 min. freeipmi and OpenBMC also allow about 16 IPMI sessions.
     fn default() -> Self {
         Self {
             ipmi_sessions_max: 16,
@@ -120,8 +120,8 @@ impl Counters {
     }
 }
 
-/// The times of the first and last power read or power command, since the start or the last reset
-/// of the counters.
+/// When a BMC first and last received a power read or power command. Resetting the counters also
+/// resets these times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Contacts {
     /// Time of the first read or command.
@@ -137,7 +137,7 @@ impl Contacts {
     }
 }
 
-/// The shared part of a BMC.
+/// The state that the IPMI and Redfish front ends of a BMC share.
 #[derive(Clone, Debug)]
 pub struct Core {
     /// The number of the machine within the simulator, from 0.
@@ -150,7 +150,7 @@ pub struct Core {
     pub accounts: Arc<[Account]>,
     /// The BMC key K_G of IPMI, if this BMC has one.
     pub kg: Option<Arc<[u8]>>,
-    /// Counts bad logins.
+    /// Counts failed logins, and tracks the lockout that they can cause.
     pub guard: LoginGuard,
     /// The vendor firmware that this BMC imitates.
     pub personality: &'static Personality,
@@ -163,7 +163,7 @@ pub struct Core {
     pub counters: Counters,
     /// Times of the first and last power read or command.
     pub contacts: Contacts,
-    /// The BMC refuses to switch the machine on before this time.
+    /// The BMC refuses power-on commands before this time.
     pub power_on_blocked_until: Mono,
     /// The port of its SSH server, if it has one.
     pub ssh_port: Option<u16>,
@@ -207,7 +207,7 @@ impl Core {
         self.rng.happens(fraction)
     }
 
-    /// Whether a login may be attempted; false during a lockout.
+    /// Whether the BMC accepts a login attempt now; false during a lockout.
     pub fn admits(&mut self, now: Mono) -> bool {
         let admitted = self.guard.admits(now, self.faults.lockout());
         if !admitted {

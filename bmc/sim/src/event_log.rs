@@ -1,5 +1,5 @@
-//! The event log of a simulated BMC, shared by IPMI and Redfish: an entry for each part that has
-//! failed.
+//! The event log of a simulated BMC, shared by IPMI and Redfish. It has an entry for each hardware
+//! part, such as a fan, that has failed.
 
 use crate::fault::Part;
 use baton_model::env::Mono;
@@ -10,7 +10,8 @@ const ENTRIES_MAX: usize = 200;
 /// The clock of the BMC is never set; it starts on 1 January 2020.
 const CLOCK_START: u32 = 1_577_836_800;
 
-/// The failed parts, each with its time in seconds since 1970; the oldest first.
+/// The failed parts, oldest failure first. The number is the time of the failure, in seconds
+/// since 1970.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EventLog(pub(crate) Vec<(Part, u32)>);
 

@@ -1,9 +1,9 @@
-//! The power journal of a simulated machine: each power command with its sender, and each edge (an
-//! actual change of the power) with its cause.
+//! The power journal of a simulated machine. It records each power command with its sender, and
+//! each edge (an actual change of the power) with its cause.
 //!
 //! Tests use the journal to prove that no unrequested edge occurred. The journal is a ring buffer
-//! that drops old entries, so it also keeps a total count of edges. A test can compare that count,
-//! [`Journal::edges`], with the number of edges it has read, to detect that it missed one.
+//! that drops old entries, so it also keeps a total count of edges, [`Journal::edges`]. If a test
+//! has read fewer edges than that count, the test has missed an edge.
 
 use crate::ring::Ring;
 use baton_model::env::Mono;
@@ -50,7 +50,8 @@ impl Origin {
     };
 }
 
-/// A change of the machine's power, or a disruption of what runs on it.
+/// A change of the machine's power. A reset or an NMI also counts as an edge, because it disrupts
+/// the running software.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Edge {
@@ -70,7 +71,8 @@ pub enum Edge {
 pub enum Outcome {
     /// The command causes an edge, now or after the machine's delay.
     Started,
-    /// The machine is already in that state or changing to it; nothing happens.
+    /// The machine is already in the requested power state, or is changing to that state; nothing
+    /// happens.
     AlreadyThere,
     /// The machine is off, and the command requires it to be on.
     NeedsPower,
@@ -134,12 +136,13 @@ impl Journal {
         });
     }
 
-    /// The kept entries after sequence number `after`, oldest first.
+    /// The entries that are still stored and whose sequence number is greater than `after`, oldest
+    /// first.
     pub fn after(&self, after: u64) -> impl Iterator<Item = &Entry> {
         self.ring.after(after)
     }
 
-    /// The kept edges, oldest first.
+    /// The edges that are still stored, oldest first.
     pub fn kept_edges(&self) -> impl Iterator<Item = (&Entry, Edge)> {
         self.after(0).filter_map(|entry| match entry.event {
             JournalEvent::Edge(edge) => Some((entry, edge)),

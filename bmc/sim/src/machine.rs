@@ -11,7 +11,7 @@ use baton_model::machine::{PowerAction, PowerReading};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// What the operating system does with a soft-off.
+/// How the machine reacts to a soft-off, which asks its operating system to shut down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SoftOff {
     /// Shuts down and powers off after this long.
@@ -22,7 +22,7 @@ pub enum SoftOff {
     Refused,
 }
 
-/// How long power changes take. A change with a duration of zero is complete when
+/// How long power changes take. A change with a duration of zero is already complete when
 /// `Machine::command` returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
@@ -30,7 +30,7 @@ pub struct Timing {
     pub on: Duration,
     /// From the command until the machine is off.
     pub off: Duration,
-    /// How long a cycle stays off before it powers on.
+    /// How long the machine stays off during a power cycle.
     pub cycle: Duration,
     /// From the command until the reset happens.
     pub reset: Duration,
@@ -110,7 +110,8 @@ impl Machine {
         }
     }
 
-    /// Whether power is applied right now; during a transition that is still the old state.
+    /// Whether the machine has power right now. While the machine is powering on or off, this
+    /// returns the state from before the change.
     pub fn is_on(&mut self, now: Mono) -> bool {
         self.settle(now);
         self.on
@@ -183,7 +184,7 @@ impl Machine {
         self.starts
     }
 
-    /// Changes the delays of later commands.
+    /// Sets the delays for future commands.
     pub const fn set_timing(&mut self, timing: Timing) {
         self.timing = timing;
     }

@@ -1,6 +1,6 @@
-//! Seeded random numbers for the simulator. Every simulated BMC has its own stream, derived from
-//! its number, so that BMCs do not affect each other's numbers, and the same seed gives the same
-//! session ids, losses and delays.
+//! Seeded random numbers for the simulator. Every simulated BMC has its own random stream, derived
+//! from the seed and the BMC's index. So one BMC does not affect the random numbers of another, and
+//! the same seed gives the same BMC session ids, packet losses and delays.
 
 /// A small seeded generator (SplitMix64). Good enough for delays and packet loss; never use it for
 /// real secrets.

@@ -1,4 +1,5 @@
-//! [`Ring`]: the newest entries of a log, with sequence numbers that show a reader what it missed.
+//! [`Ring`]: a log that keeps only its newest entries. The entries have sequence numbers, so a
+//! reader can tell whether it has missed any.
 
 use std::collections::VecDeque;
 
@@ -21,8 +22,8 @@ impl<T> Ring<T> {
         }
     }
 
-    /// Appends the entry that `make` returns for the next sequence number, which starts at 1. Drops
-    /// the oldest entry if the log is full.
+    /// Appends the entry that `make` builds from the next sequence number. Sequence numbers start
+    /// at 1. Drops the oldest entry if the log is full.
     pub fn push(&mut self, make: impl FnOnce(u64) -> T) {
         self.written += 1;
         if self.entries.len() == usize::from(self.capacity) {
@@ -33,7 +34,8 @@ impl<T> Ring<T> {
         }
     }
 
-    /// The kept entries after sequence number `after`, oldest first.
+    /// The entries that are still stored and whose sequence number is greater than `after`, oldest
+    /// first.
     pub fn after(&self, after: u64) -> impl Iterator<Item = &T> {
         let newer = usize::try_from(self.written.saturating_sub(after)).unwrap_or(usize::MAX);
         let skipped = self.entries.len().saturating_sub(newer);

@@ -5,12 +5,13 @@ use crate::fault::Part;
 use baton_model::env::Mono;
 use baton_model::machine::{Health, Unit};
 
-/// A sensor with a numeric reading. Readings are single bytes, as in IPMI, in multiples of `step`.
+/// A sensor with a numeric reading. As in IPMI, a reading is a single byte. The measured value is
+/// that byte multiplied by `step`.
 pub(crate) struct Gauge {
     pub(crate) name: &'static str,
     pub(crate) unit: Unit,
     pub(crate) step: u8,
-    /// The normal reading while the machine is off, and while it is on.
+    /// The normal readings: first for a machine that is off, then for a machine that is on.
     usual: [u8; 2],
     /// The part whose failure this sensor indicates, and the reading after that failure.
     shows: Option<(Part, u8)>,
@@ -57,9 +58,9 @@ impl Gauge {
             return (value, Health::Critical);
         }
         let [off, on] = self.usual;
-        // Simulate a changing load: a triangle wave adds 0 to 10 % to the normal reading `on`. The
-        // wave has 20 steps of 30 s, so its period is ten minutes. The machine's number shifts the
-        // phase.
+        // Simulate a changing load: a triangle wave adds 0 to 10 % to the normal reading `on`. One
+        // period of the wave has 20 intervals of 30 s, so it lasts ten minutes. The phase depends
+        // on the machine's index, so that machines differ.
         let phase = ((now.0 / 30_000 + u64::from(core.number)) % 20).abs_diff(10);
         let load = u8::try_from(u64::from(on) * phase / 100).unwrap_or(0);
         (

@@ -16,8 +16,8 @@ pub(crate) const fn echo_of(key: &u8) -> &[u8] {
     }
 }
 
-/// Ctrl-^ leaves the console, in addition to the vendor's escape sequence. It simulates a custom
-/// escape key that an operator has configured in the BMC.
+/// The key Ctrl-^, which leaves the serial console just as the vendor's escape sequence does. The
+/// key simulates a custom escape key that an operator has configured in the BMC.
 const OWN_ESCAPE: u8 = 0x1E;
 
 /// The shell of a BMC. It has two commands: the vendor's command that opens the serial console, and

@@ -1,8 +1,8 @@
-//! An optional bottleneck in front of all simulated BMCs: a management switch with a fixed packet
-//! rate and queue length. The switch drops packets when its queue is full, as real switches do.
-//! Tests can thus distinguish a client that adapts to the available throughput from one that floods
-//! the network. The switch has no clock: the caller passes the time in microseconds since the
-//! simulator started.
+//! An optional bottleneck in front of all simulated BMCs: a switch of the management network, with
+//! a fixed packet rate and queue length. The switch drops packets when its queue is full, as real
+//! switches do. Tests can thus distinguish a client that adapts to the available throughput from
+//! one that floods the network. The switch has no clock: the caller passes the time, in
+//! microseconds since the simulator started.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,6 @@
-//! Chooses the SSH port and the command that open the serial console. If baton cannot be sure of
-//! both, the result is an error, because a wrong guess would give the console user the shell of the
-//! BMC.
+//! Chooses the SSH port and the command that open a machine's serial console on its BMC. If baton
+//! is unsure of the port or of the command, the result is an error. A wrong guess would give the
+//! console user access to the shell of the BMC.
 
 use crate::redfish::console::ConsoleOffer;
 use serde_json::Value;
@@ -11,13 +11,14 @@ fn port_of(service: &Value) -> Option<u16> {
     u16::try_from(service["Port"].as_u64()?).ok()
 }
 
-/// Whether this port and command go through the shell of the BMC.
+/// Whether opening the console with this port and command goes through the BMC's own shell.
 pub(super) fn uses_shell(offer: &ConsoleOffer, port: u16, command: &str) -> bool {
     !command.is_empty() || port == port_of(&offer.shell).unwrap_or(SSH_PORT)
 }
 
-/// Returns the port and the command, with defaults for those that `driver_info` does not set. An
-/// empty command means that the port leads directly to the console.
+/// Returns the SSH port and the command that open the console. The arguments `port` and `command`
+/// come from the node's `driver_info`; a missing one is taken from `offer`. An empty command means
+/// that the port leads directly to the console.
 pub(super) fn entry<'a>(
     offer: &'a ConsoleOffer,
     port: Option<u16>,

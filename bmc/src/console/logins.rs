@@ -1,5 +1,6 @@
-//! Limits failed console logins. Through Nova, a tenant can open a console repeatedly. If each
-//! login failed, the BMC would lock baton's account, and would then also refuse power commands.
+//! Limits the number of failed console logins at a BMC. Through Nova, a tenant can open a console
+//! again and again, and baton logs in each time. If all these logins failed, the BMC would lock
+//! baton's account, and would then also refuse power commands.
 
 use baton_model::driver::console::ConsoleTarget;
 use baton_model::machine::BmcError;
@@ -9,12 +10,12 @@ use tokio::time::Instant;
 
 /// How long a failed login counts towards the limit. BMCs remember failed logins for some minutes.
 const FAILURE_WINDOW: Duration = Duration::from_secs(600);
-/// The limit per console for passwords that were sent, but that the BMC has not accepted. This
-/// includes logins without a result, which happen if the console is disabled during its login. The
-/// limit is two because BMCs lock an account after three or more failures.
+/// How many times baton sends the password for one console without the BMC accepting it. A login
+/// without a result counts too; that happens if the console is disabled while baton is logging in.
+/// The limit is two because BMCs lock an account after three or more failures.
 const UNANSWERED_MAX: usize = 2;
 
-/// The recent logins that have not succeeded; a few for each console at most.
+/// The recent logins that have not succeeded. Each console has at most `UNANSWERED_MAX` entries.
 #[derive(Debug, Default)]
 pub(crate) struct Logins(Mutex<Vec<(ConsoleTarget, Instant)>>);
 
@@ -39,9 +40,9 @@ impl Login<'_> {
         all.iter().filter(|(target, _)| target == self.1).count() >= UNANSWERED_MAX
     }
 
-    /// Runs a login `attempt`, unless this target has reached the limit of `UNANSWERED_MAX` failed
-    /// logins. If the BMC refuses the login, the count is raised to that limit at once, which
-    /// blocks further attempts.
+    /// Runs a login `attempt`, unless this console has reached the limit of `UNANSWERED_MAX` failed
+    /// logins. If the BMC refuses the login, the console's failure count is raised to that limit at
+    /// once, which blocks further attempts.
     pub(super) async fn guard<T>(
         self,
         bmc: &str,

@@ -1,9 +1,9 @@
 //! Keeps the users of a serial console out of the shell of the BMC. On many BMCs, the SSH session
 //! returns to that shell when the console ends.
 //!
-//! Keystrokes that would end the console are not sent. If the console ends anyway, baton detects
-//! the shell prompt and closes the SSH session. Enter is sent with a short delay, so that the
-//! prompt is detected before the user can complete a shell command.
+//! baton drops the keystrokes that would end the console. If the console ends anyway, baton detects
+//! the shell prompt and closes the SSH session. baton sends Enter with a short delay, so that it
+//! detects the prompt before the user can complete a shell command.
 
 use crate::vendor::SshConsole;
 use baton_model::port::console::Terminal;
@@ -16,20 +16,21 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 pub(super) type Failure = Box<dyn Error + Send + Sync>;
 
-/// The console counts as open if no shell prompt appears for this long after the command that opens
-/// it. The wait is needed because an HPE iLO first announces the console, and only then detects
-/// that the console is already in use.
+/// How long baton watches for a shell prompt after the command that opens the console. If no prompt
+/// appears in this time, the console counts as open. The wait is needed because an HPE iLO first
+/// announces the console, and only then detects that the console is already in use.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Minimum delay between the previous keystroke and Enter. It is long enough for many network round
-/// trips, so a shell prompt can arrive first. It is also about the time between two keystrokes of a
-/// person.
+/// Minimum delay between the previous keystroke and Enter. The delay covers many network round
+/// trips. So if the previous keystroke has ended the console, the shell prompt arrives before baton
+/// sends Enter. The delay is also about the time between two keystrokes of a person.
 const BEFORE_ENTER: Duration = Duration::from_millis(250);
 /// Maximum number of keystrokes read from the terminal at once: about one line.
 const KEYS_MAX: usize = 128;
-/// Maximum bytes of output that are buffered while the console opens: five seconds at 115,200 baud.
+/// Maximum bytes of output that are buffered while the console opens. That is about five seconds of
+/// output at 115,200 baud.
 const HELD_MAX: usize = 64 << 10;
-/// Bytes of the most recent output that are kept to find a prompt that is split across packets.
-/// Error messages quote the same amount of output.
+/// Number of bytes of the most recent output that are kept, so that a prompt is found even if it is
+/// split across packets. Error messages also quote this many bytes of output.
 const TAIL: usize = 160;
 
 const NOT_OPEN: &str = "the console did not open; it may be in use, or need another command";
@@ -79,7 +80,8 @@ pub(super) struct Shell {
     output: ChannelReadHalf,
     input: ChannelWriteHalf<Msg>,
     watch: PromptDetector,
-    /// The output since the last command. Users get it once the console is open.
+    /// The output since the last shell command. It is held back from the user until the console is
+    /// open.
     held: Vec<u8>,
 }
 
@@ -126,8 +128,8 @@ impl Shell {
                 String::from_utf8_lossy(&shell.held[shell.held.len().saturating_sub(TAIL)..]);
             return Err(format!("{error}; the BMC printed {output_tail:?}").into());
         }
-        // From here on, the output can come from the machine's console instead of the BMC's shell,
-        // so errors do not quote it.
+        // From here on, the output can come from the machine's console instead of the BMC's shell.
+        // So the error messages below do not quote the output.
         match timeout(SETTLE, shell.until_prompt()).await {
             Ok(ended) => ended.and(Err(NOT_OPEN.into())),
             Err(_) => Ok(shell),
@@ -161,7 +163,8 @@ impl Shell {
         Ok(())
     }
 
-    /// Reads output once into `held`, and returns whether the prompt has appeared.
+    /// Appends the next chunk of output to `held`, and returns whether the shell prompt has
+    /// appeared.
     async fn hold(&mut self) -> Result<bool, Failure> {
         let bytes = read(&mut self.output).await?;
         self.held.extend(&bytes);

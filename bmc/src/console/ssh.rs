@@ -22,14 +22,15 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-/// Timeout for each of connecting, logging in and opening the console: as long as a slow Redfish
-/// request.
+/// Timeout for each of three phases: connecting, logging in, and opening the console. A slow
+/// Redfish request takes about as long.
 const PHASE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Interval for checking whether this conductor is allowed to take the console from another
-/// session. It is about the time that a conductor needs to take over the nodes of a failed one.
+/// Interval for polling `Terminal::has_priority`, which says whether this conductor is allowed to
+/// disconnect another user of the serial console. The interval is about the time that a conductor
+/// needs to take over the nodes of a failed conductor.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Maximum rounds of a keyboard-interactive login: a notice, the password, another notice, and the
-/// result.
+/// Maximum number of server messages in a keyboard-interactive login: a notice, the password
+/// prompt, another notice, and the result.
 const ROUNDS_MAX: usize = 4;
 
 /// Key exchange algorithms, cheapest to compute first. The default list of the SSH library is not
@@ -46,8 +47,8 @@ const KEY_EXCHANGES: &[kex::Name] = &[
     kex::EXTENSION_OPENSSH_STRICT_KEX_AS_CLIENT,
 ];
 
-/// Keeps the console connected to `terminal` until the future is dropped, or an error occurs that
-/// an operator must fix.
+/// Keeps the console connected to `terminal` until the future is dropped. Returns early on an error
+/// that only an operator can fix.
 pub(crate) async fn console(
     redfish: &RedfishClient,
     target: &Arc<SshTarget>,
@@ -121,8 +122,8 @@ async fn session(
     shell.relay(terminal).await
 }
 
-/// Shuts the socket down when dropped. The SSH library runs the connection in a separate task,
-/// which would wait forever for an unresponsive BMC.
+/// Shuts the socket down when dropped. The SSH library runs the connection in a separate task.
+/// Without the shutdown, that task would wait forever for an unresponsive BMC.
 struct Hangup(Socket);
 
 impl Drop for Hangup {

@@ -1,12 +1,12 @@
-//! TCP settings for console connections, which may be idle for days.
+//! TCP settings for console connections, which can be idle for days.
 
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// Idle time before a TCP keepalive, the same as for IPMI consoles. A BMC does not notify its
-/// clients when it restarts.
+/// Idle time before a TCP keepalive is sent; IPMI consoles use the same interval. Keepalives are
+/// needed because a BMC does not notify its clients when it restarts.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Enables `TCP_NODELAY`, so that each keystroke is sent at once, and keepalives, so that a dead

@@ -1,5 +1,6 @@
-//! Builds the URL of the console viewer in the BMC's own web interface. The URL contains no data
-//! that the BMC returned and no credentials; the person who opens it logs in at the BMC.
+//! Builds the URL of the console viewer in the BMC's own web interface. The URL contains no
+//! credentials, and nothing from the BMC's responses. The person who opens the URL logs in at the
+//! BMC.
 
 use super::logins::Login;
 use crate::reconnect::keep_connected;
@@ -10,7 +11,8 @@ use baton_model::machine::BmcError;
 use baton_model::port::console::Terminal;
 use std::sync::Arc;
 
-/// Passes the link to `terminal`. Retries until the BMC has reported whether it has a viewer.
+/// Passes the URL of the viewer to `terminal`. Retries until the BMC has reported whether it has a
+/// viewer.
 pub(crate) async fn find(
     redfish: &RedfishClient,
     target: &Arc<RedfishTarget>,

@@ -1,5 +1,5 @@
-//! The firmware of network cards. Sources: DSP2046 NetworkAdapter; Ironic `redfish/firmware.py` for
-//! their names.
+//! Reads the firmware versions of network cards (NICs). Sources: DSP2046 NetworkAdapter; Ironic
+//! `redfish/firmware.py` for the names of the firmware components.
 
 use super::conversation::Conversation;
 use super::decode;
@@ -23,10 +23,10 @@ fn component(card: &Value) -> Option<(String, Value)> {
 }
 
 impl Conversation<'_> {
-    /// Reads the network cards in the chassis of a Redfish system. Returns an empty list if that
-    /// fails or takes more than half of the call's remaining time. On HPE servers this read fails
-    /// until the machine has booted, and that must not fail the rest of the call, which reads the
-    /// BIOS.
+    /// Reads the network cards in the chassis of a Redfish system. Returns an empty list if the
+    /// read fails or takes more than half of the call's remaining time. The reason is that on HPE
+    /// servers this read fails until the machine has booted. The same call also reads the BIOS, and
+    /// must still succeed in that case.
     pub(super) async fn read_adapters(&mut self, system: &Value) -> Vec<(String, Value)> {
         let limit = self.scope.deadline.duration_since(Instant::now()) / 2;
         let read = async {

@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 /// Maximum setting names listed in an error message.
 const NAMES_MAX: usize = 8;
 
-/// Converts the `wanted` value to the JSON type of the `present` value, if possible.
+/// Converts `wanted` to the JSON type of `present`, the setting's current value, if possible.
 fn typed(wanted: &Value, present: &Value) -> Value {
     let read = match (wanted, present) {
         (Value::String(text), Value::Bool(_)) => match text.to_ascii_lowercase().as_str() {

@@ -18,17 +18,17 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
-/// Maximum size of a registry file, both before and after decompression: ten times that of an HPE
-/// DL325.
+/// Maximum size of a registry file, both before and after decompression. It is ten times the size
+/// of the registry of an HPE DL325.
 const BYTES_MAX: usize = 8 << 20;
-/// Maximum objects and arrays in a registry. Once parsed, each takes a few hundred bytes, however
-/// short it is in the file.
+/// Maximum number of JSON objects and arrays in a registry. Each of them takes a few hundred bytes
+/// of memory after parsing, however short it is in the file.
 const NESTED_MAX: usize = 200_000;
 /// Maximum registries that a conductor loads at the same time. When many new nodes are enrolled at
 /// once, the files then take at most 256 MiB (32 × `BYTES_MAX`).
 pub(super) const AT_ONCE_MAX: usize = 32;
-/// Time limit for loading a registry. The BMC gets no other call meanwhile, so the limit must be
-/// below the 30 s for which a power command waits at most.
+/// Time limit for loading a registry. Other calls to the same BMC have to wait meanwhile. A power
+/// command waits at most 30 s for its turn, so the limit must be shorter than that.
 const TIME_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Deserialize)]
@@ -61,7 +61,8 @@ struct Attribute {
 }
 
 impl Attribute {
-    /// The values of [`BiosRegistry::FIELDS`], in the types that clients expect.
+    /// Returns this setting's values for the fields in [`BiosRegistry::FIELDS`], with the JSON
+    /// types that API clients expect.
     fn row(&self) -> Value {
         let allowed = self.value.as_array().map(|all| {
             let names = all.iter().filter_map(|one| {
@@ -85,9 +86,9 @@ impl Attribute {
     }
 }
 
-/// Extracts the descriptions of `settings` from a registry file. The result is stored as one object
-/// in the cluster's records, so descriptions beyond the size limit of an object (`BODY_BYTES_MAX`)
-/// are left out.
+/// Extracts the descriptions of `settings` from a registry file. The result is stored as a single
+/// object in the cluster's database, where objects are limited to `BODY_BYTES_MAX`. Descriptions
+/// that do not fit are left out.
 fn describe(file: &[u8], settings: &Value) -> Result<BiosRegistry, String> {
     let mut unpacked = Vec::new();
     // HPE's iLO sends gzip (RFC 1952), regardless of the request's `Accept-Encoding`.
@@ -136,9 +137,9 @@ fn describe(file: &[u8], settings: &Value) -> Result<BiosRegistry, String> {
     Ok(BiosRegistry { id, body })
 }
 
-/// Finds the registry file whose id best matches `name`, the registry that the Bios resource refers
-/// to. An exact match is not required: at Dell the id has a different version number, and in
-/// sushy-tools it lacks the server model.
+/// Finds the registry file whose id best matches `name`, which is the registry name given in the
+/// Bios resource. An exact match is not required: on Dell BMCs the id has a different version
+/// number, and in sushy-tools the id lacks the server model.
 fn file_of(name: &str, files: Vec<Uri>) -> Option<Uri> {
     let likeness = |file: &Uri| {
         let id = file.path().trim_end_matches('/').rsplit('/').next()?;
@@ -152,7 +153,8 @@ fn file_of(name: &str, files: Vec<Uri>) -> Option<Uri> {
     alike.max_by_key(|file| likeness(file))
 }
 
-/// Returns the path of the BMC's own copy of the file, in English if possible.
+/// Returns the path at which the BMC itself serves the registry that `file` (a MessageRegistryFile
+/// resource) describes. Prefers the English version.
 fn location_of(file: &Value) -> Option<Uri> {
     let places = file["Location"].as_array()?;
     let is_english = |place: &&Value| {
@@ -165,8 +167,8 @@ fn location_of(file: &Value) -> Option<Uri> {
 }
 
 impl Conversation<'_> {
-    /// Reads the registry. A failure is only logged, because it does not mean that the BMC is
-    /// failing.
+    /// Reads the registry. A failure to load the registry is only logged, because such a failure
+    /// does not mean that the BMC is unhealthy.
     pub(super) async fn read_bios_registry(&mut self) -> Result<CallResponse, BmcError> {
         let (_, bios) = self.bios().await?;
         let shared = self.shared;

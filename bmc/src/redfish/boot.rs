@@ -50,7 +50,7 @@ fn state_of(overrides: &Overrides) -> BootState {
 }
 
 /// Returns the `BootSourceOverrideTarget` for `device`, or `None` if this machine cannot boot from
-/// it.
+/// that device.
 fn target_of<'a>(overrides: &Overrides, device: BootDevice, vendor: &'a Vendor) -> Option<&'a str> {
     let allowed = overrides.allowed();
     let model = decode::text(&overrides.system, "Model").unwrap_or_default();

@@ -9,10 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 impl RedfishClient {
-    /// Makes one call. A command that names a BMC session is sent only in that session. If the
-    /// session was closed, the BMC refuses the command and this call fails. So a conductor that
-    /// resumes after a long pause cannot act on the machine if another conductor has closed its
-    /// session in the meantime.
+    /// Makes one call. If the call is a command that names a BMC session, the command is sent only
+    /// in that session. If that session was closed, the BMC refuses the command and this call
+    /// fails. This protects against a conductor (baton process) that resumes after a long pause:
+    /// another conductor that has taken over the node can close the session, and the first
+    /// conductor's command then has no effect.
     ///
     /// # Errors
     /// [`BmcError::SessionOver`] if the BMC session of a command has ended; otherwise see
@@ -43,8 +44,8 @@ impl RedfishClient {
                 let mut conversation = scope.conversation(&self.shared, &mut held);
                 let result = match call {
                     Call::ReadPower => conversation.power().await,
-                    // Boxed, because otherwise the future of every power state read would be as
-                    // large as that of the rare calls.
+                    // The future of the other, rare calls is large, so it is boxed. Otherwise every
+                    // read of the power state would need a future of that size too.
                     rare => Box::pin(conversation.dispatch(rare)).await,
                 };
                 self.release(held);

@@ -36,8 +36,8 @@ pub(super) fn version_in(headers: &HeaderMap) -> Option<HeaderValue> {
 }
 
 impl Conversation<'_> {
-    /// Sends a PATCH with `version` in `If-Match`. After a 412, retries with the strong ETag and
-    /// then without one.
+    /// Sends a PATCH with `version` in `If-Match`. After a 412, retries with the strong form of a
+    /// weak ETag, and then without `If-Match`.
     pub(super) async fn change(
         &mut self,
         path: &Uri,
@@ -86,7 +86,8 @@ impl Conversation<'_> {
         }
     }
 
-    /// Reads a resource for its ETag, changes it, and checks the response.
+    /// Changes a resource that the caller has not read: reads it to get its ETag, sends the PATCH,
+    /// and checks the response.
     pub(super) async fn change_unread(&mut self, path: &Uri, body: &Value) -> Result<(), BmcError> {
         let response = self.try_change(path, body).await?;
         self.check_change(&response)

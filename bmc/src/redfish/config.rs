@@ -7,11 +7,11 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Minimum idle timeout of a connection. After a command, baton reads the state every few seconds,
-/// and the connection should stay open between those reads.
+/// Minimum idle timeout of a connection. After a power command, baton reads the power state every
+/// few seconds, and the connection should stay open between those reads.
 const CONNECTION_IDLE_MIN: Duration = Duration::from_secs(30);
-/// Maximum idle timeout of a connection. Beyond it, freeing the BMC's memory matters more than
-/// saving a handshake.
+/// Maximum idle timeout of a connection. If a connection is idle for longer, freeing its memory on
+/// the BMC matters more than saving a TLS handshake.
 const CONNECTION_IDLE_MAX: Duration = Duration::from_secs(3600);
 
 /// Settings of the Redfish client. Option names in brackets are Ironic's.
@@ -38,8 +38,8 @@ pub struct RedfishConfig {
 }
 
 impl Default for RedfishConfig {
-    /// With the defaults, 100,000 BMCs that are each read once a minute keep their connections,
-    /// even if one read is missed.
+    /// The defaults are sized for 100,000 BMCs that are each read once a minute. Each BMC's
+    /// connection then stays open, even if one read is missed.
     fn default() -> Self {
         Self {
             auth: RedfishAuth::Auto,
@@ -85,8 +85,8 @@ impl From<&RedfishSection> for RedfishConfig {
             connection_cache_size,
             verify_ca,
             tls_minimum_version,
-            // These options are about retrying operations on a node. They are part of the node
-            // settings, and this client does not use them.
+            // These options control retries of operations on a node. They go into `NodeSettings`,
+            // and this client does not use them.
             post_boot_retry_attempts: _,
             post_boot_retry_delay: _,
             // Not implemented yet.

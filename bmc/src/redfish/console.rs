@@ -16,7 +16,8 @@ use std::time::Duration;
 /// same BMC have to wait meanwhile.
 const BUDGET: Duration = Duration::from_secs(30);
 
-/// The consoles of one system. Values that the BMC does not report are null.
+/// The consoles that a BMC offers for one Redfish system. JSON values that the BMC does not report
+/// are null.
 #[cfg_attr(
     not(feature = "ssh"),
     expect(dead_code, reason = "most fields are for SSH")

@@ -1,10 +1,11 @@
-//! A `Conversation` is one call's exclusive use of one BMC. It sends authenticated requests and
-//! interprets their HTTP statuses.
+//! A `Conversation` gives one call (such as "set the boot device") exclusive use of one BMC. It
+//! sends authenticated requests and interprets their HTTP statuses.
 //!
-//! If the Redfish session has ended, it logs in again, at most one time per request. It retries GET
-//! requests after transient failures, so that a briefly unavailable resource is not mistaken for an
-//! absent one. The module `failure` builds the error messages, and the module `delivery` chooses
-//! the connection. Commands are never retried here; the caller decides that.
+//! If the Redfish session has ended, the conversation logs in again, at most one time per request.
+//! It retries GET requests after transient failures, so that a briefly unavailable resource is not
+//! mistaken for an absent one. The module `failure` builds the error messages, and the module
+//! `delivery` chooses the connection. Commands are never retried here; the caller decides whether
+//! to retry them.
 
 use super::decode;
 use super::exchange::HttpResponse;
@@ -19,7 +20,7 @@ use hyper::{Method, StatusCode, Uri};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The header of a Redfish session (DSP0266 §Sessions).
+/// The header that carries the token of a Redfish session (DSP0266 §Sessions).
 pub(super) const X_AUTH_TOKEN: HeaderName = HeaderName::from_static("x-auth-token");
 
 /// A name and value of the header that authenticates a request.
@@ -36,23 +37,24 @@ const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(3)];
 /// Longest `Retry-After` that is waited for here. The wait blocks all other calls to the BMC.
 const RETRY_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Timeout for each request in a call with many requests, as in Ironic. Lenovo's SR635 needs up to
-/// 30 s to return its ComputerSystem resource (check_redfish issue 40), and changes of BIOS
-/// settings take longer.
+/// Timeout for each single request of a call that makes many requests. Ironic has the same timeout.
+/// Lenovo's SR635 needs up to 30 s to return its ComputerSystem resource (check_redfish issue 40),
+/// and changes of BIOS settings take longer.
 const REQUEST_MAX: Duration = Duration::from_secs(60);
 
-/// A retry is made only if at least this much time is left between the end of its delay and the
-/// call's deadline. That is enough for a slow response. With less time, the call would end with a
-/// timeout instead of the BMC's error message.
+/// A request is retried only if, after the delay before the retry, at least this much time is left
+/// until the call's deadline. That is enough for a slow response. With less time, the call would
+/// end with a timeout instead of the BMC's error message.
 const REMAINING_MIN: Duration = Duration::from_secs(2);
 
 /// The state of one call to one BMC. `link` is the state that is kept for the BMC between calls,
-/// such as its connection and session. It stays locked for as long as this value lives.
+/// such as its connection and session. `link` stays locked for as long as the `Conversation`
+/// exists.
 pub(super) struct Conversation<'a> {
     pub(super) shared: &'a Shared,
     pub(super) link: &'a mut Link,
     pub(super) target: &'a RedfishTarget,
-    /// The operation, deadline and connection count of the call.
+    /// The call's operation name, its deadline, and its count of connection attempts.
     pub(super) scope: &'a CallScope<'a>,
     /// Whether GET requests are retried after transient failures. Not set for reads of the power
     /// state, of sensors and of the event log, which are repeated periodically anyway.
@@ -74,7 +76,8 @@ pub(super) struct Conversation<'a> {
     pub(super) image: Option<Box<str>>,
 }
 
-/// Whether a retry of the same request may succeed in a moment (sushy release note get-retry).
+/// Whether the request failed in a way that a retry a moment later could fix (see the sushy release
+/// note `get-retry`).
 fn is_transient_failure(result: &Result<HttpResponse, BmcError>) -> bool {
     match result {
         Ok(response) => {
@@ -88,8 +91,9 @@ fn is_transient_failure(result: &Result<HttpResponse, BmcError>) -> bool {
 }
 
 impl Conversation<'_> {
-    /// Sends a request as the configured user and checks the status. A returned response is 2xx, or
-    /// a 4xx or 5xx whose meaning depends on the caller; never 3xx, 401, 429 or 503.
+    /// Sends a request with the configured BMC credentials and checks the status. A returned
+    /// response is 2xx, or a 4xx or 5xx that the caller has to interpret. It is never 3xx, 401, 429
+    /// or 503.
     pub(super) async fn request(
         &mut self,
         method: &Method,
@@ -177,9 +181,10 @@ impl Conversation<'_> {
                     }
                     // 403 normally means that an authenticated user lacks a permission (DSP0266
                     // §Status codes), and is then returned to the caller. But if the BMC has not
-                    // yet accepted our credentials, a 403 is treated as a failed login. It can have
-                    // two other causes then: wrong credentials, because basic authentication has no
-                    // separate login, or a session that has ended.
+                    // yet accepted our credentials, a 403 is treated as a failed login, because it
+                    // can have two other causes. With basic authentication, which has no separate
+                    // login, the credentials can be wrong. With a session, the session can have
+                    // ended.
                     let is_over =
                         status == StatusCode::UNAUTHORIZED || message.contains(NO_SESSION);
                     let is_authenticated =
@@ -203,9 +208,10 @@ impl Conversation<'_> {
                     }
                     self.link.basic_works = false;
                     if self.link.login == LoginMethod::Basic {
-                        // The BMC has refused basic authentication. If it has also refused a
-                        // session in this call, use only sessions from now on. The next call with a
-                        // wrong password then causes one failed login instead of two.
+                        // The BMC has refused basic authentication. If it has also refused to open
+                        // a session in this call, use only sessions from now on. If the password is
+                        // wrong, the next call then tries only one method, and so causes one failed
+                        // login instead of two.
                         self.link.login = match self.link.sessions {
                             Some(_) if self.was_session_refused => LoginMethod::Session,
                             _ => LoginMethod::Unknown,
@@ -222,8 +228,8 @@ impl Conversation<'_> {
                     return Err(self.busy(&response));
                 }
                 status if status.is_redirection() => return Err(self.redirected(&response)),
-                // A "busy" message means that the resource is temporarily unavailable and not
-                // absent, whatever the status.
+                // Whatever the status, a "busy" message means that the resource exists but is
+                // temporarily unavailable.
                 _ if *method == Method::GET
                     && Vendor::means_busy(&decode::error_message(&response.body)) =>
                 {

@@ -16,11 +16,11 @@ use std::fmt;
 
 /// Longest link that is followed; real ones stay under 100 bytes.
 pub(super) const LINK_BYTES_MAX: usize = 1024;
-/// Maximum members read from a collection, such as the systems; the largest blade enclosures
-/// hold 64.
+/// Maximum number of members read from a collection, such as `Systems`. The largest blade
+/// enclosures hold 64 systems.
 pub(super) const MEMBERS_MAX: usize = 1024;
-/// Maximum characters of text from a BMC that go into an error; a `last_error` should stay
-/// readable.
+/// Maximum number of characters of a BMC's text that go into an error message, so that a node's
+/// `last_error` stays readable.
 pub(super) const TEXT_CHARS_MAX: usize = 300;
 /// Maximum entries of an error's `@Message.ExtendedInfo` that are shown. The first entry names the
 /// cause, and the others repeat it.
@@ -58,7 +58,7 @@ pub(super) fn health(status: &Value) -> Option<Health> {
     Health::from_name(status.get("Health")?.as_str()?)
 }
 
-/// A `PowerState` of any JSON type.
+/// The parsed value of `PowerState`. Parsing accepts any JSON type.
 struct Reading(PowerReading);
 
 impl Default for Reading {
@@ -70,8 +70,8 @@ impl Default for Reading {
 impl<'de> Deserialize<'de> for Reading {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct AnyType;
-        /// Any JSON type other than a string is an unknown state. The value is still consumed
-        /// completely.
+        /// The result for any JSON type other than a string. The visitor still consumes such a
+        /// value completely.
         const UNKNOWN: Reading = Reading(PowerReading::Unknown);
         impl<'de> Visitor<'de> for AnyType {
             type Value = Reading;
@@ -127,7 +127,8 @@ fn text_of(body: &[u8]) -> Cow<'_, str> {
     String::from_utf8_lossy(body)
 }
 
-/// Checks that the body is a JSON object. Serde would also deserialize a struct from an array.
+/// Checks that the body is a JSON object. The check is needed because serde would also accept a
+/// JSON array for a struct.
 fn require_object(body: &[u8]) -> Result<(), String> {
     match body.iter().find(|byte| !byte.is_ascii_whitespace()) {
         Some(b'{') => Ok(()),
@@ -195,7 +196,7 @@ pub(super) fn members(collection: &Value) -> Vec<Uri> {
 pub(super) struct ResetAction {
     /// Where to post.
     pub(super) target: Uri,
-    /// The allowed values; `None` if the resource names none.
+    /// The allowed values of `ResetType`; `None` if the resource lists none.
     pub(super) allowed: Option<ResetSet>,
     /// The ActionInfo resource that lists the allowed values, if there is one.
     pub(super) action_info: Option<Uri>,

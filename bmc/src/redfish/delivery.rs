@@ -31,8 +31,8 @@ const ODATA_VERSION: HeaderName = HeaderName::from_static("odata-version");
 const WARM: Duration = Duration::from_secs(2);
 
 /// If this many recently used connections break in a row, the BMC is assumed to serve only one
-/// request per connection. Such BMCs are known from `network.rs` in NVIDIA/libredfish, which names
-/// HPE, and from the sushy release note disable-conn-pooling.
+/// request per connection. Sources for such BMCs: `network.rs` in NVIDIA/libredfish (about HPE),
+/// and the sushy release note `disable-conn-pooling`.
 const BREAKS_MAX: u8 = 2;
 
 impl Conversation<'_> {
@@ -78,7 +78,8 @@ impl Conversation<'_> {
         Ok(response)
     }
 
-    /// Sends one request, on the kept connection or on a new one.
+    /// Sends one request, either on the connection that was kept open after the previous request,
+    /// or on a new connection.
     async fn send(
         &mut self,
         method: &Method,
@@ -98,7 +99,7 @@ impl Conversation<'_> {
                     self.keep(stream);
                     return Ok(response);
                 }
-                // The BMC closed the idle connection while we wrote.
+                // The BMC closed the idle connection while we were writing the request.
                 Err(ExchangeError::Closed(_)) if safety == RepeatSafety::Harmless => {
                     self.count_break()
                 }
@@ -106,8 +107,8 @@ impl Conversation<'_> {
             }
         }
         drop(kept);
-        // Both futures are boxed: a new connection is rare, and they would enlarge the future of
-        // every read.
+        // `connect` and `exchange` are boxed. A new connection is rarely needed, and without boxing
+        // their futures would enlarge the future of every request.
         let stream = Box::pin(self.connect()).await?;
         let request = self.build(method, path, credentials, body);
         match Box::pin(exchange(stream, request, self.body_max)).await {
@@ -119,13 +120,13 @@ impl Conversation<'_> {
         }
     }
 
-    /// Whether the connection delivered a response within `WARM` during this call.
+    /// Whether the last response of this call arrived less than `WARM` ago.
     fn is_warm(&self) -> bool {
         self.responded_at.is_some_and(|at| at.elapsed() < WARM)
     }
 
-    /// Whether a request with this `safety` is allowed to use a connection that has already carried
-    /// a request.
+    /// Whether a request is allowed to use a connection that has already carried a request.
+    /// `safety` says whether it would do harm if the request ran twice.
     fn may_reuse(&self, safety: RepeatSafety) -> bool {
         match (self.link.reuse, safety) {
             (Reuse::Breaks(times), RepeatSafety::Harmless) => times < BREAKS_MAX,
@@ -156,8 +157,8 @@ impl Conversation<'_> {
         self.link.stream = stream.filter(|_| is_wanted);
     }
 
-    /// Counts a kept connection as the call's first connection attempt. Further requests on it do
-    /// not increase the count.
+    /// Counts the reuse of an open connection as a connection attempt, but only if the call has
+    /// made no attempt yet. So further requests on that connection do not increase the count.
     fn count_attempt_once(&self) {
         let attempts = &self.scope.attempts;
         if attempts.load(Ordering::Relaxed) == 0 {
@@ -199,7 +200,7 @@ impl Conversation<'_> {
         request
     }
 
-    /// Opens a new connection. If the pool is full, closes another one first.
+    /// Opens a new connection. If the connection pool is full, closes another connection first.
     pub(super) async fn connect(&mut self) -> Result<Stream, BmcError> {
         let shared = self.shared;
         self.scope.attempts.fetch_add(1, Ordering::Relaxed);
@@ -248,7 +249,8 @@ fn normalize_origin(origin: &str) -> String {
     origin.strip_suffix(usual).unwrap_or(&origin).to_owned()
 }
 
-/// The path of a location, if that is on this origin.
+/// Returns the path of `location`, the value of a `Location` header, unless it points to a
+/// different origin than `origin`.
 fn path_at(origin: &str, location: &str) -> Option<Uri> {
     let at = match location.find("://") {
         Some(at) if !location.starts_with('/') => at,

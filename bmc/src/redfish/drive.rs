@@ -4,8 +4,8 @@
 use super::decode;
 use serde_json::{Map, Value};
 
-/// Returns how well a drive suits media of this kind, where lower is better; `None` if it does not
-/// accept them.
+/// Returns how well a drive suits media of the type `kind` (such as `CD`), where lower is better.
+/// Returns `None` if the drive does not accept that type.
 pub(super) fn fitness(drive: &Value, kind: &str) -> Option<u8> {
     let types: Vec<&str> = decode::items(&drive["MediaTypes"])
         .filter_map(Value::as_str)
@@ -25,8 +25,8 @@ pub(super) fn fitness(drive: &Value, kind: &str) -> Option<u8> {
     }
 }
 
-/// Whether media is inserted. Some BMCs report `Inserted` as null, and then only `Image` shows it
-/// (sushy release note bug-2114737).
+/// Whether media is inserted. Some BMCs report `Inserted` as null; in that case, a value in `Image`
+/// means that media is inserted (sushy release note `bug-2114737`).
 pub(super) fn has_media(drive: &Value) -> bool {
     match drive.get("Inserted") {
         Some(Value::Bool(is_inserted)) => *is_inserted,

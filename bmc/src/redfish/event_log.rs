@@ -4,8 +4,9 @@
 //! To detect new entries, it is enough to read the entry count and the first two entries:
 //!
 //! - If the log lists its newest entry first, a new entry changes the first entry.
-//! - If it lists its oldest entry first and has room, the count grows.
-//! - If it lists its oldest entry first and is full, the first entry is dropped.
+//! - If the log lists its oldest entry first and has room, the count grows.
+//! - If the log lists its oldest entry first and is full, the BMC drops the oldest entry, so the
+//!   first two entries change.
 //!
 //! Comparing the first two entries also shows at which end of the log the newest entries are.
 
@@ -18,12 +19,14 @@ use baton_model::machine::{BmcError, Health, LOG_ENTRIES_MAX, LogEntry, LogPart,
 use hyper::Uri;
 use serde_json::{Value, json};
 
-/// Maximum resources searched for the log: enough for a system and three managers.
+/// Maximum number of resources that are visited in the search for the log: enough for a Redfish
+/// system and three managers.
 const SEARCH_MAX: usize = 16;
 
 impl Conversation<'_> {
-    /// Does one step of reading the log. The result has the entries that were read, and in `next`
-    /// the `LogSource` to pass to the next call.
+    /// Reads the next part of the log; reading the whole log takes several calls. The result
+    /// contains the entries that were read. Its field `next` is the `LogSource` to pass to the next
+    /// call.
     pub(super) async fn read_log(&mut self, source: &LogSource) -> Result<LogPart, BmcError> {
         let mut part = LogPart::default();
         match source {
@@ -94,8 +97,9 @@ impl Conversation<'_> {
             .collect())
     }
 
-    /// Reads the first path in `places`, and replaces it with the candidate paths that its resource
-    /// links to. Returns the resource, if it can be read.
+    /// One step of the search for the event log. `places` lists the paths that remain to be
+    /// searched. Removes the first path and reads its resource. The links in that resource that can
+    /// lead to the log are put at the front of `places`. Returns the resource, if it can be read.
     async fn search_log(&mut self, places: &mut Vec<Box<str>>) -> Result<Option<Value>, BmcError> {
         if places.is_empty() {
             return Ok(None);
@@ -162,7 +166,8 @@ impl Conversation<'_> {
         Ok(part)
     }
 
-    /// Returns the newest of these members, which are entries or links to entries.
+    /// Returns the newest `LOG_ENTRIES_MAX` of `members`. If the members are only links to log
+    /// entries, the result lists those links as the next thing to read.
     fn newest(&self, members: &[Value]) -> LogPart {
         let mut all = Vec::from_iter(members);
         all.sort_by_cached_key(|entry| sort_key(entry));
@@ -216,7 +221,7 @@ fn last_segment(path: &str) -> &str {
 }
 
 /// Returns a sort key that is greater for a later entry. Ids take precedence over times, because
-/// BMC clocks jump. An id is compared as a list of numbers, because at OpenBMC it can look like
+/// BMC clocks jump. An id is compared as a list of numbers, because OpenBMC has ids like
 /// `1700000000_2`.
 fn sort_key(entry: &Value) -> (Option<Vec<u64>>, Option<WallMs>) {
     let id = entry["Id"].as_str().or(entry["@odata.id"].as_str());

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use hyper::{Method, Uri};
 use serde_json::{Map, Value, json};
 
-/// Most subscriptions that are read. BMCs hold some twenty.
+/// Maximum number of subscriptions that are read. A BMC can store about twenty.
 const SUBSCRIPTIONS_MAX: usize = 32;
 
-/// The fields of a subscription that clients may see. HTTP headers are omitted because they may
-/// contain secrets.
+/// The fields of a subscription that API clients are allowed to see. HTTP headers are omitted
+/// because they can contain secrets.
 const SHOWN: [&str; 5] = ["Id", "Context", "Protocol", "Destination", "EventTypes"];
 
 fn shown(subscription: &Value) -> Value {
@@ -36,8 +36,8 @@ impl Conversation<'_> {
         Ok((path, collection))
     }
 
-    /// Reads the subscriptions, and returns a JSON object with two keys: `collection` is the list
-    /// that API clients see, and `by_id` has each subscription under its id.
+    /// Reads the subscriptions, and returns a JSON object with two keys. `collection` is the list
+    /// that API clients see. `by_id` maps the id of each subscription to its fields.
     pub(super) async fn read_subscriptions(&mut self) -> Result<Json, BmcError> {
         let (path, collection) = self.subscriptions().await?;
         let members = decode::members(&collection);

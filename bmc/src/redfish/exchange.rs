@@ -39,8 +39,8 @@ pub(super) struct HttpResponse {
 /// The reason why no complete response was received.
 #[derive(Debug)]
 pub(super) enum ExchangeError {
-    /// The connection ended before a response began. This is also the error if the BMC has closed a
-    /// kept-alive connection.
+    /// The connection ended before a response began. This includes the case that the BMC had closed
+    /// an idle keep-alive connection.
     Closed(String),
     /// The response was truncated.
     Cut(String),
@@ -65,8 +65,9 @@ pub(super) async fn exchange(
     };
     let mut pending = pin!(sender.send_request(request));
     let response = poll_fn(|cx| {
-        // Poll the connection and the response twice. The first round can make progress possible
-        // for the other of the two, and a second round then saves a trip through the scheduler.
+        // Poll both futures, the connection and the response, up to twice. Polling one of them can
+        // unblock the other, and the second iteration then saves a trip through the async runtime's
+        // scheduler.
         for _ in 0..2 {
             driver.poll_io(cx);
             if let Poll::Ready(response) = pending.as_mut().poll(cx) {
@@ -90,7 +91,8 @@ pub(super) async fn exchange(
     Ok((response, stream))
 }
 
-/// Reads the body up to `max` bytes. A body in one piece is not copied.
+/// Reads the body, and fails if it exceeds `max` bytes. A body that arrives in a single chunk is
+/// not copied.
 async fn read_body(
     driver: &mut Driver<impl Payload>,
     incoming: &mut Incoming,
@@ -156,8 +158,8 @@ struct Driver<B: Payload> {
 }
 
 impl<B: Payload> Driver<B> {
-    /// Polls the connection. If the connection ends, the error is not returned here, but by the
-    /// future of the response or body.
+    /// Polls the connection. If the connection ends with an error, this function drops the error,
+    /// because the future of the response or body reports the failure.
     fn poll_io(&mut self, cx: &mut Context<'_>) {
         if let Some(connection) = &mut self.connection
             && connection.poll_without_shutdown(cx).is_ready()

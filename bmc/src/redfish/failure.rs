@@ -14,10 +14,11 @@ use std::time::Duration;
 
 /// Lower bound for `Retry-After`: with 0, a busy BMC would be retried without a delay.
 const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
-/// Upper bound for `Retry-After`; a BMC reboots within ten minutes.
+/// Upper bound for `Retry-After`. One hour is ample, because even a reboot of a BMC takes at most
+/// ten minutes.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
-/// Shortest secret that is masked in text from a BMC. Masking shorter ones would damage ordinary
-/// text and hide nothing.
+/// Minimum length of a secret that is masked in text from a BMC. Masking a shorter secret would
+/// also replace parts of ordinary words, and would not really hide the secret.
 const SECRET_BYTES_MIN: usize = 3;
 
 impl Conversation<'_> {

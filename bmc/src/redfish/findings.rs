@@ -2,7 +2,7 @@
 //! Sources: DSP2046 Bios and Manager; Ironic `redfish/bios.py` and `redfish/firmware.py` for the
 //! fields and the names of the components.
 //!
-//! `bios_registry` reads the types and limits of the settings.
+//! The module `bios_registry` reads the types and limits of the settings.
 
 use super::conversation::Conversation;
 use super::decode;
@@ -15,11 +15,11 @@ use serde_json::{Map, Value, json};
 const SETTINGS_MAX: usize = 2000;
 
 /// Maximum length of a setting's name and value together; longer settings are skipped. A Gigabyte
-/// H262 has one of 6 KiB, which lists all memory modules.
+/// H262 has a setting of 6 KiB, which lists all memory modules.
 const TEXT_BYTES_MAX: usize = 16 << 10;
 
-/// Maximum total size of all settings. They are stored as one object in the cluster's records, and
-/// this is half of the size limit of such an object.
+/// Maximum total size of all settings. The settings are stored as a single object in the cluster's
+/// database, and this value is half of the maximum size of an object there.
 const ALL_BYTES_MAX: usize = 128 << 10;
 
 /// The settings in a Bios resource, each as `{"value": text}`: Ironic keeps every value as text.
@@ -28,7 +28,7 @@ fn settings(bios: &Value) -> Option<Json> {
     let mut room = ALL_BYTES_MAX;
     let mut all = Map::new();
     for (name, value) in attributes.iter().take(SETTINGS_MAX) {
-        // At HPE Cray EX, each setting is a JSON object with the value in `current_value`.
+        // On HPE Cray EX, each setting is a JSON object with the value in `current_value`.
         let Some(text) = as_text(value.get("current_value").unwrap_or(value)) else {
             continue;
         };

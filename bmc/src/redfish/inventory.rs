@@ -13,8 +13,8 @@ use serde_json::Value;
 /// Maximum members of `Processors` that are read. Machines have up to eight CPUs, and some BMCs
 /// list up to eight GPUs before the CPUs.
 const PROCESSORS_MAX: usize = 32;
-/// Maximum network interfaces that are read. This equals the number of Ironic ports that one
-/// inspection can create.
+/// Maximum number of network interfaces that are read. This equals the maximum number of Ironic
+/// ports that one inspection can create.
 const INTERFACES_MAX: usize = 48;
 /// Maximum storage subsystems that are read. HPE shows each NVMe drive as a separate subsystem, and
 /// machines have up to 36 such drives.
@@ -22,13 +22,13 @@ const STORAGES_MAX: usize = 64;
 /// Maximum drives that are read, in total over all storage subsystems. This is enough for a server
 /// with two full disk shelves.
 const DRIVES_MAX: usize = 128;
-/// Most volumes that are read, of all subsystems.
+/// Maximum number of volumes that are read, in total over all storage subsystems.
 const VOLUMES_MAX: usize = 64;
 /// Maximum PCI devices that are read. A server with eight GPUs and their PCIe switches lists about
 /// fifty.
 const PCI_DEVICES_MAX: usize = 64;
-/// Most functions of one PCI device that are read. Further ones are virtual functions, which are
-/// all alike.
+/// Maximum number of functions of one PCI device that are read. Any further functions are virtual
+/// functions, which are all alike.
 const PCI_FUNCTIONS_MAX: usize = 8;
 
 impl Conversation<'_> {
@@ -92,8 +92,9 @@ impl Conversation<'_> {
         Ok(parts.inventory())
     }
 
-    /// Reads the functions of the PCI devices. No other part of the inventory depends on them, so a
-    /// device is skipped if the BMC returns a server error or invalid JSON for it.
+    /// Reads the functions of the PCI devices. A device is skipped if the BMC returns a server
+    /// error or invalid JSON for it. That is acceptable, because no other part of the inventory
+    /// depends on PCI functions.
     async fn read_pci_functions(&mut self, system: &Value) -> Result<Vec<Value>, BmcError> {
         let mut found = Vec::new();
         for path in links(system, "/PCIeDevices").iter().take(PCI_DEVICES_MAX) {

@@ -82,12 +82,12 @@ fn task(resource: &Value) -> Option<Task> {
     })
 }
 
-/// Masks firmware URLs in a text. BMCs quote them, and the URL is all that is needed to download
-/// the file.
+/// Masks firmware URLs in a text. BMCs quote these URLs in their messages, and anyone who knows
+/// such a URL can download the file.
 fn without_addresses(text: &str) -> String {
     let words = text.split(' ').map(|word| {
-        // A firmware URL has a secret token before `/firmware/`. If the text was truncated (`…`)
-        // between the two, the token must still be masked.
+        // A firmware URL has a secret token before `/firmware/`. A truncated text (`…`) can end
+        // after the token but before `/firmware/`, and the token must be masked then too.
         let is_cut = word.contains('/') && word.contains('…');
         if is_cut || word.contains("/firmware/") {
             "***"
@@ -99,10 +99,11 @@ fn without_addresses(text: &str) -> String {
 }
 
 impl Conversation<'_> {
-    /// Starts a job. Apart from reads, only a single request is sent.
+    /// Starts a job. Any reads come first, and then a single request starts the job.
     pub(super) async fn start_job(&mut self, number: u64, job: &Job) -> Result<Receipt, BmcError> {
         let start = self.prepare(job).await.map_err(|error| match error {
-            // Only reads were sent, so the job has certainly not started and may be retried.
+            // Only reads were sent, so the job has certainly not started. Return `Busy`, which
+            // tells the caller that a retry is safe.
             BmcError::Garbled { bmc, reason, .. } | BmcError::Unreachable { bmc, reason } => {
                 BmcError::Busy {
                     bmc,
@@ -124,16 +125,16 @@ impl Conversation<'_> {
         let (response, at_restart) = match start {
             Start::Upload(form) => return Ok(uploads(self.plan_upload(number, form))),
             Start::FinishUpload(task) => match self.finish_upload(task).await? {
-                // OpenBMC sometimes installs a file even after a "busy" response. So return
-                // `Garbled` instead of `Busy`, after which the caller would retry.
+                // OpenBMC sometimes installs a file even after a "busy" response. Returning `Busy`
+                // would make the caller retry the update, so return `Garbled` instead.
                 Some(response)
                     if matches!(self.check_change(&response), Err(BmcError::Busy { .. })) =>
                 {
                     return Err(self.garbled(&self.error_text(&response)));
                 }
                 Some(response) => (response, false),
-                // The upload has ended before its last bytes were sent. Return its task, so that
-                // the next poll reports the interruption.
+                // The upload has ended before its last bytes were sent. Return the name of the
+                // upload's task, so that the next poll of that task reports the interruption.
                 None => return Ok(uploads(task.into())),
             },
             Start::Request(order) => {
@@ -162,14 +163,15 @@ impl Conversation<'_> {
     ) -> Result<Start<'static>, BmcError> {
         self.image = Some(address.into());
         let root = self.required(&self.root_path()?).await?;
-        // AMI and HPE Cray EX require the protocol.
+        // The BMCs of AMI and HPE Cray EX require the request to name the transfer protocol.
         let protocol = if address.starts_with("https:") {
             "HTTPS"
         } else {
             "HTTP"
         };
         let systems = self.linked(&root, "/Systems").await?;
-        // Without a target, a BMC with several machines may update all of them.
+        // If the request has no `Targets`, a BMC that manages several machines might update all of
+        // them.
         let needs_target =
             targets.is_none() && systems.is_none_or(|systems| decode::members(&systems).len() != 1);
         let service = self
@@ -196,8 +198,8 @@ impl Conversation<'_> {
         self.by_action(&service, "#UpdateService.SimpleUpdate", body)
     }
 
-    /// Reads the resources that are needed to build the job's request. If the BMC session that the
-    /// job is bound to has been closed, the first read already fails.
+    /// Reads the resources that are needed to build the job's request. A job can be restricted to
+    /// one BMC session. If that session has been closed, the first read here fails.
     async fn prepare<'j>(&mut self, job: &'j Job) -> Result<Start<'j>, BmcError> {
         let system = self.read_system().await?;
         let (resource, action, body) = match job {
@@ -294,7 +296,7 @@ impl Conversation<'_> {
         }
     }
 
-    /// Reads a task, or its monitor.
+    /// Reads the Task resource or task monitor at `path`.
     pub(super) async fn read_task(&mut self, path: &str) -> Result<Task, BmcError> {
         let uri = self.parse_path(path)?;
         let response = self.request(&Method::GET, &uri, None).await?;
@@ -307,8 +309,8 @@ impl Conversation<'_> {
                     404 | 410 => TaskState::Gone,
                     // The remaining arms are for task monitors, which are recognised by "mon" in
                     // the path. When the operation has ended, a monitor returns the response of the
-                    // operation itself, without a `TaskState`. A Task resource must always have
-                    // one.
+                    // operation itself, without a `TaskState`. In a Task resource, a missing
+                    // `TaskState` is an error.
                     _ if !path.to_ascii_lowercase().contains("mon") => {
                         return Err(self.garbled("the task has no TaskState"));
                     }

@@ -9,13 +9,14 @@ use baton_model::machine::{BmcError, Component, Indicator, IndicatorState};
 use hyper::Uri;
 use serde_json::{Value, json};
 
-/// Most chassis that are read. A blade has its own chassis and that of the enclosure.
+/// Maximum number of Chassis resources that are read. A blade links to its own chassis and to that
+/// of the enclosure.
 const CHASSIS_MAX: usize = 4;
 
 const LED: &str = "IndicatorLED";
 const LOCATION: &str = "LocationIndicatorActive";
 
-/// The light of a part, if it has one.
+/// Returns the indicator LED of a system or chassis, if it has one.
 fn light(component: Component, resource: &Value) -> Option<Indicator> {
     let state = match (resource.get(LED), resource.get(LOCATION)) {
         (Some(Value::String(word)), _) => match word.as_str() {
@@ -52,7 +53,8 @@ fn patch_body(resource: &Value, state: IndicatorState) -> Value {
 }
 
 impl Conversation<'_> {
-    /// Reads the system and its chassis, which may have lights, and returns them with their paths.
+    /// Reads the resources that can have an indicator LED: the Redfish system and its chassis.
+    /// Returns each with its path.
     async fn parts(&mut self) -> Result<Vec<(Component, Uri, Value)>, BmcError> {
         let system = self.read_system().await?;
         let chassis_paths = links(&system, "/Links/Chassis");
@@ -74,7 +76,7 @@ impl Conversation<'_> {
         Ok(lights.collect())
     }
 
-    /// Switches a light.
+    /// Sets the state of an indicator LED.
     pub(super) async fn set_indicator(&mut self, wanted: &Indicator) -> Result<(), BmcError> {
         let parts = self.parts().await?;
         let (_, path, resource) = parts

@@ -1,6 +1,6 @@
 //! Inserts and ejects virtual media. Sources: DSP2046 VirtualMedia; Ironic `redfish/boot.py` for
-//! the device names, and for two quirks: on some BMCs the first drive accepts no image, and some
-//! are still ejecting when the insert request arrives.
+//! the device names and for two quirks. On some BMCs, the first drive accepts no image. And some
+//! BMCs are still ejecting the old image when the insert request arrives.
 //!
 //! Inserting an image can take a BMC longer than the time limit of one call. The call then fails
 //! with "busy". A retry of the same command continues to wait for that insertion, because the
@@ -22,7 +22,8 @@ use tokio::time::Instant;
 /// Most drives that are read. Lenovo's XCC has ten.
 const MEDIA_MAX: usize = 16;
 
-/// Most managers that are searched for drives; machines have one, or two identical ones.
+/// Maximum number of Manager resources that are searched for drives. A machine has one manager, or
+/// two identical ones.
 const MANAGERS_MAX: usize = 2;
 
 /// Time limit for a BMC to insert an image after it has accepted the request. The BMC first
@@ -44,7 +45,8 @@ const TYPES: [(&str, &str); 4] = [
     ("floppy", "Floppy"),
 ];
 
-/// Whether the error is specific to this drive, so that another drive or a later check may succeed.
+/// Whether the error can be specific to one drive, so that it is worth trying another drive or
+/// reading this drive again.
 const fn is_about_the_drive(error: &BmcError) -> bool {
     matches!(
         error,
@@ -81,7 +83,8 @@ impl Conversation<'_> {
 
     // --- Out -------------------------------------------------------------------------------------
 
-    /// Takes media out: of the drives of one kind, or of all. An empty drive is left alone.
+    /// Ejects the media from the drives of the type `kind`, or from all drives if `kind` is `None`.
+    /// An empty drive is left alone.
     pub(super) async fn eject_media(&mut self, kind: Option<&str>) -> Result<(), BmcError> {
         let kind = match kind {
             None => None,
@@ -112,8 +115,8 @@ impl Conversation<'_> {
     }
 
     async fn eject(&mut self, media: &Value) -> Result<(), BmcError> {
-        // Older services have no action; clearing `Image` ejects it (DSP2046 VirtualMedia
-        // `Image`).
+        // Older BMCs have no eject action. On those, clearing `Image` ejects the media (DSP2046
+        // VirtualMedia `Image`).
         let Some(target) = decode::action_target(media, "#VirtualMedia.EjectMedia") else {
             let body = json!({"Image": null, "Inserted": false});
             return self.change_unread(&self.path_of(media)?, &body).await;
@@ -132,7 +135,8 @@ impl Conversation<'_> {
                 None
             }
             Some(begun) if begun.is_accepted => Some(begun),
-            // The request timed out, but the BMC may have carried it out.
+            // The insert request of an earlier call timed out, but the BMC might have carried it
+            // out.
             Some(begun) => self.has_image(&begun.drive).await?.then_some(begun),
             None => None,
         };
@@ -144,7 +148,8 @@ impl Conversation<'_> {
                 begun?
             }
         };
-        // Stored until the insertion has finished, because the call may be cancelled.
+        // Keep the insertion in the `Link` until it has finished, so that a retry can continue to
+        // wait if this call is cancelled.
         self.link.insertion = Some(begun.clone());
         let result = self.finish_insertion(&begun).await;
         if matches!(result, Ok(()) | Err(BmcError::Misconfigured { .. })) {
@@ -174,7 +179,8 @@ impl Conversation<'_> {
         Ok(())
     }
 
-    /// Whether a drive has media. A busy or failing BMC is assumed to be still inserting.
+    /// Whether a drive has media. If the BMC responds with "busy" or a server error, returns
+    /// `false`, on the assumption that the BMC is still inserting the image.
     async fn has_image(&mut self, path: &Uri) -> Result<bool, BmcError> {
         match self.resource(path).await {
             Ok(drive) => Ok(drive.as_ref().is_none_or(drive::has_media)),
@@ -184,7 +190,7 @@ impl Conversation<'_> {
     }
 
     /// Tries the drives until one accepts the image. Some drives are reserved for the BMC's
-    /// graphical console, and the only way to find that out is their error response.
+    /// graphical console, and such a drive can be recognised only by its error response.
     async fn begin_insertion(&mut self, image: &str) -> Result<Box<Insertion>, BmcError> {
         let media = self.media().await?;
         let fitness = |drive: &Value| drive::fitness(drive, "CD");
@@ -194,8 +200,8 @@ impl Conversation<'_> {
         for drive in drives {
             match self.insert_into(drive, image).await {
                 Ok(begun) => return Ok(begun),
-                // Keep the earlier error: a refusal of the image is more informative than a missing
-                // action.
+                // Keep the error of an earlier drive. That a drive refused the image is more
+                // informative than that this drive has no insert action.
                 Err(BmcError::Unsupported { .. }) if refusal.is_some() => {}
                 Err(error) if is_about_the_drive(&error) => refusal = Some(error),
                 Err(error) => return Err(error),
@@ -212,8 +218,8 @@ impl Conversation<'_> {
         let path = self.path_of(media)?;
         if drive::has_media(media) {
             match self.eject(media).await {
-                // Ignore a failed eject. If it matters, the insert fails too, and its error gives
-                // the reason.
+                // Ignore a failed eject. If the old image is really in the way, the insert fails
+                // too, and the error of the insert gives the reason.
                 Err(error) if is_about_the_drive(&error) => {}
                 result => result?,
             }

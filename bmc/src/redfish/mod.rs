@@ -1,14 +1,14 @@
 //! The native Redfish client.
 //!
-//! A read in steady state is one GET on a kept-alive connection, driven by the caller's own task.
-//! Each BMC has at most one connection, one Redfish session, and one call at a time. The state for
-//! one BMC is a `Link`. Links are kept in a bounded pool and closed when idle. Each call ends
-//! within its time limit (`budget`), including logins, reconnects and handshakes; a call that is
-//! dropped closes its connection. Only a firmware upload has a second connection, and outlasts its
-//! call.
+//! In steady state, reading the power state is one GET on a keep-alive connection, driven by the
+//! caller's own Tokio task. Each BMC has at most one connection, one Redfish session, and one call
+//! at a time. The state for one BMC is a `Link`. Links are kept in a bounded pool and closed when
+//! idle. Each call ends within its time limit (`budget`), including logins, reconnects and
+//! handshakes. If a call's future is dropped, its connection is closed. A firmware upload is the
+//! only exception: it has a second connection, and continues after its call has returned.
 //!
-//! The layers, each using only the earlier ones: `decode` (JSON), `tls` and `stream` (a
-//! connection), `exchange` (one request), `pool` (state per BMC), `delivery` (choice of
+//! The modules form layers, each of which uses only the earlier ones: `decode` (JSON), `tls` and
+//! `stream` (a connection), `exchange` (one request), `pool` (state per BMC), `delivery` (choice of
 //! connection), `conversation` and `failure` (statuses, error messages), `session` (login),
 //! `resource` and `change` (reading and changing resources), `system`, `reset`, `boot` and the rest
 //! (Redfish operations).
@@ -82,8 +82,9 @@ use tokio_util::task::TaskTracker;
 /// Time limit for one logout. If the logout does not finish, the BMC expires the session by itself
 /// after some minutes.
 const LOGOUT_BUDGET: Duration = Duration::from_secs(5);
-/// Maximum concurrent logouts, in the background or at a graceful stop. This is enough to log out
-/// of all BMCs of a rack at once, and too few to overload a network switch.
+/// Maximum number of concurrent logouts, both in the background and during a graceful shutdown of
+/// baton. This is enough to log out of all BMCs of a rack at once, but not enough to overload a
+/// network switch.
 const LOGOUTS_MAX: usize = 256;
 
 /// Why no connection could be made.
@@ -205,8 +206,8 @@ impl RedfishClient {
         }
     }
 
-    /// Logs out of a BMC and drops its cached state. Call this when a node's `driver_info` or its
-    /// conductor changes.
+    /// Logs out of a BMC and drops its cached state. Call this when a node's `driver_info` changes,
+    /// or when the node moves to another conductor.
     pub async fn forget(&self, target: &RedfishTarget) {
         if let Some(link) = self.shared.pool.remove(target) {
             retire(&self.shared, link).await;
@@ -232,7 +233,7 @@ impl RedfishClient {
 
     // --- One conversation at a time --------------------------------------------------------------
 
-    /// Locks the link of a target, and waits while another call holds it.
+    /// Locks the `Link` of the BMC `target`. Waits while another call holds that lock.
     async fn hold(&self, target: &Arc<RedfishTarget>) -> OwnedMutexGuard<Link> {
         loop {
             let (link, retired) = self.shared.pool.link(target);
@@ -246,8 +247,8 @@ impl RedfishClient {
         }
     }
 
-    /// Unlocks a link. If the link has left the pool meanwhile, also closes its session, which
-    /// would otherwise leak.
+    /// Unlocks a link. If the link was removed from the pool while it was locked, also closes its
+    /// Redfish session, which would otherwise leak.
     fn release(&self, held: OwnedMutexGuard<Link>) {
         if held.is_retired() && held.session.is_some() {
             let link = Arc::clone(OwnedMutexGuard::mutex(&held));
@@ -256,8 +257,8 @@ impl RedfishClient {
         }
     }
 
-    /// Logs out in a background task. Beyond [`LOGOUTS_MAX`] such tasks, the session is left to
-    /// expire at the BMC.
+    /// Logs out in a background task. If [`LOGOUTS_MAX`] such tasks are already running, there is
+    /// no logout, and the session is left to expire at the BMC.
     fn retire_in_background(&self, link: Retired) {
         if let Ok(permit) = Arc::clone(&self.shared.logout_permits).try_acquire_owned() {
             let shared = Arc::clone(&self.shared);
@@ -289,7 +290,7 @@ struct CallScope<'a> {
     operation: &'static str,
     budget: Duration,
     deadline: Instant,
-    /// Connections tried.
+    /// The number of connection attempts so far.
     attempts: AtomicU32,
     /// The path of the only Redfish session in which this call is allowed to run. If that session
     /// is not open, no request is sent.
@@ -328,9 +329,9 @@ impl<'a> CallScope<'a> {
         }
     }
 
-    /// Runs the call until its deadline. This is not an `async fn`, because that would store the
-    /// call's future twice. The copy would be several kilobytes, which every read of every BMC
-    /// would have to allocate and move.
+    /// Runs `call`, and fails it at the deadline. This is not an `async fn`, because the future of
+    /// an `async fn` would contain `call` twice. That would add several kilobytes, which every read
+    /// of every BMC would have to allocate and move.
     fn within<T>(
         &self,
         call: impl Future<Output = Result<T, BmcError>>,
@@ -367,8 +368,9 @@ mod tests {
     use baton_model::driver::redfish::parse;
     use baton_model::ids::NodeId;
 
-    /// The future of a power state read is allocated and moved twice for every read of every BMC.
-    /// To keep it small, the rarely needed parts (login, handshakes) must be boxed.
+    /// Every time the power state of a BMC is read, the future of that read is allocated, and is
+    /// moved twice. To keep the future small, its rarely needed parts (login, handshakes) must be
+    /// boxed.
     #[test]
     fn a_read_carries_nothing_that_it_seldom_needs() {
         let client = RedfishClient::new(RedfishConfig::default());

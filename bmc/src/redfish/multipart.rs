@@ -1,8 +1,9 @@
 //! Streams one firmware upload, concurrently with the other calls to its BMC (DSP0266 §Multipart
 //! HTTP push updates).
 //!
-//! The last byte of the file is held back until [`Transfer::gate`] opens. Before that, the upload
-//! can be aborted at any time without an effect.
+//! The last byte of the file is held back until a message is sent on the channel [`Transfer::gate`]
+//! (the gate "opens"). Until then the BMC has no complete file to install, so the upload can be
+//! aborted without an effect.
 
 use super::exchange::{BODY_BYTES_MAX, ExchangeError, HttpResponse, exchange};
 use super::stream::Stream;
@@ -22,11 +23,11 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Maximum concurrent uploads of one conductor. At 5 MB/s each, they use 640 Mbit/s, which leaves a
-/// third of a gigabit link for the periodic power state reads.
+/// Maximum number of concurrent uploads of one conductor. At 5 MB/s each, 16 uploads use 640
+/// Mbit/s. That leaves a third of a gigabit link for the periodic power state reads.
 const UPLOADS_MAX: usize = 16;
-/// An upload without progress for this long is aborted, so that another upload can take its place
-/// among the `UPLOADS_MAX`. This is also the time limit of the command that finishes the upload.
+/// An upload without progress for this long is aborted, so that a waiting upload can start. The
+/// command that sends the last bytes of an upload has the same time limit.
 const STALL_MAX: Duration = Duration::from_secs(120);
 /// The multipart boundary. It is random, so that no firmware contains it.
 const BOUNDARY: &str = "baton6f1d0c9a47e3b8525ad07c41e9f3b26d";
@@ -34,7 +35,8 @@ const BOUNDARY: &str = "baton6f1d0c9a47e3b8525ad07c41e9f3b26d";
 /// The content of a file, with its exact size.
 pub(super) type File = UnsyncBoxBody<Bytes, io::Error>;
 
-/// A function that takes a URL at which this conductor serves a firmware file, and opens that file.
+/// A function that opens a firmware file. Its argument is the URL at which this conductor serves
+/// the file.
 pub(super) type Open =
     Box<dyn Fn(Box<str>) -> BoxFuture<'static, Result<File, String>> + Send + Sync>;
 

@@ -19,8 +19,8 @@ use serde_json::{Map, Value, json};
 /// The annotation that lists the allowed override targets.
 const ALLOWED: &str = "BootSourceOverrideTarget@Redfish.AllowableValues";
 
-/// The property with the URL that the target `UefiHttp` boots. Without it, the firmware gets the
-/// URL from DHCP.
+/// The property with the URL to boot from when the override target is `UefiHttp`. If no URL is set,
+/// the firmware gets one from DHCP.
 pub(super) const HTTP_URI: &str = "HttpBootUri";
 
 /// The boot override, from the system and its settings resource.

@@ -10,8 +10,8 @@ use baton_model::json::Json;
 use baton_model::machine::{BootMode, Inventory};
 use serde_json::{Map, Value, json};
 
-/// As in Ironic, a device smaller than this is taken for a USB boot stick, and is ignored when
-/// `local_gb` is calculated.
+/// A disk smaller than this is assumed to be a USB boot stick, and is ignored when `local_gb` is
+/// calculated. Ironic does the same.
 const DISK_BYTES_MIN: u64 = 4 << 30;
 
 /// Maximum entries of one list of strings, such as the protocols of a controller.
@@ -75,7 +75,8 @@ pub(super) struct Processor {
 }
 
 impl Processor {
-    /// `None` for a GPU and the like, which some BMCs list first.
+    /// Parses a Processor resource. Returns `None` for a processor that is not a CPU, such as a
+    /// GPU; some BMCs list those before the CPUs.
     pub(super) fn of(processor: &Value) -> Option<Self> {
         let word = |key: &str| processor.get(key).and_then(Value::as_str);
         if word("ProcessorType").is_some_and(|kind| kind != "CPU") {
@@ -103,7 +104,7 @@ impl Processor {
 // --- Network -------------------------------------------------------------------------------------
 
 /// Normalises a MAC address to lower case with colons. Returns `None` for invalid text, and for
-/// addresses that no card has: all zeros, and multicast.
+/// addresses that no NIC has: all zeros, and multicast.
 fn mac(text: &str) -> Option<String> {
     let pairs: Vec<&str> = text.trim().split([':', '-']).collect();
     let bytes: Option<Vec<u8>> = pairs
@@ -126,8 +127,9 @@ pub(super) struct Interface {
 }
 
 impl Interface {
-    /// Parses an interface regardless of its link state, because the deploy agent may look up its
-    /// node by any MAC address. Returns `None` if it has no address.
+    /// Parses an interface even if its link is down, because the deploy agent (ironic-python-agent)
+    /// can use any of the machine's MAC addresses to look up its node. Returns `None` if the
+    /// interface has no MAC address.
     pub(super) fn of(interface: &Value) -> Option<Self> {
         let mac = ["MACAddress", "PermanentMACAddress"]
             .into_iter()
@@ -183,7 +185,7 @@ impl Disk {
     }
 }
 
-/// A volume, of which only the size matters.
+/// Returns the size of a volume in bytes. The inventory needs nothing else from a volume.
 pub(super) fn volume(volume: &Value) -> Option<u64> {
     number(volume, "CapacityBytes")
 }
@@ -247,12 +249,12 @@ fn smallest(sizes: impl Iterator<Item = u64>) -> Option<u64> {
     sizes.filter(|bytes| *bytes >= DISK_BYTES_MIN).min()
 }
 
-/// All that was read of a machine.
+/// All hardware information that was read from one machine's BMC.
 #[derive(Default)]
 pub(super) struct Parts {
     pub(super) system: Value,
-    /// The vendor-specific property of the system that holds the serial number on the machine's
-    /// label.
+    /// The name of the vendor-specific ComputerSystem property whose value is the serial number
+    /// printed on the machine's label.
     pub(super) serial: Option<&'static str>,
     pub(super) processors: Vec<Processor>,
     pub(super) interfaces: Vec<Interface>,

@@ -1,15 +1,17 @@
 //! The state that is kept per BMC between calls, and its expiry.
 //!
-//! A [`Link`] holds at most one connection, the Redfish session, and cached facts about the BMC.
-//! Its lock ensures that only one call to a BMC runs at a time.
+//! A [`Link`] is the state for one BMC. It holds at most one connection, the Redfish session, and
+//! cached facts about the BMC. Its lock ensures that only one call to a BMC runs at a time. The
+//! pool's `Table` has one entry for each link.
 //!
-//! Expiry uses the clock algorithm. The links form a ring, and each call advances a "hand" by one
+//! Expiry uses the clock algorithm. The entries form a ring, and each call advances a "hand" by one
 //! entry. If that entry has been idle for `connection_idle`, its connection is closed. If it has
 //! been idle for `target_idle`, the link is dropped. So the pool is bounded without a background
 //! task.
 //!
-//! Invariant: a link is marked `retired` at the moment it leaves the table. So no call logs in on
-//! it afterwards, and a call that still holds the link closes its session.
+//! Invariant: a link is marked `retired` at the moment it is removed from the table. No later call
+//! uses a retired link to log in. If a running call still holds the link, that call closes the
+//! link's Redfish session when it ends.
 
 use super::config::Period;
 use super::decode::ResetAction;
@@ -28,11 +30,12 @@ use std::time::Duration;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
 
-/// Entries that the clock hand advances per call. With one step per call, the hand checks every
-/// link in the time in which every BMC is called one time.
+/// The number of entries by which the clock hand advances per call. With one entry per call, the
+/// hand goes round the ring in as many calls as there are BMCs. So each link is checked as often as
+/// an average BMC is called.
 const HAND_STEPS: usize = 1;
-/// Maximum entries that the hand checks to find one to evict. After that, the first one that it
-/// checked is evicted.
+/// Maximum number of entries that the hand checks when it looks for one to evict. If all of them
+/// were recently used, the first checked entry is evicted.
 const EVICTION_STEPS: usize = 256;
 
 /// The authentication method that is known to work with a BMC.
@@ -42,7 +45,8 @@ pub(super) enum LoginMethod {
     Unknown,
     /// A session has worked with this BMC, so baton no longer falls back to basic authentication.
     Session,
-    /// The BMC does not give us a session; basic authentication works or is being tried.
+    /// The BMC has refused to open a session, or does not support sessions. Basic authentication
+    /// works or is being tried.
     Basic,
 }
 
@@ -50,12 +54,12 @@ pub(super) enum LoginMethod {
 pub(super) struct RedfishSession {
     /// `X-Auth-Token`.
     pub(super) token: HeaderValue,
-    /// The session's own resource, to be deleted at the end.
+    /// The path of the session's resource. A DELETE of that path logs out.
     pub(super) location: Option<Uri>,
     pub(super) since: Instant,
 }
 
-/// Everything kept about one BMC. Held by one conversation at a time.
+/// Everything that is kept about one BMC. Only one call (`Conversation`) holds it at a time.
 pub(super) struct Link {
     pub(super) target: Arc<RedfishTarget>,
     pub(super) stream: Option<Stream>,
@@ -88,7 +92,7 @@ pub(super) struct Link {
     pub(super) insertion: Option<Box<Insertion>>,
     /// The firmware upload to this BMC that is waiting or in progress.
     pub(super) upload: Option<Box<Upload>>,
-    /// Shared with the link's `Entry` in the table.
+    /// Set when the link is removed from the table. The flag is shared with the link's `Entry`.
     retired: Arc<AtomicBool>,
 }
 
@@ -159,8 +163,8 @@ impl Entry {
             .is_ok_and(|mut link| link.stream.take().is_some())
     }
 
-    /// Removes the entry from the map. The caller must close the session once it gets the link's
-    /// lock.
+    /// Removes the entry from the map, and returns its link. The caller must then lock the link and
+    /// close its Redfish session.
     fn retire(&self, entries: &mut HashMap<Arc<RedfishTarget>, Arc<Self>>) -> Retired {
         self.retired.store(true, Ordering::Release);
         entries.remove(&self.target);
@@ -182,7 +186,8 @@ pub(super) struct Pool {
     /// A connection unused for this long is closed.
     pub(super) connection_idle: Period,
     started: Instant,
-    /// Open connections, counted by the connections themselves.
+    /// The number of open connections. Each `Stream` increments it when created, and decrements it
+    /// when dropped.
     pub(super) open: Arc<AtomicUsize>,
     table: Mutex<Table>,
 }
@@ -195,7 +200,8 @@ struct Table {
     ring: VecDeque<Arc<Entry>>,
 }
 
-/// A link that has left the table and may still hold a session to end.
+/// A link that was removed from the table. Its Redfish session can still be open, and then has to
+/// be closed.
 pub(super) type Retired = Arc<AsyncMutex<Link>>;
 
 impl Pool {
@@ -217,14 +223,14 @@ impl Pool {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Returns the link of a target, which is created if needed, and the links that were retired
-    /// during this lookup.
+    /// Returns two things: the link of the BMC `target`, which is created if needed, and the links
+    /// that were retired during this lookup.
     pub(super) fn link(&self, target: &Arc<RedfishTarget>) -> (Retired, Vec<Retired>) {
         let now = self.now_ms();
         let mut table = self.lock();
         let mut retired = Vec::new();
-        // Advance one extra entry while the ring contains retired entries, so that they are removed
-        // faster than they accumulate.
+        // Advance the hand by one extra entry while the ring contains retired entries. The hand
+        // drops such entries from the ring, and must do so faster than they accumulate.
         let extra = usize::from(table.ring.len() > table.entries.len());
         self.move_hand(&mut table, HAND_STEPS + extra, now, &mut retired);
         if let Some(entry) = table.entries.get(target) {
@@ -325,7 +331,8 @@ impl Pool {
                 return;
             }
         }
-        // All connections were used since the hand last passed, so close the first one anyway.
+        // No idle connection was found. So close the connection of the first recently used entry
+        // anyway.
         if let Some(entry) = spare {
             entry.close();
         }
@@ -363,7 +370,7 @@ fn millis(duration: Duration) -> u64 {
 pub(super) enum RepeatSafety {
     /// The request is idempotent: it reads, deletes, or sets a desired state.
     Harmless,
-    /// An action would happen twice.
+    /// The request is not idempotent: repeating it would carry out an action twice.
     Harmful,
 }
 

@@ -1,9 +1,10 @@
-//! Power commands: chooses the reset type and interprets the response. Sources: DSP2046
+//! Power commands: chooses the Redfish `ResetType` and interprets the response. Sources: DSP2046
 //! `ComputerSystem.Reset`; Ironic `redfish/power.py` for 400 and 409 responses from a machine that
 //! is already in the target state.
 //!
-//! Once the reset action is cached, a command is one POST with no read before it. A second POST is
-//! sent only if the BMC rejected the reset type, or the action has moved.
+//! After the URL of the reset action has been cached, a command is one POST with no read before it.
+//! A second POST is sent only if the BMC rejected the reset type, or if the action's URL has
+//! changed.
 
 use super::conversation::Conversation;
 use super::decode;
@@ -95,8 +96,9 @@ impl Conversation<'_> {
         }
     }
 
-    /// Reads whether the machine is already in the target state. The power button toggles, so
-    /// pressing it in that case would do the opposite of what is wanted.
+    /// Reads whether the machine is already in the target state. This is checked before
+    /// `PushPowerButton`, which toggles the power, and so would take the machine out of the target
+    /// state.
     async fn is_in_target_state(&mut self, action: PowerAction) -> Result<bool, BmcError> {
         let (reading, _) = self.read_power().await?;
         if reaches(action, reading) {
@@ -145,8 +147,8 @@ impl Conversation<'_> {
     }
 }
 
-/// Whether the machine is on before and after the action, so that a reading of "on" does not show
-/// that the action has happened.
+/// Whether the machine is on both before and after the action. For such an action, a power state of
+/// "on" does not prove that the action has happened.
 const fn restarts(action: PowerAction) -> bool {
     matches!(
         action,
@@ -180,7 +182,8 @@ fn reports_target_state(action: PowerAction, message: &str) -> bool {
         || message.contains(&format!("already powered {state}"))
 }
 
-/// Whether the message has an id of DSP0268's Base registry that rejects the value of a parameter.
+/// Whether `message` contains one of the message ids with which a BMC rejects the value of a
+/// parameter (DSP0268, Base registry).
 fn rejects_value(message: &str) -> bool {
     [
         "ActionParameterNotSupported",

@@ -40,7 +40,7 @@ reset_types! {
     ForceRestart,
     /// Power off, then on again.
     PowerCycle,
-    /// Do as a short press of the power button does, which depends on the power state.
+    /// Act like a short press of the power button. The effect depends on the power state.
     PushPowerButton,
     /// Raise a diagnostic interrupt.
     Nmi,
@@ -68,8 +68,8 @@ impl fmt::Display for ResetType {
     }
 }
 
-/// The reset types that a BMC allows. It is a bit set of two bytes, because one is cached for every
-/// machine.
+/// The reset types that a BMC allows. It is a bit set of only two bytes, because such a set is
+/// cached for every machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResetSet(u16);
 

@@ -1,6 +1,6 @@
-//! Reads resources and follows their links. An absent resource is skipped, because BMCs link to
-//! resources that they do not serve, or serve only with a paid licence. A server error is not
-//! treated as absence, because a result without that resource would be wrong.
+//! Reads Redfish resources and follows their links. An absent resource is skipped, because BMCs
+//! link to resources that they do not serve, or serve only with a paid licence. A server error
+//! fails the read instead: the resource probably exists, so a result that omits it would be wrong.
 
 use super::conversation::Conversation;
 use super::decode;
@@ -10,7 +10,8 @@ use baton_model::machine::BmcError;
 use hyper::{Method, StatusCode, Uri};
 use serde_json::Value;
 
-/// Whether the status means that the resource does not exist, at least for this user.
+/// Whether the status means that the resource does not exist, or is not accessible with this BMC
+/// account.
 fn is_absent(status: StatusCode) -> bool {
     status.is_client_error() || status == StatusCode::NOT_IMPLEMENTED
 }
@@ -21,7 +22,8 @@ impl Conversation<'_> {
         Ok(self.versioned(path).await?.map(|(resource, _)| resource))
     }
 
-    /// Reads a resource and also returns the response, for its ETag; `None` if it is absent.
+    /// Reads a resource, and also returns the HTTP response, which has the ETag. Returns `None` if
+    /// the resource is absent.
     pub(super) async fn versioned(
         &mut self,
         path: &Uri,

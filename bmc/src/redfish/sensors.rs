@@ -15,7 +15,8 @@ use hyper::Uri;
 use serde_json::Value;
 
 impl Conversation<'_> {
-    /// Reads one resource, and returns its sensors and the sources to read next.
+    /// Reads one resource. Returns the sensors in it, and the further resources to read for more
+    /// sensors.
     pub(super) async fn read_sensors(
         &mut self,
         source: &SensorSource,
@@ -67,12 +68,14 @@ fn of_system(system: &Value) -> SensorPart {
     });
     let mut more = links(system, "/Links/Chassis");
     if more.is_empty() {
-        // HPE Cray EX links to no chassis, but has one with the id of the system.
+        // On HPE Cray EX, the ComputerSystem links to no chassis. But a chassis exists, with the
+        // same id as the ComputerSystem.
         let path = system["@odata.id"].as_str().unwrap_or_default();
         more.extend(decode::link(&path.replace("/Systems/", "/Chassis/")));
     }
     more.extend(link_at(system, "/Storage").or_else(|| link_at(system, "/SimpleStorage")));
-    // Each memory module costs a request, so they are read only if the summary is not OK.
+    // Each memory module costs a request, so the modules are read only if the health in
+    // `MemorySummary` is not OK.
     more.extend(link_at(system, "/Memory").filter(|_| memory != Some(Health::Ok)));
     part(sensors.into(), more)
 }
@@ -176,15 +179,15 @@ fn of_chassis(chassis: &Value) -> Vec<Uri> {
                 .into_iter()
                 .filter_map(link),
         );
-        // BMCs with these newer schemas show each board as a contained chassis with its own
-        // sensors.
+        // A BMC with the newer resources (`ThermalSubsystem`, `Sensors`) shows each circuit board
+        // as a separate chassis with its own sensors, and lists those chassis in `Links.Contains`.
         more.extend(links(chassis, "/Links/Contains"));
     }
     more
 }
 
-/// Returns the unit of a sensor, if baton reads sensors of this kind. `ReadingUnits` is more
-/// consistent across BMCs than `ReadingType`.
+/// Returns the unit of a sensor, if baton reads sensors of this kind. `ReadingUnits` is preferred
+/// to `ReadingType`, because it is more consistent across BMCs.
 fn unit(sensor: &Value) -> Option<Unit> {
     match sensor["ReadingUnits"]
         .as_str()
@@ -205,7 +208,8 @@ fn measure(part: &Value, unit: Unit, pointers: &[&str]) -> Option<Measure> {
     Measure::new(value, unit)
 }
 
-/// Whether the part is installed. Empty slots report readings of 0, and some report a health.
+/// Whether the hardware component is installed. The check is needed because BMCs report readings of
+/// 0 for an empty slot, and some even report a health for it.
 fn is_present(part: &Value) -> bool {
     part["Status"]["State"] != "Absent"
 }

@@ -24,8 +24,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Every session path contains this segment (DSP0266 §Sessions). It is checked so that no other
-/// resource is ever deleted.
+/// Every session path contains this segment (DSP0266 §Sessions). A path is checked for the segment
+/// before the DELETE that closes a session, so that no other resource is ever deleted.
 const SESSIONS_SEGMENT: &str = "/Sessions/";
 
 /// A session is replaced at this age: iDRAC 9 with old firmware stops responding on sessions that
@@ -33,13 +33,14 @@ const SESSIONS_SEGMENT: &str = "/Sessions/";
 const SESSION_AGE_MAX: Duration = Duration::from_hours(24);
 
 /// Hashes of the BMC accounts (address and user name) for which a session login has succeeded. This
-/// is not kept in the BMC's `Link`, because a change of the password replaces the `Link`.
+/// fact is not kept in the `Link` (the cached state for one BMC), because the `Link` is replaced
+/// when the password changes.
 #[derive(Default)]
 pub(super) struct Accounts(Mutex<HashSet<u64>>);
 
 impl Accounts {
-    /// Maximum number of accounts: ten times the nodes of the largest cluster. They take 18 MiB at
-    /// most. A full set is cleared.
+    /// Maximum number of accounts: ten times the number of nodes in the largest cluster. The set
+    /// then takes 18 MiB. When the set is full, it is cleared.
     const MAX: usize = 1 << 20;
 
     fn key(known: &HashSet<u64>, target: &RedfishTarget) -> u64 {
@@ -92,7 +93,7 @@ impl Conversation<'_> {
             .map(|session| (X_AUTH_TOKEN, session.token.clone())))
     }
 
-    /// Returns the `Authorization: Basic` header, which is cached in the link.
+    /// Returns the `Authorization: Basic` header, which is cached per BMC.
     fn basic(&mut self) -> Result<HeaderValue, BmcError> {
         if let Some(basic) = &self.link.basic {
             return Ok(basic.clone());
@@ -106,8 +107,8 @@ impl Conversation<'_> {
         Ok(basic)
     }
 
-    /// Opens a session. If that fails and the authentication type is `auto`, can fall back to basic
-    /// authentication.
+    /// Opens a session. If that fails and the authentication type is `auto`, some failures lead to
+    /// basic authentication instead of an error.
     async fn log_in(&mut self) -> Result<(), BmcError> {
         let may_fall_back =
             self.auth() == RedfishAuth::Auto && self.link.login != LoginMethod::Session;
@@ -137,9 +138,9 @@ impl Conversation<'_> {
                 self.is_authenticated = true;
                 Ok(())
             }
-            // The BMC is busy. Fall back to basic authentication only if the reason is that all its
-            // sessions are in use. A BMC that is busy for another reason should get no further
-            // request.
+            // The BMC is busy. Fall back to basic authentication only if the BMC is busy because
+            // all its sessions are in use. If it is busy for another reason, do not add to its load
+            // with another request.
             Err(BmcError::Busy { .. }) if may_fall_back && is_out_of_sessions(&response) => {
                 self.basic_this_call = true;
                 Ok(())
@@ -214,8 +215,8 @@ impl Conversation<'_> {
     /// standard path.
     async fn sessions_path(&mut self) -> Result<Uri, BmcError> {
         if self.link.sessions.is_none() {
-            // The root must be readable without a login (DSP0266). If it is not, the standard path
-            // is used.
+            // DSP0266 requires the service root to be readable without a login. If the read fails
+            // anyway, the standard path is used.
             let root = self.root_path()?;
             let response = self
                 .fetch(&Method::GET, &root, &None, &None, RepeatSafety::Harmless)
@@ -239,8 +240,8 @@ impl Conversation<'_> {
             .ok_or_else(|| self.misconfigured("redfish_address has an unusable path"))
     }
 
-    /// Closes any session by its path. Returns whether the session still existed; either way it is
-    /// gone.
+    /// Closes the session with this path, which can also be another client's session. Returns
+    /// `true` if the session still existed, and `false` if it had already ended.
     pub(super) async fn close_session(&mut self, session: &str) -> Result<bool, BmcError> {
         let path = decode::link(session)
             .filter(|path| path.path().contains(SESSIONS_SEGMENT))

@@ -13,9 +13,9 @@ pub struct RedfishStats {
     pub handshakes_full: u64,
     /// TLS handshakes that resumed an earlier session.
     pub handshakes_resumed: u64,
-    /// Sessions opened.
+    /// Redfish sessions opened.
     pub logins: u64,
-    /// Sessions ended by us.
+    /// Redfish sessions that this client has closed.
     pub logouts: u64,
     /// Connections open now.
     pub connections_open: u64,

@@ -13,7 +13,8 @@ use baton_model::machine::{BmcError, Controller, Drive, NewVolume, Volume};
 use hyper::Uri;
 use serde_json::{Value, json};
 
-/// Most members of one list. Large controllers take 240 disks.
+/// Maximum number of members of one list, such as a controller's disks. Large controllers support
+/// 240 disks.
 const MEMBERS_MAX: usize = 256;
 
 fn word(resource: &Value, key: &str) -> Box<str> {
@@ -93,7 +94,8 @@ fn volume((path, found): &(Uri, Value)) -> Volume {
 }
 
 /// Returns the `@Redfish.OperationApplyTime` to request for changes of this collection: `Immediate`
-/// if the collection supports it, otherwise `OnReset`. Returns `None` if it lists neither.
+/// if the collection supports it, otherwise `OnReset`. Returns `None` if the collection supports
+/// neither.
 fn apply_time(collection: &Value) -> Option<&'static str> {
     let times = collection["@Redfish.OperationApplyTimeSupport"]["SupportedValues"].as_array()?;
     ["Immediate", "OnReset"]
@@ -102,7 +104,7 @@ fn apply_time(collection: &Value) -> Option<&'static str> {
 }
 
 impl Conversation<'_> {
-    /// Every resource in a list of links.
+    /// Reads every resource in the list of links at the JSON pointer `list`.
     async fn every(&mut self, resource: &Value, list: &str) -> Result<Vec<(Uri, Value)>, BmcError> {
         let paths = links(resource, list);
         let count = resource

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 use serde_json::Value;
 
-/// Any small value. Its texts may be long, and may have control characters.
+/// Generates any small JSON value. Its strings can be long, and can contain control characters.
 pub(super) fn json() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),
@@ -23,8 +23,8 @@ pub(super) fn json() -> impl Strategy<Value = Value> {
     })
 }
 
-/// Generates a valid resource with up to three values replaced. Unlike arbitrary JSON, this reaches
-/// deep into a parser.
+/// Takes a valid resource and replaces one to three of its values with arbitrary JSON. A parser
+/// rejects wholly arbitrary JSON early, whereas this input reaches deep into the parser.
 pub(super) fn damaged(valid: impl Strategy<Value = Value>) -> impl Strategy<Value = Value> {
     (valid, vec((any::<Index>(), json()), 1..4)).prop_map(|(mut resource, changes)| {
         for (place, value) in changes {
@@ -35,7 +35,7 @@ pub(super) fn damaged(valid: impl Strategy<Value = Value>) -> impl Strategy<Valu
     })
 }
 
-/// The JSON pointers of a value and of all that is in it.
+/// Returns the JSON pointer `at` of `value`, and the pointers of all values nested in it.
 fn pointers(value: &Value, at: &str) -> Vec<String> {
     let mut all = vec![at.to_owned()];
     for (key, inner) in value.as_object().into_iter().flatten() {

@@ -22,7 +22,7 @@ use tokio_rustls::client::TlsStream;
 /// address each.
 const ADDRESSES_MAX: usize = 4;
 
-/// An open connection. Counts itself among the open ones for as long as it lives.
+/// An open connection. It is included in the pool's count of open connections until it is dropped.
 pub(super) struct Stream {
     io: Io,
     _counted: Counted,
@@ -55,15 +55,15 @@ pub(super) struct Endpoint<'a> {
     pub(super) tls: bool,
     /// Host name or address, without brackets.
     pub(super) host: &'a str,
-    /// Port, the scheme's if the origin has none.
+    /// The port. If the origin has none, the default port of its scheme.
     pub(super) port: u16,
     /// `host[:port]` as written, for the `Host` header and for messages.
     pub(super) authority: &'a str,
 }
 
 impl<'a> Endpoint<'a> {
-    /// Parses the origin of `target`. `driver_info` was already validated, so a malformed origin at
-    /// worst gives a host that does not resolve.
+    /// Parses the origin of `target`. This returns no error, because the node's `driver_info` was
+    /// already validated. At worst, a malformed origin gives a host name that does not resolve.
     pub(super) fn of(target: &'a RedfishTarget) -> Self {
         let (scheme, authority) = target
             .origin
@@ -192,8 +192,8 @@ impl Stream {
     }
 
     /// Whether the connection can carry a request: it is open, and no unsolicited data has arrived.
-    /// Needs no system call while the socket is idle. Pending TLS messages, such as tickets, are
-    /// processed.
+    /// The check needs no system call while the socket is idle. As a side effect, it processes
+    /// pending TLS messages, such as session tickets.
     pub(super) fn is_usable(&mut self) -> bool {
         let mut byte = [0_u8; 1];
         let mut buffer = ReadBuf::new(&mut byte);
@@ -210,9 +210,9 @@ impl AsyncRead for Stream {
     ) -> Poll<io::Result<()>> {
         match &mut self.io {
             Io::Plain(tcp) => Pin::new(tcp).poll_read(cx, buffer),
-            // Simple servers close a connection without a TLS `close_notify`. Python's `ssl` and
-            // curl also treat that as a normal end; a truncated response is still detected by its
-            // length or its JSON.
+            // Simple servers close a connection without a TLS `close_notify`. Treat that as a
+            // normal end of the stream, as Python's `ssl` and curl do. A truncated response is
+            // still detected, because it is shorter than announced or its JSON is incomplete.
             Io::Tls(tls) => match Pin::new(tls.as_mut()).poll_read(cx, buffer) {
                 Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
                     Poll::Ready(Ok(()))

@@ -1,10 +1,11 @@
 //! Finds the ComputerSystem resource ("the system") to manage, and reads it. Sources: DSP0266
-//! §Service root; DSP2046 ComputerSystem. If the node names no system, the only member of `Systems`
-//! is used; this rule and its error text are from sushy.
+//! §Service root; DSP2046 ComputerSystem. If the node has no `redfish_system_id`, the collection
+//! `Systems` must have exactly one member, which is used. This rule and its error text are from
+//! sushy.
 //!
-//! A power state read in steady state is one GET, of which only two fields are parsed. The first
-//! read of a BMC parses the whole resource and caches the reset action, so that a later power
-//! command needs no read before it.
+//! In steady state, reading the power state is one GET, and only two fields of the response are
+//! parsed. The first read of a BMC parses the whole resource and caches the reset action, so that a
+//! later power command needs no read before it.
 
 use super::conversation::Conversation;
 use super::decode::{self, ResetAction};
@@ -16,7 +17,8 @@ use hyper::{HeaderMap, Method, StatusCode, Uri};
 use serde_json::Value;
 use tokio::time::Instant;
 
-/// Maximum systems listed in an error message; enough to pick the right one.
+/// Maximum number of systems listed in an error message; enough for the operator to pick the right
+/// one.
 const SHOWN_MAX: usize = 8;
 
 impl Conversation<'_> {
@@ -35,8 +37,8 @@ impl Conversation<'_> {
         Ok((self.settled(reading), health))
     }
 
-    /// Reports "on" as "powering on" for a while after an accepted restart, because the BMC still
-    /// shows the state from before the restart.
+    /// For a while after the BMC has accepted a restart of the machine, reports "on" as "powering
+    /// on". During that time, "on" can still be the state from before the restart.
     fn settled(&mut self, reading: PowerReading) -> PowerReading {
         let restarting = self
             .link
@@ -74,8 +76,8 @@ impl Conversation<'_> {
         Ok((system, headers))
     }
 
-    /// Returns the reset action. If its allowed values are in an ActionInfo resource, reads that
-    /// too.
+    /// Returns the reset action. If the allowed reset types are listed in a separate ActionInfo
+    /// resource, reads that resource too.
     pub(super) async fn reset_action(&mut self) -> Result<ResetAction, BmcError> {
         if self.link.reset.is_none() {
             self.read_system().await?;
@@ -160,8 +162,8 @@ impl Conversation<'_> {
 
     /// The `Systems` collection.
     async fn systems_path(&mut self) -> Result<Uri, BmcError> {
-        // Log in first. A login reads the service root if that needs no authentication, and caches
-        // the path of `Systems`, which saves the read below.
+        // Log in first. The login reads the service root, if the root is readable without
+        // authentication, and caches the path of `Systems`. The read below is then not needed.
         self.credentials().await?;
         if self.link.systems.is_none() {
             let root = self.root_path()?;
@@ -207,8 +209,8 @@ impl Conversation<'_> {
     }
 
     /// Returns the managers that a system links to in `Links.ManagedBy`. Huawei's 1288H lists them
-    /// in `Links.Managers` instead (sushy release note retry-on-missing-managedby). If the system
-    /// lists none, returns the BMC's manager if the BMC has exactly one.
+    /// in `Links.Managers` instead (sushy release note `retry-on-missing-managedby`). If the system
+    /// lists none, and the BMC's `Managers` collection has exactly one member, returns that member.
     pub(super) async fn managers(&mut self, system: &Value) -> Result<Vec<Uri>, BmcError> {
         for pointer in ["/Links/ManagedBy", "/Links/Managers"] {
             let found = links(system, pointer);

@@ -2,13 +2,13 @@
 //! handshakes.
 //!
 //! All BMCs with the same verify mode (CA setting and minimum TLS version) share one client
-//! configuration. Each BMC has its own [`TicketSlot`] for its TLS session ticket. So resumption
-//! does not depend on address and port, and dropping a BMC's state drops its ticket.
+//! configuration. Each BMC has its own [`TicketSlot`] for its TLS session ticket. So a ticket is
+//! not looked up by address and port, and dropping the state for a BMC also drops its ticket.
 //!
 //! CA files are reloaded periodically. A new configuration is built only if the files changed. A
 //! new configuration invalidates all tickets of the old one, because rustls resumes a session only
-//! with the same certificate verifier. So a removed CA is no longer trusted through resumed
-//! sessions.
+//! with the same certificate verifier. So after a CA was removed, a BMC with a certificate from
+//! that CA cannot stay trusted by resuming an old session.
 
 use super::ConnectError;
 use baton_config::tls::{AnyCertificate, SYSTEM_BUNDLES};
@@ -31,11 +31,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Most client configurations that are kept; fleets have one CA, or one per vendor.
+/// Maximum number of client configurations that are kept. That is ample, because an installation
+/// has one CA for all BMCs, or one per vendor.
 const CONFIGS_MAX: usize = 64;
-/// How long loaded CA files are used before they are reloaded. A removed CA stays trusted for
-/// connections made within this time. Reloading is cheap: reading the operating system's whole CA
-/// bundle takes a millisecond.
+/// How long loaded CA files are used before they are reloaded. So a CA that is removed from the
+/// files stays trusted for up to this long. Reloading is cheap: reading the operating system's
+/// whole CA bundle takes a millisecond.
 const CA_RELOAD_AFTER: Duration = Duration::from_secs(10);
 /// Most files of a CA directory that are read. `/etc/ssl/certs` has about 300.
 const CA_FILES_MAX: usize = 4096;
@@ -104,8 +105,8 @@ impl TlsConfigs {
             }
         };
         let mut all = self.lock();
-        // Keep the configuration if the certificates are unchanged, because tickets are valid only
-        // for the configuration that created them.
+        // Keep the configuration if the certificates are unchanged, because TLS session tickets are
+        // valid only for the configuration under which they were received.
         if let Some(cached) = all.get(&mode).filter(|made| made.trust == trust) {
             return Ok(Arc::clone(&cached.config));
         }
@@ -244,8 +245,8 @@ async fn load_file(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
 ///
 /// Most BMCs have a self-signed certificate that is marked as a CA and does not contain the BMC's
 /// address, so normal verification rejects it. Operators put that certificate itself into
-/// `redfish_verify_ca`. The name is then not checked, because a byte-for-byte match is the stronger
-/// check.
+/// `redfish_verify_ca`. The host name in such a certificate is not checked, because comparing the
+/// whole certificate byte for byte is the stronger check.
 #[derive(Debug)]
 struct CaCheck {
     chain: Arc<WebPkiServerVerifier>,
@@ -291,8 +292,8 @@ impl ServerCertVerifier for CaCheck {
     }
 }
 
-/// The newest TLS ticket or session of one BMC. Server names are ignored, because a slot belongs to
-/// one BMC.
+/// Stores the newest TLS ticket or session of one BMC. The server name that rustls passes is
+/// ignored, because a slot belongs to one BMC.
 #[derive(Default)]
 pub(super) struct TicketSlot(Mutex<Tickets>);
 
@@ -359,8 +360,8 @@ pub(super) fn explain(error: &io::Error, target: &RedfishTarget) -> ConnectError
         VerifyCa::Path(path) => path.to_string(),
         VerifyCa::Roots | VerifyCa::Off => "the configured CAs".to_owned(),
     };
-    // The enums of rustls are non-exhaustive; errors that are not handled here keep the message of
-    // rustls.
+    // The error enums of rustls are non-exhaustive. For errors that are not handled here, the
+    // original rustls message is used.
     let reason = if let rustls::Error::InvalidCertificate(certificate) = tls {
         explain_certificate(certificate, &against)
     } else if let rustls::Error::AlertReceived(

@@ -1,8 +1,8 @@
-//! Uploads firmware to BMCs that cannot download it. An upload takes minutes, so it is not a single
-//! call. To the rest of baton, the upload looks like a Redfish task of the BMC. The first poll of
-//! that task starts the transfer, and later polls report its progress. The last bytes are held back
-//! until a separate command, `Job::FinishUpload`, so that only this command makes the BMC install
-//! the file (ADR 33).
+//! Uploads firmware to BMCs that cannot download it. An upload takes minutes, so it spans several
+//! calls to the BMC. To the rest of baton, the upload looks like a Redfish task of the BMC. The
+//! first poll of that task starts the transfer, and later polls report its progress. The last bytes
+//! are held back until baton issues a separate command, `Job::FinishUpload`. So only that command
+//! makes the BMC install the file (ADR 33).
 
 use super::RedfishClient;
 use super::conversation::Conversation;
@@ -19,9 +19,9 @@ use std::io;
 use std::sync::Arc;
 
 impl RedfishClient {
-    /// Sets the function that takes a URL at which this conductor serves a firmware file, and opens
-    /// that file. The returned body must report its exact size. Only the first call of
-    /// `set_firmware` has an effect.
+    /// Sets the function that opens a firmware file. The function's argument is the URL at which
+    /// this conductor serves the file. The body that it returns must report its exact size. Only
+    /// the first call of `set_firmware` has an effect.
     pub fn set_firmware<F, B>(&self, open: impl Fn(Box<str>) -> F + Send + Sync + 'static)
     where
         F: Future<Output = Result<B, String>> + Send + 'static,
@@ -65,7 +65,7 @@ impl Conversation<'_> {
         targets: Option<&[Box<str>]>,
     ) -> Result<Value, BmcError> {
         // Some BMCs require their own Manager resource in `Targets`. For other BMCs the list stays
-        // empty, which means all components that the file applies to.
+        // empty, and the BMC then updates all components that the file applies to.
         let managers = self.managers(system).await?;
         let paths = managers.iter().map(Uri::path);
         let usual: Vec<Box<str>> = paths
@@ -155,8 +155,8 @@ impl Conversation<'_> {
             let text = format!("the file has {bytes} bytes, and the BMC takes at most {max}");
             return Ok(task(TaskState::Failed, &text));
         }
-        // The Redfish session can have expired while the upload waited for its turn. This read logs
-        // in again if needed.
+        // The Redfish session might have expired while the upload waited for its turn. This read
+        // logs in again if needed.
         self.read_system().await?;
         let credentials = self.credentials().await?;
         let stream = self.connect().await?;

@@ -11,7 +11,7 @@ use baton_model::machine::BmcError;
 use hyper::{StatusCode, Uri};
 use serde_json::{Map, Value, json};
 
-/// Most attribute resources that are read. iDRACs have three.
+/// Maximum number of a manager's attribute resources that are read. Dell's iDRACs have three.
 const SETS_MAX: usize = 4;
 
 /// The attributes that name the first boot device.
@@ -22,8 +22,9 @@ pub(super) struct FirstDevice {
 }
 
 impl FirstDevice {
-    /// If the virtual drive is the first boot device, returns `true` if that applies to all boots
-    /// and `false` if only to the next one. Otherwise returns `None`.
+    /// Returns `None` unless the virtual drive is the first boot device. Otherwise returns
+    /// `Some(true)` if it is the first device for all boots, and `Some(false)` if only for the next
+    /// boot.
     pub(super) fn is_persistent(&self) -> Option<bool> {
         let text = |key: &str| self.attributes.get(key).and_then(Value::as_str);
         let [device, word] = &self.names.device;
@@ -34,8 +35,8 @@ impl FirstDevice {
 }
 
 impl Conversation<'_> {
-    /// Reads the attributes that select the first boot device; `None` if the standard target `Cd`
-    /// selects the virtual drive.
+    /// Reads the attributes that select the first boot device. Returns `None` if they are not
+    /// needed, because the standard target `Cd` selects the virtual drive on this BMC.
     pub(super) async fn first_device(
         &mut self,
         system: &Value,

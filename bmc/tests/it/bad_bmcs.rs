@@ -18,11 +18,12 @@ use std::time::Duration;
 use uuid::Uuid;
 
 const BUDGET: Duration = Duration::from_secs(20);
-/// The time limit of a call to a BMC that does not respond: enough for several sends.
+/// The time limit for a call to a BMC that does not respond. It is long enough for the request to
+/// be sent several times.
 const SHORT: Duration = Duration::from_millis(1200);
 const TABLE: &str = include_str!("../../../docs/reference/bad-bmcs.md");
 
-/// The problem in a row: a fault of the BMC, or wrong `driver_info`.
+/// The problem that a table row describes: a fault of the BMC, or wrong `driver_info`.
 enum Problem {
     Bmc(Fault),
     Password,
@@ -30,7 +31,7 @@ enum Problem {
     Address,
 }
 
-/// Returns the problem for the first cell of a row.
+/// Returns the problem that `case`, the first cell of a table row, describes.
 fn problem_of(case: &str) -> Problem {
     match case {
         "wrong or rotated credentials" => Problem::Password,
@@ -95,7 +96,7 @@ impl Bench {
         }
     }
 
-    /// Returns the error of a power read with this problem.
+    /// Reads the power state while `problem` is simulated, and returns the resulting error.
     async fn read(&self, protocol: &str, problem: &Problem) -> BmcError {
         let budget = match problem {
             Problem::Bmc(Fault::Silent | Fault::Garbage { .. }) | Problem::Address => SHORT,

@@ -1,4 +1,5 @@
-//! The System Event Log: the client and `ipmitool` read the same from `ipmi_sim`.
+//! Tests of the IPMI System Event Log. Our client and `ipmitool` must read the same entries from
+//! `ipmi_sim`, the BMC simulator of OpenIPMI.
 
 use crate::ipmi_sim::{BUDGET, Sim, client, send};
 use crate::sensors::ipmitool;
@@ -21,8 +22,8 @@ pub(crate) async fn walk(
     all
 }
 
-/// Starts `ipmi_sim` with these events in its log. Each event is the sensor type, the event type,
-/// and the first data byte.
+/// Starts `ipmi_sim` with these events in its log. Each event is three bytes: the sensor type, the
+/// event type, and the first data byte.
 async fn with_events(events: &[[u8; 3]]) -> Sim {
     let lines = events.iter().map(|[sensor, event, data]| {
         format!("sel_add 0x20 2 0 0 0 0 0x20 0 4 {sensor} 7 {event} {data} 255 3\n")
@@ -94,8 +95,9 @@ async fn the_end_of_a_long_log_is_read_and_the_log_is_cleared() {
     let result = call_bmc(Call::ReadLog(Box::new(LogSource::Record(0)))).await;
     assert!(matches!(result, Ok(CallResponse::LogPart(part)) if part.entries.len() == 1));
 
-    // Delete record 171, where the client estimates that the newest 30 of the 200 entries begin.
-    // The client must then read from the first record.
+    // The log has 200 entries and the client wants the newest 30, so it estimates that they begin
+    // at record 171. Delete that record. The client must then fall back to reading from the first
+    // record.
     let delete = BmcCommand::SendRaw("0x0a 0x46 0 0 171 0".into());
     send(&client, &target, delete).await.expect("deleted");
     let read = walk(watch.clone(), &call_bmc).await;

@@ -1,5 +1,5 @@
-//! The IPMI client against our own simulator, for what `ipmi_sim` cannot do: cipher suite 17,
-//! faults, and many BMCs at once.
+//! Tests of the IPMI client against our own BMC simulator (`Farm`). They cover what OpenIPMI's
+//! simulator, `ipmi_sim`, cannot do: cipher suite 17, injected faults, and many BMCs at once.
 
 use crate::ipmi_sim::{client, send};
 use baton_bmc::ipmi::IpmiClient;
@@ -80,7 +80,8 @@ async fn both_suites_read_and_act() {
             .unwrap_err();
         assert!(matches!(error, BmcError::Unsupported { .. }), "{error}");
     }
-    // Each change of target closed the previous session, so the BMC holds only one.
+    // Each change of the cipher suite in `target` closed the previous IPMI session, so only one
+    // session is still open.
     assert_eq!(client.stats().warm_sessions, 1);
     client.close(BUDGET).await;
     let totals = farm.totals();
@@ -296,7 +297,8 @@ async fn boot_devices_are_set_and_read_back() {
     farm.stop().await;
 }
 
-/// Raw commands are sent unchanged. The two kinds of BMC reset are raw commands too.
+/// Raw IPMI commands are sent unchanged. The warm and the cold reset of the BMC are sent as raw
+/// commands too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raw_commands_and_restarts_of_the_bmc_are_sent_and_judged() {
     let farm = farm(1).await;

@@ -1,5 +1,5 @@
-//! The IPMI client against `ipmi_sim` of OpenIPMI, a BMC that we did not write. It speaks cipher
-//! suite 3 and refuses 17, so the search for a suite is exercised as well.
+//! Tests of the IPMI client against `ipmi_sim`, the BMC simulator of OpenIPMI. `ipmi_sim` accepts
+//! cipher suite 3 and refuses 17, so the tests also cover the client's search for a working suite.
 
 use baton_bmc::ipmi::{IpmiClient, IpmiSettings};
 use baton_model::driver::ipmi::{Bridge, CipherSuite, Hop, IpmiProtocol, IpmiTarget, Privilege};
@@ -31,7 +31,7 @@ pub(crate) const BUDGET: Duration = Duration::from_secs(10);
 /// Timeout for waiting on a condition.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Entropy for tests: every value is different, which is all they need.
+/// A predictable source of random numbers. The tests only need every value to be different.
 struct Counting(AtomicU64);
 
 impl Entropy for Counting {
@@ -47,7 +47,7 @@ pub(crate) fn client() -> IpmiClient {
     IpmiClient::start(&IpmiSettings::default(), &entropy).unwrap()
 }
 
-/// A running `ipmi_sim`. It ends with the test.
+/// A running `ipmi_sim` process, which is killed on drop.
 pub(crate) struct Sim {
     child: Child,
     dir: TempDir,
@@ -64,8 +64,8 @@ impl Drop for Sim {
     }
 }
 
-/// Returns the shell script that plays the machine for `ipmi_sim`, which calls it as
-/// `<script> 0x20 get power`, `… set power 0`, `… set reset 1` and so on. The script keeps the
+/// Returns the shell script that simulates the machine behind the BMC. `ipmi_sim` calls the script
+/// as `<script> 0x20 get power`, `… set power 0`, `… set reset 1` and so on. The script keeps the
 /// machine's state in files, and logs all calls.
 fn control_script(dir: &Path) -> String {
     let dir = dir.display();
@@ -211,7 +211,7 @@ impl Sim {
     }
 }
 
-/// Sends a command in the session that a read has opened.
+/// Reads the power state to open an IPMI session, and then sends `command` in that session.
 pub(crate) async fn send(
     client: &IpmiClient,
     target: &Arc<IpmiTarget>,
@@ -342,8 +342,8 @@ async fn a_successor_ends_the_session_of_its_predecessor() {
         new.close_session_by_id(&target, ids.bmc, BUDGET).await,
         Ok(true)
     );
-    // The BMC ignores the next request of the client `old`, because its session is closed. So `old`
-    // opens a new session.
+    // The BMC has closed the IPMI session of the client `old`, and ignores the next request in that
+    // session. So `old` opens a new session.
     assert_eq!(old.power_state(&target, BUDGET).await, Ok(PowerReading::On));
     assert_ne!(old.session_ids(&target), Some(ids));
 }
@@ -395,7 +395,8 @@ async fn a_dead_bmc_costs_its_budget() {
     assert!(text.contains("power status"), "{text}");
 }
 
-/// A terminal that types nothing, as during a boot, and forwards its events to a channel.
+/// A serial console terminal that sends no input. It forwards the result of connecting and the
+/// machine's output to a channel.
 struct Reader(mpsc::UnboundedSender<String>);
 
 impl Terminal for Reader {
@@ -446,8 +447,8 @@ async fn the_console_stays_with_its_first_reader_who_gets_all_in_order() {
     assert_eq!(got, printed);
 }
 
-/// `ipmi_sim` passes the boot device to its machine. It never marks its boot flags as valid, so
-/// reading them back gives the default state.
+/// `ipmi_sim` passes the boot device on to the script that simulates its machine. `ipmi_sim` never
+/// marks the IPMI boot flags as valid, so the client reads back the default boot state.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn boot_devices_reach_the_machine() {
     let sim = Sim::start().await;
@@ -501,8 +502,9 @@ async fn blades_share_a_session_and_each_gets_only_its_own_commands() {
             .power_action_in_session(target, action, session, budget)
             .await
     };
-    // Both commands must fail. No controller has the address 0x86, and in `ipmi_sim` a controller
-    // behind the BMC (0x82) does not forward requests to another one.
+    // Both bridged commands must fail. In the first case, no controller has the address 0x86. In
+    // the second, the controller at 0x82 would have to forward the request to 0x84, and `ipmi_sim`
+    // does not support such double bridging.
     for (target, expected) in [
         (behind(None, 0x86), "no controller"),
         (behind(Some(0x82), 0x84), "not passed on"),

@@ -1,6 +1,6 @@
 //! Integration tests of the BMC clients: against our simulator, against misbehaving servers in this
-//! process, and against third-party simulators. If a program is missing, the test fails and names
-//! its package; it is not skipped.
+//! process, and against third-party simulators. If a third-party program is not installed, its test
+//! is not skipped: the test fails and names the package to install.
 
 #![expect(
     clippy::unwrap_used,

@@ -1,5 +1,5 @@
-//! Sensors over IPMI: the client and `ipmitool` read the same from `ipmi_sim`, and from our
-//! simulator.
+//! Tests of sensors over IPMI. Our client and `ipmitool` must read the same values, both from
+//! OpenIPMI's simulator (`ipmi_sim`) and from our own simulator.
 
 use crate::ipmi_sim::{BUDGET, Sim, client, send};
 use baton_bmc_sim::fault::Part;
@@ -32,7 +32,7 @@ pub(crate) async fn walk(
     sensors
 }
 
-/// What `ipmitool` prints, with commas between the columns.
+/// Runs `ipmitool` with `command` and returns its output, with commas between the columns.
 pub(crate) async fn ipmitool(target: &IpmiTarget, command: [&str; 2]) -> String {
     let tool = Command::new("ipmitool")
         .args([
@@ -85,8 +85,9 @@ async fn confirmed(target: IpmiTarget) -> Vec<Sensor> {
     sensors
 }
 
-/// Returns the `ipmi_sim` commands that add a sensor. `formula` is bytes 21 to 30 of a full record;
-/// without it the record is a compact one.
+/// Returns the `ipmi_sim` commands that add a sensor. With `formula`, the sensor gets a Full Sensor
+/// Record (SDR), and `formula` is bytes 21 to 30 of that record. Without `formula`, it gets a
+/// Compact Sensor Record.
 fn sensor(number: u8, name: &str, sensor_type: u8, formula: Option<[u8; 10]>) -> String {
     let (layout, reading_type, length) = if formula.is_some() {
         (1, 0x01, 47)
@@ -173,7 +174,7 @@ async fn the_client_reads_from_ipmi_sim_what_ipmitool_reads() {
         lines.push(sensor(number, name, sensor_type, None));
         lines.push(format!("sensor_set_bit 0x20 0 {number} {state} 1 0\n"));
     }
-    // A record without its sensor.
+    // Add a sensor data record (SDR), but not the sensor that it describes.
     lines.extend(
         sensor(40, "Empty", 13, None)
             .lines()
@@ -247,8 +248,9 @@ async fn a_blade_has_its_own_sensors_and_log() {
             sensor(number, name, 8, None)
         )
     };
-    // Move the sensor from the BMC (0x20) to the blade (0x82). The bytes of the sensor record are
-    // written in decimal, so its owner address has to be replaced separately: 32 becomes 130.
+    // Move the sensor from the BMC (0x20) to the blade's controller (0x82). The sensor data record
+    // contains the controller's address too, but in decimal. So a second replacement changes 32
+    // to 130.
     let of_blade = parts("Blade", 2)
         .replace("0x20", "0x82")
         .replace(" 32 0 2 ", " 130 0 2 ");

@@ -1,5 +1,6 @@
-//! Tests of the IPMI `Conversation` with slow BMCs, on a simulated clock. The client must wait for
-//! the response however slow it is, and must not cause failed logins that lock the account.
+//! Tests of `Conversation` (the IPMI client's state machine for one BMC) with slow BMCs, on a
+//! simulated clock. The client must wait for a response however slow the BMC is, and must not cause
+//! failed logins that lock the account.
 
 use baton_bmc::ipmi::session::{Conversation, Io, Job, Progress, Reply};
 use baton_bmc::ipmi::wire::command::{ChassisStatus, ControlAction};
@@ -143,9 +144,9 @@ const fn queued(for_ms: u64) -> Fault {
     }
 }
 
-/// OpenBMC needs 200 ms to check a password, and more than a second under load. It responds to a
-/// second RAKP 1 with a new random number, and treats the RAKP 3 for the first number as a wrong
-/// password.
+/// OpenBMC needs 200 ms to check a password, and more than a second under load. If the client
+/// retransmits RAKP 1 meanwhile, OpenBMC generates a new random number. The client's RAKP 3 is
+/// based on the first number, so OpenBMC would treat it as a wrong password.
 #[test]
 fn a_slow_check_of_the_password_is_no_failed_login() {
     for for_ms in [200, 350, 600, 1500, 2500, 4000] {
@@ -153,7 +154,7 @@ fn a_slow_check_of_the_password_is_no_failed_login() {
         assert_eq!(world.read(), Ok(PowerReading::On), "{for_ms} ms");
         let refused = world.bmc.core.counters.logins_refused;
         assert_eq!(refused, 0, "{for_ms} ms");
-        // Once the client has measured the delay, no login is restarted.
+        // The client has now measured the BMC's delay, so it must not have to restart a login.
         world.advance(120);
         let before = world.bmc.core.counters.datagrams;
         assert_eq!(world.read(), Ok(PowerReading::On), "{for_ms} ms");
@@ -178,8 +179,9 @@ fn a_bmc_that_carries_out_each_repeated_request_can_be_read() {
     }
 }
 
-/// The BMC responds to the retransmission with the completion code CFh ("duplicate request"), and
-/// to the original request when it has finished that request.
+/// The BMC is still working on a request when the client retransmits it. The BMC refuses the
+/// retransmission with the completion code CFh ("duplicate request"), and sends the real response
+/// later.
 #[test]
 fn the_refusal_of_a_repeated_request_is_not_its_answer() {
     let refused = Fault::SlowCommands {
@@ -191,7 +193,8 @@ fn the_refusal_of_a_repeated_request_is_not_its_answer() {
     let off = Job::Control(ControlAction::PowerDown);
     assert_eq!(world.run(off).map(drop), Ok(()));
     assert_eq!(world.read(), Ok(PowerReading::Off));
-    // A command that must not run twice keeps its sequence number until its response arrives.
+    // A hard reset must not run twice. So the client retransmits it with the same sequence number
+    // until the response arrives.
     let on = Job::Control(ControlAction::PowerUp);
     assert_eq!(world.run(on).map(drop), Ok(()));
     let reset = Job::Control(ControlAction::HardReset);

@@ -1,8 +1,9 @@
-//! Invariants that hold for a machine and its node, however their work is interrupted. A flow is a
-//! provisioning operation, such as a deployment or a cleaning.
+//! Invariants that must hold for a machine and its node record, no matter how a flow is
+//! interrupted. A flow is a provisioning operation, such as a deployment or a cleaning.
 //!
-//! The checks read the fake machine's own journal (its list of events) and state. From the node
-//! record they take only baton's claims, such as that the node is `available`.
+//! The checks learn what really happened from the fake machine's state and its journal (its list of
+//! events). They read the node record only for what baton claims, such as that the node is
+//! `available`.
 
 use crate::machine::{Connections, ERASE_STEP, Edge, Event, Machine, System};
 use baton_model::hardware::DeployInterface;
@@ -25,15 +26,17 @@ pub enum Invariant {
     Active,
     /// A firmware or RAID job is sent at most once.
     JobOnce,
-    /// No power change by baton falls inside a firmware or RAID job.
+    /// baton does not change the power while a firmware or RAID job runs.
     JobUndisturbed,
     /// A machine with `disable_power_off` is never switched off.
     StaysOn,
-    /// A machine that somebody has switched off during a flow stays off.
+    /// If a person powers a machine off during a flow, the machine stays off until the next
+    /// request.
     StaysOff,
-    /// No machine is in two tenants' networks, or in one together with a deploy agent's.
+    /// No machine is in two tenants' networks, or in both a tenant's network and the deploy agent's
+    /// network.
     OneNetwork,
-    /// No port, attachment, medium or token is left behind.
+    /// No network port, volume attachment, virtual medium or agent token is left behind.
     NothingLeft,
     /// Every node reaches the stable state that the manual promises.
     AtRest,
@@ -80,14 +83,15 @@ pub struct Checker {
     has_image: bool,
     /// The jobs that the BMC has accepted during the current flow.
     jobs: BTreeSet<String>,
-    /// `Some` if a person switched the machine off while the node was in a waiting state. The inner
-    /// value is the ID of the node's latest request at that time, which shows later whether a new
-    /// request has arrived.
+    /// `Some` if a person powered the machine off while the node was in a waiting state, such as
+    /// `clean wait`. The inner value is the ID of the node's latest request at that time. A later
+    /// comparison with this ID shows whether a new request has arrived.
     switched_off: Option<Option<RequestId>>,
     /// Somebody other than baton has changed the power.
     was_switched: bool,
     eject_was_refused: bool,
-    /// A delayed request has connected the machine wrongly, and baton has not repaired that yet.
+    /// A delayed request of a previous conductor has changed the machine's networks or volumes, and
+    /// baton might not have repaired that yet.
     awaits_repair: bool,
 }
 
@@ -231,7 +235,7 @@ impl Checker {
         let instance = if is_live { System::Live } else { System::Disk };
         let system = machine.system(node);
         ensure(!self.has_medium(machine), "the ramdisk is still inserted")?;
-        // The steps of a service may leave the machine off, but not in the ramdisk.
+        // Service steps are allowed to leave the machine off, but not running the ramdisk.
         let was_serviced = !matches!(from, State::Deploying | State::Unrescuing);
         ensure(
             system == instance || was_serviced && system != System::Ramdisk,
@@ -247,7 +251,8 @@ impl Checker {
         machine.medium().is_some_and(is_medium_url) && !self.eject_was_refused
     }
 
-    /// Checks a node after its work, clean-up and repair have had enough time to finish.
+    /// Checks a node at the end of a test, when its flow has had enough time to finish. That time
+    /// includes the clean-up, and the repair of what delayed requests have changed.
     ///
     /// # Errors
     /// The first invariant that does not hold.
@@ -282,8 +287,8 @@ impl Checker {
         let (state, found) = (node.provision_state, machine.connections());
         let mut wanted = Connections::of(node);
         if Ramdisk::of(node).is_some() {
-            // With fast track, the agent keeps running between flows, so its medium and its network
-            // port stay too.
+            // With fast track, the deploy agent keeps running between flows. So the ramdisk's
+            // virtual medium and the agent's network port stay too.
             let is_free = matches!(state, State::Manageable | State::Available);
             ensure(is_free, "the token is still valid")?;
             ensure(
@@ -298,7 +303,8 @@ impl Checker {
             ensure(is_ejected, "the ramdisk is still inserted")?;
         }
         if state == State::DeployFailed {
-            // The instance is still there, and a failed rebuild may not have touched it.
+            // The instance still exists, and a failed rebuild might not have touched it. So the
+            // instance's own networks and volumes are allowed to remain.
             let own = BTreeSet::from_iter(node.instance_uuid);
             wanted.networks = &found.networks & &own;
             wanted.volumes = &found.volumes & &own;

@@ -1,7 +1,8 @@
-//! A fake machine with state and a journal, and the invariants of provisioning.
+//! A fake machine that records its events, and the invariants that provisioning must keep.
 //!
-//! The tests of this crate interrupt every flow at every effect of the node core. The cluster
-//! simulation uses the same machine and invariants with whole conductors.
+//! The tests of this crate run each provisioning operation, such as a deployment or a cleaning, on
+//! this machine. They interrupt the operation at every external call and at every write to the Raft
+//! log. The cluster simulation uses the same machine and invariants, but runs complete conductors.
 
 pub mod invariants;
 pub mod machine;

@@ -1,5 +1,5 @@
-//! Nodes whose machine is a [`Machine`](crate::machine::Machine), and the options that their flows
-//! need.
+//! Builds node records for the fake [`Machine`](crate::machine::Machine), and the settings that
+//! provisioning them needs.
 
 use crate::requests::object;
 use baton_model::hardware::{DeployInterface, Provided, Slot};
@@ -12,7 +12,8 @@ use baton_model::settings::{NodeSettings, WaitLimits};
 use serde_json::json;
 use std::time::Duration;
 
-/// A Redfish machine with virtual media, connected by Neutron. It is on if it is deployed.
+/// Returns the node of a Redfish machine with virtual media and Neutron networking. Its power state
+/// is on if `state` is a deployed state.
 #[must_use]
 pub fn redfish(id: NodeId, address: &str, state: State) -> NodeRecord {
     let mut node = NodeRecord::new(id, "redfish".into(), WallMs(0));
@@ -70,8 +71,8 @@ pub fn instance_info(node: &NodeRecord) -> Json {
     })
 }
 
-/// Returns `base` with all services enabled that flows use. `wait` is the timeout of every waiting
-/// state.
+/// Returns `base` with everything enabled that provisioning needs, such as boot files, networks and
+/// volumes. `wait` is the timeout of every waiting state, such as `clean wait`.
 #[must_use]
 pub fn settings(base: NodeSettings, wait: Duration) -> NodeSettings {
     let wait = Some(wait);

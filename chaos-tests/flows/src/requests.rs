@@ -1,4 +1,5 @@
-//! The requests of users, and the arguments of steps.
+//! Builds the requests that API users send for a node, and the arguments of clean, deploy and
+//! service steps.
 
 use baton_model::json::Json;
 use baton_model::node::power::{Caller, PowerRequest};
@@ -41,7 +42,8 @@ pub const fn power(request: PowerRequest, caller: Caller) -> NodeRequest {
     }
 }
 
-/// A step of a list, from a name such as `deploy.burnin_cpu`.
+/// Returns one element of a step list such as `clean_steps`. `name` is `<interface>.<step>`, such
+/// as `deploy.burnin_cpu`.
 #[must_use]
 pub fn step(name: &str, args: &Value, priority: u32) -> Value {
     let (interface, step) = name.split_once('.').unwrap_or_default();

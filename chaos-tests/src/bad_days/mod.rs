@@ -1,7 +1,8 @@
-//! Bad days: scripted events that hit many machines at once, while conductors are killed.
+//! Bad days: simulation scripts in which an incident, such as a power outage, hits many machines at
+//! once while conductors are being killed.
 //!
 //! A script defines the events, the operator's actions, and the assertions in between. The
-//! [invariants](crate::invariants) are checked afterwards, as in every run.
+//! [invariants](crate::invariants) are checked afterwards, as in every simulation run.
 
 mod power;
 mod restore;
@@ -13,7 +14,7 @@ use crate::plan::{BadDay, Plan};
 use crate::world::World;
 use script::Script;
 
-/// Runs the script of a bad day in a world whose machines are enrolled.
+/// Runs the script of a bad day. The machines of the simulation (`world`) must already be enrolled.
 ///
 /// # Errors
 /// A description of the first assertion that failed.

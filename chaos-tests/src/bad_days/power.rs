@@ -1,7 +1,9 @@
-//! Scripts in which many machines are off at once: by hand, for planned work, or after an outage.
+//! Simulation scripts in which many machines are off at once: powered off by hand, for planned
+//! work, or by an outage.
 //!
-//! A correction is power sync switching a machine back to its recorded power state. When too many
-//! machines need one, the brake stops the corrections, and the nodes await an operator's decision.
+//! Power sync restores a machine's recorded power state; this is called a correction. If too many
+//! machines need a correction, a safety limit (the brake) stops the corrections. The nodes then
+//! await an operator's decision.
 
 use super::script::{Nodes, Script, expect};
 use crate::workload::ClientRequest;
@@ -9,10 +11,12 @@ use baton_model::corrections::CorrectionsCommand;
 use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
 
-/// How long the operator takes to notice: several rounds of power sync, with takeovers.
+/// How long the operator takes to notice the incident. It is enough for several power sync
+/// intervals, even if conductors are killed meanwhile.
 const UNATTENDED_MS: u64 = 15_000;
 
-/// Long enough for each BMC to miss a read, and too short for a power fault.
+/// Long enough for one read of each BMC to fail, but too short for baton to set a node's `fault` to
+/// `power failure`.
 const SHORT_OUTAGE_MS: u64 = 5000;
 
 /// Technicians switch the machines off, some of them because they are overheated.
@@ -57,7 +61,7 @@ pub(super) fn planned_work(script: &mut Script<'_>) -> Result<(), String> {
     resume(script, &running)
 }
 
-/// The power returns before any node has a fault.
+/// A power outage that ends before baton has set `fault` on any node.
 pub(super) fn short_outage(script: &mut Script<'_>) -> Result<(), String> {
     let running = start_most(script)?;
     let since = script.world.now();
@@ -70,7 +74,8 @@ pub(super) fn short_outage(script: &mut Script<'_>) -> Result<(), String> {
     resume(script, &running)
 }
 
-/// The power returns after all nodes have got a fault, which clears their recorded power state.
+/// A power outage that lasts until baton has set `fault` on all nodes. Setting `fault` clears a
+/// node's recorded power state.
 pub(super) fn long_outage(script: &mut Script<'_>) -> Result<(), String> {
     let running = start_most(script)?;
     let since = script.world.now();
@@ -78,8 +83,8 @@ pub(super) fn long_outage(script: &mut Script<'_>) -> Result<(), String> {
     script.press(&running);
     script.set_silent(true);
     script.pass(SHORT_OUTAGE_MS);
-    // Each takeover of a node by another conductor resets the count of failed BMC reads, so the
-    // kills must stop for the nodes to get a fault.
+    // baton sets `fault` after several failed BMC reads. That count restarts whenever another
+    // conductor takes over the node, so stop killing conductors.
     script.stop_kills();
     script.wait_until("all nodes have a fault", |script| {
         script.recorded(|node| node.fault.is_none()).is_empty()
@@ -92,7 +97,8 @@ pub(super) fn long_outage(script: &mut Script<'_>) -> Result<(), String> {
     resume(script, &running)
 }
 
-/// Switches three quarters of the machines on with a bulk action, and the others off.
+/// Powers three quarters of the machines on with a bulk action, and the others off. Returns the
+/// nodes that are on.
 fn start_most(script: &mut Script<'_>) -> Result<Nodes, String> {
     let idle = script.every(4, 0);
     let running = &script.every(1, 0) - &idle;
@@ -113,8 +119,8 @@ const fn is_switching(node: &NodeRecord) -> bool {
 }
 
 /// Lets time pass without an operator. Each machine in `ran` (those that were running before) must
-/// be corrected or await a decision. Returns the corrected nodes; the invariant `braked` limits
-/// their number.
+/// be corrected or await a decision. Returns the corrected nodes. Their number is checked
+/// elsewhere, by the invariant `braked`.
 fn unattended(script: &mut Script<'_>, ran: &Nodes, since: u64) -> Result<Nodes, String> {
     let awaiting = |script: &Script<'_>| script.recorded(|node| node.awaiting_decision().is_some());
     script.wait_until("each machine runs or awaits a decision", |script| {
@@ -130,7 +136,8 @@ fn unattended(script: &mut Script<'_>, ran: &Nodes, since: u64) -> Result<Nodes,
     Ok(corrected)
 }
 
-/// The operator resumes all corrections, which must start exactly these machines.
+/// The operator resumes the corrections of all nodes. That must power on exactly the machines in
+/// `expected`.
 fn resume(script: &mut Script<'_>, expected: &Nodes) -> Result<(), String> {
     let request = |node| ClientRequest::Corrections(CorrectionsCommand::Resume(vec![node]));
     let all = script.every(1, 0);

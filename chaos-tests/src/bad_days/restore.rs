@@ -65,8 +65,8 @@ pub(super) fn run(script: &mut Script<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// Tries to claim each machine as a user would: allocates it, or makes it available, which would
-/// erase its disks.
+/// Tries to claim each machine as a user would. An `available` node is allocated. Any other node
+/// gets a `provide` request, which would erase the machine's disks.
 fn claim(script: &mut Script<'_>, nodes: &Nodes) {
     let available = script.recorded(is_available);
     for node in nodes {

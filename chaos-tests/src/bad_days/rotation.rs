@@ -10,13 +10,17 @@ use std::collections::BTreeMap;
 
 const NEW_PASSWORD: &str = "rotated";
 
-/// The most logins that one BMC is allowed to refuse. Two refusals are expected: either one of the
-/// new password and one of the previous password, or one of the previous password and one when a
-/// request retries. The third allows for a refusal that a conductor could not record before it was
-/// killed.
+/// The most logins that one BMC is allowed to refuse. Two refusals are expected, in either of two
+/// ways:
+/// - one login with the new password, and one with the previous password;
+/// - one login with the previous password, and one more when a client's request makes baton try
+///   again.
+///
+/// A third is allowed because a conductor can be killed before it has recorded a refusal.
 const REFUSED_MAX: usize = 3;
 
-/// Enough time for two checks of the previous password, and for one takeover by another conductor.
+/// The time for baton to notice that a BMC has the new password. It is enough for two checks of
+/// whether the previous password still works, and for one takeover by another conductor.
 const NOTICED_WITHIN_MS: u64 = 12_000;
 
 fn change_in_baton(script: &mut Script<'_>, nodes: &Nodes) -> Result<(), String> {

@@ -1,5 +1,5 @@
-//! One conductor loses its route to the BMCs, or all conductors do. The owner of a node is here the
-//! conductor that manages it.
+//! Simulation scripts in which one conductor, or every conductor, loses its network route to the
+//! BMCs. In this file, the owner of a node is the conductor that manages it.
 
 use super::script::{Nodes, Script, expect};
 use crate::workload::ClientRequest;
@@ -72,8 +72,8 @@ pub(super) fn broken_route(script: &mut Script<'_>) -> Result<(), String> {
     expect("moved more than once", &flapped, &none)
 }
 
-/// No conductor reaches the BMCs. No node must move to another conductor, and the conductors that
-/// do not manage a node must make only a few calls to its BMC.
+/// No conductor reaches the BMCs. Nodes must not move to another conductor. Each BMC must get only
+/// a few calls from the conductors that do not manage its node.
 pub(super) fn dead_rack(script: &mut Script<'_>) -> Result<(), String> {
     let none = Nodes::new();
     script.set_silent(true);
@@ -100,7 +100,7 @@ pub(super) fn dead_rack(script: &mut Script<'_>) -> Result<(), String> {
     }
     expect("moved", &script.ever(|node| node.detour.is_some()), &none)?;
 
-    // The rack comes back, but not for one conductor.
+    // The BMCs respond again, but one conductor still cannot reach them.
     let cut = first_owner(script)?;
     script.world.farm().set_cut(cut, true);
     script.set_silent(false);

@@ -1,5 +1,5 @@
-//! Helpers for all scripts: waiting while conductors are killed, and retrying requests until they
-//! take effect.
+//! Helpers for the scripts that simulate large incidents: waiting while conductors are killed, and
+//! retrying requests until they take effect.
 
 use crate::plan::Plan;
 use crate::rng::Rng;
@@ -15,23 +15,25 @@ use std::collections::BTreeSet;
 /// some takeovers by other conductors in between.
 const STEP_LIMIT_MS: u64 = 90_000;
 
-/// Conductors are killed only for this long at the start of each wait. The reason: at a BMC without
-/// sessions, a node's new conductor waits half a minute for any command of the previous conductor
-/// to expire. Each takeover restarts that half minute, so endless kills would prevent progress.
+/// Conductors are killed only for this long at the start of each wait, because endless kills would
+/// prevent progress. If a BMC has no login sessions, a node's new conductor cannot cancel the
+/// previous conductor's commands. It waits half a minute for them to expire, and each further
+/// takeover restarts that wait.
 const KILLS_MS: u64 = 20_000;
 
-/// The ranges for how long a killed conductor stays down, and how long all conductors run until the
-/// next kill.
+/// The range for how long a killed conductor stays down. `TOGETHER_MS` is the range for how long
+/// all conductors then run until the next kill.
 const AWAY_MS: (u64, u64) = (500, 2500);
 const TOGETHER_MS: (u64, u64) = (1500, 5000);
 
-/// The intervals at which a script polls the world and retries a request.
+/// The interval at which a script polls the simulation. `RETRY_MS` is the interval at which it
+/// retries a request.
 const POLL_MS: u64 = 100;
 const RETRY_MS: u64 = 2000;
 
 pub(super) type Nodes = BTreeSet<NodeId>;
 
-/// The state of a running script: the world, and the schedule of conductor kills.
+/// The state of a running script: the simulation (`world`), and the schedule of conductor kills.
 pub(super) struct Script<'a> {
     pub(super) world: &'a mut World,
     pub(super) plan: Plan,
@@ -95,7 +97,7 @@ impl<'a> Script<'a> {
         self.next_at = now + self.randomness.between(low, high);
     }
 
-    /// Ends the kills, and waits until all conductors run.
+    /// Stops killing conductors, and waits until all of them run again.
     pub(super) fn stop_kills(&mut self) {
         self.kills = false;
         self.pass(AWAY_MS.1 + POLL_MS);

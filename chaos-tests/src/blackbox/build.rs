@@ -1,7 +1,8 @@
-//! Builds the binaries of a run: `baton` from this tree, a build that simulates the next version,
-//! and the fault injection library.
+//! Builds the binaries for a run of the black-box tests: `baton` from this tree, a `baton` that
+//! simulates the next release, and the fault injection library.
 //!
-//! They are copied beside the reports, so that a later build does not affect a run in progress.
+//! The binaries are copied into the run's output directory, so that a later build does not affect a
+//! run in progress.
 
 use super::{Arguments, Programs};
 use anyhow::{Context as _, bail};
@@ -11,7 +12,8 @@ use std::process::Command;
 
 /// The cargo feature of a build with deliberate bugs, which the checks should detect.
 const PLANTED: &str = "planted-bugs";
-/// The cargo feature of a build whose power commands can be held back.
+/// The cargo feature that lets a test block a conductor's power commands right before they are
+/// sent.
 const HOLDABLE: &str = "baton-actors/testkit";
 /// The cargo feature of a build that simulates the next version.
 const NEXT: &str = "next-version";
@@ -35,7 +37,7 @@ pub(super) fn built(out: &Path) -> Programs {
     }
 }
 
-/// Copies the binaries into `out`, and first builds those that the arguments do not name.
+/// Copies the binaries into `out`. A binary whose path is not given in `arguments` is built first.
 pub(super) fn programs(arguments: &Arguments, out: &Path) -> anyhow::Result<()> {
     let bin = out.join("bin");
     drop(std::fs::remove_dir_all(&bin));
@@ -53,7 +55,8 @@ pub(super) fn programs(arguments: &Arguments, out: &Path) -> anyhow::Result<()> 
     }
     match &arguments.baton {
         Some(baton) => put(baton, "baton")?,
-        // Built last, so that the target directory keeps the plain build.
+        // Build this binary last, so that the `baton` left in cargo's target directory is not the
+        // next-version build.
         None => put(&build(&[planted])?, "baton")?,
     };
     Ok(())
@@ -65,7 +68,7 @@ fn cargo() -> Command {
     command
 }
 
-/// Builds `baton` with these features, in the profile of this program.
+/// Builds `baton` with these features, in the cargo profile that this program was built with.
 fn build(features: &[Option<&str>]) -> anyhow::Result<PathBuf> {
     let features = features.iter().flatten().copied();
     let features: Vec<&str> = features.chain([HOLDABLE, "ssh"]).collect();

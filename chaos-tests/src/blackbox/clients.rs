@@ -1,5 +1,5 @@
-//! Clients: they write, read, switch machines, break locks, create and delete nodes, through any
-//! member.
+//! The test's API clients. Through any cluster member, they create, read, update and delete nodes,
+//! power machines on and off, and forcibly release ("break") node locks.
 
 use super::history::{Call, ClientRequest, ClientResult, Field, INITIAL};
 use super::http::{HttpResult, NoResponse};
@@ -21,7 +21,7 @@ const OWN_MAX: usize = 3;
 #[derive(Default)]
 pub(super) struct ClientState {
     stop: AtomicBool,
-    /// The last number that was written anywhere: no number is written twice.
+    /// The last number that any client has written to a node's field. Each write uses a new number.
     written: AtomicU64,
 }
 
@@ -57,8 +57,8 @@ pub(super) async fn run(
         let Some(node) = rng.pick(&of_all).map(|node| (*node).clone()) else {
             return;
         };
-        // The last two machines share a power supply. They get fewer requests, so that power sync
-        // has time to read them.
+        // The last two machines share a power supply. They get fewer power requests, so that power
+        // sync has time to read their power state.
         let busy = shared.len() - if rng.chance(85) { 2 } else { 0 };
         let machine = rng.pick(&shared[..busy]).cloned().unwrap_or_default();
         match rng.below(100) {
@@ -94,7 +94,7 @@ pub(super) async fn run(
     }
 }
 
-/// Sends a request to a member, and adds the request and its result to the history.
+/// Sends a request to a cluster member, and records the request and its result for the checks.
 pub(super) async fn perform(
     world: &World,
     member: usize,
@@ -162,7 +162,7 @@ fn classify(request: &ClientRequest, response: HttpResult) -> ClientResult {
     }
 }
 
-/// The values of [`Field::ALL`] in a node.
+/// Returns the numbers that a node holds in the fields of [`Field::ALL`].
 pub(super) fn values(node: &Value) -> [u64; 2] {
     let description = node["description"].as_str().unwrap_or_default();
     [

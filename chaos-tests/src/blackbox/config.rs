@@ -1,4 +1,5 @@
-//! The configuration files of a round's conductors.
+//! Generates the conductors' configuration files for a round (one test of a new cluster under
+//! injected faults).
 
 use super::Plan;
 use super::network::{FILES_PORT, HUB, address};
@@ -11,12 +12,12 @@ use std::path::Path;
 pub(super) const SYNC_S: u64 = 5;
 
 /// The timeout for the deploy agent's callback, in seconds. baton tries two boots and allows half
-/// of this time for each. A boot itself takes a second, but if the conductor dies during a boot,
-/// the machine waits for this timeout.
+/// of this time for each. A boot takes only a second. The timeout matters if the conductor dies
+/// during a boot, because the node then waits until the time is up.
 const CALLBACK_S: u64 = 40;
 
-/// Returns the configuration for flows: options in `[DEFAULT]`, options in `[conductor]`, and
-/// further sections.
+/// Returns the configuration that provisioning needs, in three parts: options in `[DEFAULT]`,
+/// options in `[conductor]`, and further sections.
 fn for_flows(number: usize, plan: &Plan) -> [String; 3] {
     if plan.flow_machines == 0 {
         return Default::default();
@@ -43,9 +44,11 @@ fn for_flows(number: usize, plan: &Plan) -> [String; 3] {
     );
     let own = plan.dir.join(format!("c{number}"));
     let own = own.display();
-    // `min_command_interval` is 0 because with the usual 5 s between two IPMI commands, one
-    // deployment would take most of a round. `instance_master_path` is outside the member's small
-    // data disk because the image store needs 2 GiB to remain free.
+    // `min_command_interval` is 0: with the usual 5 s between two IPMI commands, one deployment
+    // would take most of a round.
+    //
+    // `instance_master_path` is outside the member's small data disk, because the image store
+    // requires 2 GiB of free space.
     let sections = format!(
         "[deploy]\nlisten = \"{}:{FILES_PORT}\"\nfast_track = {}\n\
          [agent]\nrequire_tls = false\ndeploy_logs_local_path = \"{own}/agent-logs\"\n\

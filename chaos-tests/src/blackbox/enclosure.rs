@@ -1,14 +1,16 @@
-//! Runs the black box in its own network, mount and PID namespaces.
+//! Runs the black-box tests (tests of real `baton` processes) in their own network, mount and PID
+//! namespaces.
 //!
-//! The harness is process 1 of its PID namespace. However it ends, the kernel kills every process
-//! that it started and removes every mount and interface. So a run leaves nothing on the host, and
-//! two runs cannot interfere.
+//! The test harness is process 1 of its PID namespace. No matter how the harness exits, the kernel
+//! then kills every process that the harness started, and removes every mount and network
+//! interface. So a run leaves nothing on the host, and two runs cannot interfere.
 
 use anyhow::{Context as _, bail};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
 
-/// The exit code if this host cannot run the black box. Automake uses it for skipped tests.
+/// The exit code if this host cannot run the black-box tests. Automake uses the same code for
+/// skipped tests.
 pub const SKIPPED: u8 = 77;
 
 /// The argument that marks a process as already running inside the namespaces.
@@ -27,7 +29,7 @@ fn unshare() -> anyhow::Result<Command> {
     Ok(command)
 }
 
-/// Returns the reason why this host cannot run the black box, if there is one.
+/// Returns the reason why this host cannot run the black-box tests, if there is one.
 pub(super) fn unsupported_reason() -> anyhow::Result<Option<String>> {
     let needed = "ip -V && nft --version && nft add table inet try && mount -t tmpfs none /run";
     let tried = unshare()?.args(["sh", "-c", needed]).output();

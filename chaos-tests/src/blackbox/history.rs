@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// Milliseconds since the round began.
+/// Milliseconds since the start of the round (one test of a new cluster under injected faults).
 pub(super) type Ms = u64;
 
 /// The value that each field has when a node is created.

@@ -26,7 +26,7 @@ pub(super) enum NoResponse {
 /// The status and body of a response. A body that is not JSON becomes null.
 pub(super) type HttpResult = Result<(u16, Value), NoResponse>;
 
-/// Sends a request. `limit` is the timeout for connecting and the response together.
+/// Sends a request. `limit` is the total timeout, which includes connecting.
 pub(super) async fn request(
     at: SocketAddr,
     method: &str,
@@ -41,7 +41,8 @@ pub(super) async fn request(
         .header("authorization", format!("Bearer {TOKEN}"))
         .header("x-openstack-ironic-api-version", "1.95");
     let request = json_request(head, body).expect("the harness builds valid paths");
-    // With a reused connection, a request to a killed conductor would count as sent.
+    // Use a new connection. On a reused connection, a request to a killed conductor would count as
+    // sent.
     let client = Transport::plain(limit, RESPONSE_BYTES_MAX);
     let response = client
         .exchange(request)

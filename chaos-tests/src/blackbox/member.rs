@@ -1,5 +1,5 @@
-//! One conductor: its files, its process, and a simulated service manager that restarts the process
-//! when it exits.
+//! One member of the test cluster, that is, one conductor: its files, its process, and a simulated
+//! service manager that restarts the process when it exits.
 
 use super::history::Ms;
 use super::http::{self, HttpResult};
@@ -21,7 +21,8 @@ const START_AGAIN_MS: Ms = 1000;
 pub(super) const HOLD: &str = "hold";
 /// The exit code after which the runbook's systemd unit does not restart the process.
 pub(super) const NEEDS_OPERATOR: i32 = 78;
-/// The size of a member's disk: room for a store after hundreds of writes, and quickly filled.
+/// The size of a member's disk. It is large enough for the database after hundreds of writes, and
+/// small enough for a test to fill quickly.
 const DISK: &str = "96m";
 /// The timeout of the harness's own requests.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,7 +33,7 @@ pub(super) struct StartFaults {
     /// Which file system call fails (the n-th since the process started), and how: `eio`, `enospc`
     /// or `kill`.
     pub(super) call: Option<(u64, &'static str)>,
-    /// The most file descriptors that it may have.
+    /// The limit on the process's open file descriptors.
     pub(super) files_max: Option<u64>,
 }
 
@@ -61,7 +62,7 @@ struct Process {
 /// An exit of the process that the harness did not cause.
 pub(super) struct Ended {
     pub(super) status: ExitStatus,
-    /// The last line of its log.
+    /// The last line of the process's log.
     pub(super) last_line: String,
 }
 
@@ -113,7 +114,8 @@ impl Member {
         self.dir.join(name)
     }
 
-    /// A file that switches on a fault in the running process; see `faults.c`.
+    /// Returns the path of the file that enables the fault `name` in the running process while the
+    /// file exists; see `faults.c`.
     pub(super) fn fault(&self, name: &str) -> PathBuf {
         self.dir.join("faults").join(name)
     }
@@ -125,7 +127,7 @@ impl Member {
 
     // --- Its process -----------------------------------------------------------------------------
 
-    /// A command in the member's network.
+    /// Returns a command that runs `program` in the member's network namespace.
     pub(super) fn command(&self, program: &Path) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &network::namespace(self.number)]);
@@ -157,7 +159,8 @@ impl Member {
             None => self.command(&process.program),
         };
         command.args(["run", "--config"]).arg(self.config());
-        // `ip` and `prlimit` preload the library too, but access nothing below the data directory.
+        // `LD_PRELOAD` also loads the fault injection library into the wrappers `ip` and `prlimit`.
+        // That is harmless, because they access nothing below the data directory.
         command
             .env("LD_PRELOAD", &self.faults)
             .env("BATON_HOLD_WRITES", self.fault(HOLD))
@@ -180,8 +183,8 @@ impl Member {
         Ok(())
     }
 
-    /// Acts as the service manager: returns an exit of the process, or restarts the process when
-    /// that is due.
+    /// Does one poll of the simulated service manager. If the process has exited, returns how it
+    /// ended. If a restart is due, restarts the process.
     pub(super) fn supervise(&self, now: Ms) -> anyhow::Result<Option<Ended>> {
         let mut process = self.process();
         let ended = match &mut process.child {
@@ -208,13 +211,15 @@ impl Member {
         self.process().child.is_some()
     }
 
-    /// Marks the member's data as outdated, damaged or abandoned.
+    /// Marks the member's data as outdated, damaged or abandoned, so that `rescue` empties the
+    /// disk.
     pub(super) fn spoil(&self) {
         self.process().is_spoiled = true;
     }
 
-    /// Acts as an operator after the service manager has given up: restarts the process, with an
-    /// empty disk where the runbooks require that. Returns a description of the action.
+    /// Does what an operator would do if the service manager no longer restarts the process. Has
+    /// the process started again, and first empties its disk if the data is marked as unusable
+    /// (`spoil`), as the runbooks require. Returns a description of the action.
     pub(super) fn rescue(&self) -> anyhow::Result<Option<&'static str>> {
         let mut process = self.process();
         if process.wanted || process.child.is_some() {
@@ -284,7 +289,7 @@ impl Member {
         id.with_context(|| format!("{} does not run", self.host))
     }
 
-    // --- What it says ----------------------------------------------------------------------------
+    // --- Requests to the member ------------------------------------------------------------------
 
     fn at(&self, offset: u16) -> SocketAddr {
         SocketAddr::new(network::address(self.number), network::API_PORT + offset)
@@ -300,7 +305,8 @@ impl Member {
         http::request(self.at(0), method, path, body, limit).await
     }
 
-    /// Reads from the API, for the harness itself.
+    /// Sends a GET request to the API. It is for the harness's own use, and is not recorded as a
+    /// client's request.
     pub(super) async fn get_json(&self, path: &str) -> Option<Value> {
         get(self.at(0), path).await
     }

@@ -1,9 +1,10 @@
-//! The black box: real `baton` processes on real disks and sockets, each member in a network
-//! namespace of its own.
+//! Black-box tests: real `baton` processes on real disks and sockets, each cluster member in a
+//! network namespace of its own.
 //!
-//! A run is a series of rounds. Each round has a seed, which decides the number of members, the
-//! clients' requests and the faults. The operating system decides the rest, so a seed repeats the
-//! faults but not the exact run. `docs/develop/chaos.md` explains the usage.
+//! A run is a series of rounds. Each round tests a new cluster under injected faults. The round's
+//! seed decides the number of members, the clients' requests and the faults. Timing depends on the
+//! operating system, so a seed repeats the faults but not the exact run. `docs/develop/chaos.md`
+//! explains the usage.
 
 mod build;
 mod checks;
@@ -36,7 +37,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Members of the largest cluster.
+/// The maximum number of cluster members.
 const MEMBERS_MAX: usize = 5;
 
 /// The parameters of a round.
@@ -49,13 +50,14 @@ pub(super) struct Plan {
     pub(super) programs: Programs,
     pub(super) plant: Option<String>,
     pub(super) only: Vec<String>,
-    /// Machines for provisioning flows.
+    /// The number of machines that run provisioning flows (deployment, cleaning and so on).
     pub(super) flow_machines: usize,
     pub(super) fast_track: bool,
 }
 
 impl Plan {
-    /// The directory with the files for flows.
+    /// Returns the directory with the files that provisioning needs, such as the ramdisk and the
+    /// image.
     pub(super) fn files(&self) -> PathBuf {
         self.dir.join("files")
     }
@@ -89,7 +91,8 @@ pub struct Arguments {
     /// Inject only these faults, separated by commas.
     #[arg(long, value_delimiter = ',', value_parser = clap::builder::PossibleValuesParser::new(nemesis::names()))]
     only: Vec<String>,
-    /// Machines that run provisioning flows, beside the six that are only switched; 0 for none.
+    /// The number of machines that run provisioning flows; 0 for none. Six further machines are
+    /// only powered on and off.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u8).range(0..=40))]
     flow_machines: u8,
     /// The option `fast_track` of the conductors; by default chosen by the seed.
@@ -98,11 +101,12 @@ pub struct Arguments {
     /// The `baton` binary to test; by default it is built.
     #[arg(long, value_name = "FILE")]
     baton: Option<PathBuf>,
-    /// A binary that simulates the next version; by default it is built if there is a feature for
-    /// it.
+    /// A binary that simulates the next version; by default it is built if `baton` has the cargo
+    /// feature `next-version`.
     #[arg(long, value_name = "FILE")]
     next: Option<PathBuf>,
-    /// A bug to plant, as `planted("…")` in the sources names it.
+    /// Enable a deliberate bug, to test the checks. The names are those in `planted("…")` in the
+    /// sources.
     #[arg(long, value_name = "BUG")]
     plant: Option<String>,
     /// Where logs and reports go; by default `blackbox` beside the build.

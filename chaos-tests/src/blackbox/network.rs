@@ -1,18 +1,18 @@
-//! One network namespace for each member, all on one bridge. The harness and the simulators are on
-//! the bridge as well and are never cut off.
+//! The test network: one network namespace for each cluster member, all on one bridge. The test
+//! harness and the simulators are on the bridge as well, and are never cut off.
 //!
 //! The API, the admin endpoint and the simulated BMCs listen on loopback addresses, which is their
-//! default. DNAT makes them reachable over the bridge. The source address is preserved, so a BMC's
-//! journal shows which member sent a command.
+//! default. DNAT makes them reachable over the bridge. The source address is preserved, so a
+//! simulated BMC's log shows which member sent a command.
 
 use super::shell::{run, run_with};
 use std::net::{IpAddr, Ipv4Addr};
 
-/// The address of the harness, the BMCs and the compute service.
+/// The address of the harness, the simulated BMCs and the simulated Nova.
 pub(super) const HUB: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 213, 0, 254));
 /// The API port of a conductor. The admin endpoint and the peer listener use the next two ports.
 pub(super) const API_PORT: u16 = 6385;
-/// Where a conductor serves boot files and takes the calls of agents.
+/// The port on which a conductor serves boot files and receives requests from deploy agents.
 pub(super) const FILES_PORT: u16 = API_PORT + 3;
 /// The first BMC port: a hundred ports for IPMI, followed by a hundred for Redfish.
 pub(super) const BMC_PORT: u16 = 7000;
@@ -34,7 +34,8 @@ pub(super) fn namespace(member: usize) -> String {
     format!("c{member}")
 }
 
-/// Creates the network. It disappears with the run's namespaces.
+/// Creates the network. No clean-up is needed, because the whole test run is inside namespaces that
+/// disappear when it ends.
 pub(super) async fn make(members: usize) -> anyhow::Result<()> {
     run("mount -t tmpfs none /run").await?;
     run("ip link set lo up").await?;

@@ -21,8 +21,9 @@ use tokio::task::JoinSet;
 
 /// How long a new cluster may take to become ready.
 const START_LIMIT_MS: Ms = 60_000;
-/// How long the cluster may take to heal after the last fault: a member that lost its disk is
-/// rebuilt in about 10 s, and baton waits 35 s for a BMC whose session cannot be ended.
+/// The time limit for the cluster to heal after the last fault. A member that lost its disk is
+/// rebuilt in about 10 s. If baton cannot end a previous conductor's BMC session, it waits 35 s
+/// before it uses that BMC.
 const HEAL_LIMIT_MS: Ms = 60_000;
 
 /// The results of a round.
@@ -35,7 +36,7 @@ pub(super) struct Round {
     pub(super) end_ms: Ms,
 }
 
-/// Plays a round.
+/// Runs one round.
 pub(super) async fn play(plan: Plan) -> anyhow::Result<Round> {
     let world = Arc::new(start_cluster(&plan).await?);
     let mut watchers = JoinSet::new();
@@ -75,8 +76,8 @@ pub(super) async fn play(plan: Plan) -> anyhow::Result<Round> {
     })
 }
 
-/// Runs clients while faults are injected, and then waits until the cluster has healed. Returns
-/// when the last fault ended, and the result of the healing.
+/// Runs clients while faults are injected, and then waits until the cluster has healed. Returns the
+/// time at which the last fault ended, and the final state of the cluster.
 async fn run_with_faults(
     world: &Arc<World>,
     plan: &Plan,
@@ -114,14 +115,15 @@ async fn run_with_faults(
     work.stop();
     while clients.join_next().await.is_some() {}
     let last = heal(world, peace_ms, world.now()).await;
-    // The operators finish their last flows meanwhile, with limits of their own.
+    // The simulated operators have been finishing their last provisioning operations meanwhile.
+    // They have their own timeouts, so this wait ends.
     while let Some(ended) = operators.join_next().await {
         ended??;
     }
     Ok((peace_ms, last))
 }
 
-/// Starts the services and the members of a new cluster.
+/// Starts the simulators and the members of a new cluster.
 async fn start_cluster(plan: &Plan) -> anyhow::Result<World> {
     let programs = &plan.programs;
     let certificates = plan.dir.join("tls");
@@ -151,8 +153,8 @@ async fn start_cluster(plan: &Plan) -> anyhow::Result<World> {
     Ok(World::new(members, services, fleet))
 }
 
-/// Enrolls all machines. Returns the names of the nodes that get power requests but run no
-/// provisioning flows. Those nodes are then `available`.
+/// Enrolls all machines. Some machines are only powered on and off, and are never provisioned.
+/// Makes their nodes `available`, and returns the names of these nodes.
 async fn enroll(world: &Arc<World>) -> anyhow::Result<Vec<String>> {
     while !world.all_up().await {
         if world.now() > START_LIMIT_MS {
@@ -241,10 +243,10 @@ async fn set(member: &Member, path: &str, attribute: &str, value: &str) -> anyho
     }
 }
 
-// --- Peace ---------------------------------------------------------------------------------------
+// --- After the faults ----------------------------------------------------------------------------
 
-/// Waits until the cluster has healed, or the timeout has passed. No client has sent a request
-/// since `quiet_ms`.
+/// Waits until the cluster has healed, or the timeout has passed. `peace_ms` is when the last fault
+/// ended, and `quiet_ms` is when the clients stopped sending requests.
 async fn heal(world: &World, peace_ms: Ms, quiet_ms: Ms) -> Final {
     loop {
         for member in &world.members {
@@ -305,7 +307,7 @@ async fn problems(world: &World, quiet_ms: Ms) -> Vec<String> {
     found
 }
 
-/// Reports power events that the compute service has not accepted.
+/// Reports power events that the simulated Nova has not accepted.
 async fn undelivered_events(world: &World) -> Option<String> {
     let report = world.members.first()?.admin("/admin/v1/compute").await;
     let Some(report) = report else {
@@ -316,8 +318,9 @@ async fn undelivered_events(world: &World) -> Option<String> {
     (!is_delivered).then(|| format!("{waiting} compute events wait, {dead} were given up"))
 }
 
-/// Reports a machine that power sync has not read since the clients stopped. Machines for flows are
-/// exempt, because power sync does not read them while they are locked.
+/// Reports a machine that power sync has not read since the clients stopped. Machines that run
+/// provisioning operations are exempt, because power sync does not read a machine while its node is
+/// locked.
 async fn stale(world: &World, quiet_ms: Ms) -> Option<String> {
     let member = world.members.first()?;
     let path = format!("/admin/v1/staleness?worst={}", world.fleet.nodes.len() + 1);
@@ -373,7 +376,7 @@ async fn read_all(world: &World) -> BTreeMap<usize, BTreeMap<String, Value>> {
     all
 }
 
-/// Kills the members and copies their disks beside their logs, for debugging.
+/// Kills the members, and copies each member's data into the directory with its log, for debugging.
 async fn keep_data(world: &World) {
     for member in &world.members {
         drop(member.kill().await);

@@ -1,4 +1,4 @@
-//! The simulated BMCs and the simulated compute service, each a `baton` process.
+//! The BMC simulator and the simulator of Nova and Neutron. Each runs as a `baton` process.
 
 use super::history::Ms;
 use super::http;
@@ -11,7 +11,7 @@ use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::{Child, Command};
 
-/// Simulated machines.
+/// The number of simulated machines that are only powered on and off, and are never provisioned.
 const MACHINES: usize = 6;
 /// The machine that supplies power to `CARD`.
 pub(super) const CHASSIS: usize = MACHINES - 2;
@@ -24,14 +24,14 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a machine takes to change its power: long enough for a conductor to die meanwhile.
 const POWER_MS: u64 = 300;
 
-/// Identifies a machine's power supply by the lowest number of a machine that uses it. The last two
-/// machines share a supply: a chassis and its card.
+/// Identifies a machine's power supply by the lowest number of a machine that uses it. Only the
+/// last two machines share a supply: `CHASSIS`, and the `CARD` that is plugged into it.
 pub(super) const fn family(machine: usize) -> usize {
     if machine == CARD { CHASSIS } else { machine }
 }
 
-/// Returns the UUID of the instance on a machine. Every second machine has one, and so produces
-/// power events.
+/// Returns the UUID of the instance on a machine. Every second machine has an instance, so baton
+/// reports its power changes to Nova.
 pub(super) fn instance(machine: usize) -> Option<String> {
     let has_one = machine.is_multiple_of(2);
     has_one.then(|| format!("00000000-0000-4000-8000-{machine:012}"))
@@ -45,7 +45,7 @@ pub(super) struct Services {
     pub(super) machines: Vec<Machine>,
 }
 
-/// A simulated machine and how a node reaches it.
+/// A simulated machine, with the `driver` and `driver_info` for its node.
 #[derive(Clone, Debug)]
 pub(super) struct Machine {
     pub(super) number: usize,
@@ -184,7 +184,8 @@ pub(super) async fn change_compute(
     must(at, method, &format!("/control{path}"), body).await
 }
 
-/// One line of a machine's journal.
+/// One entry of a machine's journal, which is the BMC simulator's log of power commands and power
+/// changes.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) machine: usize,
@@ -200,7 +201,7 @@ pub(super) struct Entry {
 /// The content of a journal entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum PowerActivity {
-    /// The machine changed: `on`, `off`, `reset`.
+    /// The machine's power changed: `on`, `off` or `reset`.
     Edge(String),
     /// The BMC received a command; holds the command and its outcome.
     Command(String, String),

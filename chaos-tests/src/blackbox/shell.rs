@@ -7,7 +7,8 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
-/// Nothing that is run here takes longer than a second or two, also on a loaded machine.
+/// The timeout for a program. It is generous: none takes longer than a second or two, even on a
+/// loaded host.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Runs a command line, which is split at whitespace without quoting. Returns its standard output,

@@ -1,5 +1,5 @@
-//! Measures how long the nodes of an unavailable member had no live conductor (owner), according to
-//! the other members.
+//! Measures takeovers. After a cluster member has become unavailable, the other members report for
+//! a while that its nodes have no live conductor (owner). This module computes for how long.
 
 use super::history::Ms;
 use super::world::{Injection, Records, Sample};

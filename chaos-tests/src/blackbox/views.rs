@@ -1,6 +1,6 @@
-//! Snapshots of the simulated machines' nodes, read from the members many times a second. A read
-//! through the API includes the last acknowledged write, so two reads bound the state at the times
-//! between them.
+//! Snapshots ("views") of the simulated machines' nodes, read from the cluster members many times a
+//! second. An API read always reflects the last acknowledged write. So the reads right before and
+//! after an event show what state the node can have had at that event.
 
 use super::history::Ms;
 use serde_json::Value;
@@ -12,7 +12,7 @@ pub(super) const ALL: &str = "/v1/nodes/detail?limit=1000&include_children=true"
 pub(super) const WATCHED: &str = "/v1/nodes?limit=1000&include_children=true\
     &fields=name,conductor,reservation,power_state,target_power_state,last_error";
 
-/// One machine's node in one response.
+/// The state of one node in one API response.
 #[derive(Clone, Debug)]
 pub(super) struct View {
     pub(super) machine: usize,

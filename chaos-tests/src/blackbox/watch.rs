@@ -1,5 +1,7 @@
-//! Background tasks of a round: the service manager, and polling of the members' cluster status,
-//! the machines' journals and the compute service's power events.
+//! Background tasks of a round (one test of a new cluster under injected faults). One task restarts
+//! cluster members that have exited, like a service manager. The others poll the members' status,
+//! each simulated machine's journal (its log of power commands and changes), and the power events
+//! that the simulated Nova has received.
 
 use super::history::Ms;
 use super::services::{CARD, CHASSIS, PowerActivity, compute_control, control, entry};
@@ -12,7 +14,8 @@ use std::collections::BTreeMap;
 const SUPERVISE_MS: Ms = 100;
 /// The interval at which each member's cluster status is sampled.
 const SAMPLE_MS: Ms = 300;
-/// The interval at which the nodes' owners and locks are read from each member.
+/// The interval at which each member is asked which conductor manages each node, and which holds
+/// its lock.
 const VIEW_MS: Ms = 80;
 /// The interval at which journals are read. It is short because a simulated machine keeps only 64
 /// entries.
@@ -45,9 +48,9 @@ pub(super) async fn poll_status(world: &World, number: usize) {
     }
 }
 
-/// Polls a member for the conductors (owners) and lock holders of the machines' nodes. The interval
-/// is short because a member that returns after a fault owns its nodes again within 100 ms. A
-/// command that the member sends before then must not look legitimate.
+/// Polls a member for the conductor (owner) and the lock holder of each node. The interval is short
+/// because a member that returns after a fault owns its nodes again within 100 ms. With slower
+/// polling, a command that the member sends before it owns the node again would look legitimate.
 pub(super) async fn view(world: &World, number: usize) {
     loop {
         let start = world.now();
@@ -97,8 +100,8 @@ pub(super) async fn collect(world: &World) {
     }
 }
 
-/// The position up to which journals and power events have been read. They are read once more at
-/// the end of a round.
+/// The position up to which journals and power events have been read. The final read at the end of
+/// a round continues from this position.
 #[derive(Default)]
 pub(super) struct ReadPosition {
     journals: BTreeMap<usize, u64>,
@@ -139,7 +142,8 @@ impl ReadPosition {
                 let entry = entry(machine.number, number, now.saturating_sub(ago), &shown);
                 if machine.number == CHASSIS && entry.event == PowerActivity::Edge("off".to_owned())
                 {
-                    // The card loses its power with the chassis, but its BMC keeps running.
+                    // The machine `CARD` gets its power from the machine `CHASSIS`, so power it off
+                    // too. Its BMC keeps running.
                     let path = format!("/v1/machines/{CARD}/power");
                     control("PUT", &path, &json!({"state": "off"})).await?;
                 }

@@ -1,4 +1,5 @@
-//! The shared state of a round: members, clock, and the records of all observations.
+//! The shared state of a round (one test of a new cluster under injected faults): the cluster
+//! members, the clock, and everything that was observed.
 
 use super::flows::{Fleet, Flow, NetworkChange};
 use super::history::{Call, Ms};
@@ -11,7 +12,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// One round's world.
+/// Everything that runs in one round, and the observations so far.
 pub(super) struct World {
     began: Instant,
     pub(super) members: Vec<Member>,
@@ -23,9 +24,9 @@ pub(super) struct World {
 /// The state at the end of a round.
 #[derive(Debug, Default)]
 pub(super) struct Final {
-    /// All nodes as each member shows them, by name.
+    /// For each member number, the nodes that this member shows, by node name.
     pub(super) nodes: BTreeMap<usize, BTreeMap<String, Value>>,
-    /// The compute service's counters, and its servers by instance.
+    /// The simulated Nova's counters, and its servers by instance UUID.
     pub(super) compute: Value,
     /// Each change of the networks of a machine.
     pub(super) networks: Vec<NetworkChange>,
@@ -46,7 +47,7 @@ pub(super) struct Records {
     pub(super) journal: Vec<Entry>,
     pub(super) power_events: Vec<PowerEvent>,
     pub(super) flows: Vec<Flow>,
-    /// Flows that were refused as bad requests.
+    /// The provisioning requests that baton refused as bad requests, with their times.
     pub(super) refusals: Vec<(Ms, String)>,
 }
 
@@ -88,14 +89,14 @@ pub(super) struct Sample {
     /// The member that reported the status.
     pub(super) by: usize,
     pub(super) leader: Option<usize>,
-    /// Nodes of each member.
+    /// The number of nodes that each member manages.
     pub(super) owned: BTreeMap<usize, u64>,
     pub(super) unowned: u64,
-    /// The age of the oldest power state in the fleet.
+    /// The age of the oldest power reading among all nodes.
     pub(super) stale_ms: Option<u64>,
 }
 
-/// A power event that the compute service accepted.
+/// A power event (`power-update`) that the simulated Nova accepted.
 #[derive(Clone, Debug)]
 pub(super) struct PowerEvent {
     pub(super) number: u64,
@@ -141,12 +142,12 @@ impl World {
         self.records.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The member with this number, from 1 on.
+    /// Returns the member with this number. Members are numbered from 1.
     pub(super) fn member(&self, number: usize) -> &Member {
         &self.members[number - 1]
     }
 
-    /// Records an event of a member; 0 is the harness.
+    /// Records an event of a member. The member number 0 stands for the test harness.
     pub(super) fn record_event(&self, member: usize, text: String) {
         let at = self.now();
         self.records().events.push(Event { at, member, text });

@@ -1,8 +1,9 @@
 //! The account of a BMC: its password, and the lockout rules of the strictest vendors.
 
-/// The lockout rules, each as a number of consecutive failed logins and a window in milliseconds:
-/// three in 60 s (iDRAC 9) and four in 600 s (GB200). The windows are scaled to a fifth, like
-/// `LOGIN_WINDOW`.
+/// The lockout rules, each as a number of consecutive failed logins and a window in milliseconds.
+/// iDRAC 9 locks after three failures in 60 s, and GB200 after four in 600 s. The simulation
+/// divides these windows by five, as it does with baton's own window for refused logins
+/// (`LOGIN_WINDOW`).
 const LOCKOUTS: [(usize, u64); 2] = [(3, 12_000), (4, 120_000)];
 
 /// The password of a new BMC.
@@ -14,7 +15,7 @@ pub struct Account {
     password: Box<str>,
     /// The times of the refused logins since the last successful one.
     in_a_row: Vec<u64>,
-    /// How many logins it has refused in all.
+    /// The total number of refused logins.
     pub refused: usize,
     /// When the account was locked. It is never unlocked.
     pub locked_at: Option<u64>,

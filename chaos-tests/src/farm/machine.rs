@@ -1,5 +1,5 @@
-//! One simulated machine: the power model of `baton-bmc-sim`, a ledger of received commands, and
-//! the sessions of its BMC.
+//! One simulated machine: the power model of `baton-bmc-sim`, a list of the commands that it
+//! received (the ledger), and the login sessions of its BMC.
 
 use super::{Account, ProcessId};
 use crate::rng::Rng;
@@ -19,27 +19,29 @@ const CHANGE_MS: (u64, u64) = (50, 2500);
 /// The duration of a slow power change, which is one change in ten.
 const SLOW_CHANGE_MS: (u64, u64) = (2500, 5000);
 
-/// The capacity of a machine's journal, which holds lines until they are copied to the trace. One
-/// event writes at most three.
+/// The capacity of the power model's event log (journal). Entries need to stay there only until
+/// they are copied to the simulation's trace, and one event writes at most three entries.
 const JOURNAL: u16 = 8;
 
 /// A command that reached a machine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Received {
-    /// When it left its conductor.
+    /// When the conductor sent the command.
     pub sent: u64,
     /// When it arrived.
     pub arrived: u64,
     /// The process that sent the command.
     pub from: ProcessId,
-    /// The node's epoch (which increases with each new conductor of the node) when the sender last
-    /// checked its lease, that is, its right to act. `None` if the sender never checked its lease.
+    /// The node's epoch, a number that increases each time another conductor takes over the node.
+    /// This is the value at the time when the sender last checked its lease (its right to act).
+    /// `None` if the sender never checked its lease.
     pub epoch: Option<Epoch>,
     /// The requested power action.
     pub action: PowerAction,
 }
 
-/// A simulated machine that is only switched on and off, with its BMC.
+/// A simulated machine with its BMC. The machine is only powered on and off, and is never
+/// provisioned.
 #[derive(Clone, Debug)]
 pub struct Machine {
     /// The id of the machine's node.
@@ -49,18 +51,19 @@ pub struct Machine {
     pub(super) health: Option<Health>,
     /// The account of its BMC.
     pub account: Account,
-    /// When each read arrived at its BMC, and from whom, also while the BMC was silent.
+    /// The arrival time and the sending host of each power read, including reads that the BMC
+    /// ignored.
     pub calls: Vec<(u64, Host)>,
     power: machine::Machine,
     /// The power state at the last call of `settle`.
     reading: PowerReading,
-    /// The last line of its journal that is in the trace.
+    /// The number of the last journal entry that was copied to the trace.
     traced: u64,
     /// Whether the BMC ignores all requests.
     pub(super) silent: bool,
     sessions: BTreeSet<u32>,
     next_session: u32,
-    /// When each conductor read it last.
+    /// When each conductor last read the machine's power state.
     reads: BTreeMap<Host, u64>,
     chance: Rng,
 }
@@ -94,7 +97,7 @@ impl Machine {
         self.reading
     }
 
-    /// When this conductor read it last.
+    /// Returns when the conductor on `host` last read the machine's power state.
     #[must_use]
     pub fn read_by(&self, host: Host) -> Option<u64> {
         self.reads.get(&host).copied()
@@ -148,7 +151,8 @@ impl Machine {
         self.settle(now, trace);
     }
 
-    /// Executes a command. It replaces any unfinished power change of an older command.
+    /// Executes a command. If the power change of an older command is still in progress, the new
+    /// command replaces that change.
     pub(super) fn command(&mut self, received: Received, trace: &Trace) {
         let Received {
             from,

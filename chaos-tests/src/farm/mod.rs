@@ -1,12 +1,12 @@
 //! The farm: the simulated machines and their BMCs, which are the ground truth about power.
 //!
-//! Every command that reaches a machine goes into the machine's ledger, with the sender and the
-//! node's epoch (a number that increases with each new conductor of the node). Every power change
-//! is traced with its cause. Requests and responses are delayed, a silent BMC does not respond, and
-//! a conductor can be cut off from all BMCs.
+//! Each machine records every command that reaches it, with the sender and the node's epoch (a
+//! number that increases each time another conductor takes over the node). Every power change is
+//! logged with its cause. Requests and responses are delayed, a BMC can be made to stop responding,
+//! and a conductor can be cut off from all BMCs.
 //!
-//! A conductor's lease (its right to act) ends two safety margins before another conductor can take
-//! over. No command is in flight for longer than those two margins.
+//! There is a safety gap between the end of a conductor's lease (its right to act) and the takeover
+//! by another conductor. In this simulation, no command is in flight for longer than that gap.
 
 mod account;
 mod machine;
@@ -30,8 +30,8 @@ use tokio::sync::oneshot;
 /// Usual delay between a conductor and a BMC, in milliseconds, one way.
 const DELAY_MS: (u64, u64) = (2, 12);
 
-/// One packet in fifty finds the BMC busy and is delayed by `SLOW_MS`. That delay is less than the
-/// two safety margins between the end of a conductor's lease and a takeover.
+/// One packet in fifty finds the BMC busy and is delayed by `SLOW_MS`. That delay is shorter than
+/// the safety gap between the end of a conductor's lease and a takeover.
 const SLOW_ONE_IN: u64 = 50;
 const SLOW_MS: (u64, u64) = (50, 250);
 
@@ -52,7 +52,7 @@ pub(crate) enum BmcRequest {
         session: Option<u32>,
         password: Box<str>,
     },
-    /// A command, in this session if the BMC has sessions.
+    /// A power command. It is sent in the BMC session `session`, if the BMC has sessions.
     Act {
         action: PowerAction,
         epoch: Option<Epoch>,
@@ -80,7 +80,8 @@ pub(crate) enum BmcResponse {
 pub struct ProcessId {
     /// The host that the process runs on.
     pub host: Host,
-    /// The number of the process's start on that host, counted from one.
+    /// Counts the starts of the conductor on that host: 1 for the first process, 2 after one
+    /// restart.
     pub boot: u64,
 }
 
@@ -108,8 +109,8 @@ struct Inner {
     cut: BTreeSet<Host>,
 }
 
-/// All simulated machines that are only switched on and off, and run no provisioning flows. Clones
-/// share their state.
+/// All simulated machines that are only powered on and off, and are never provisioned. Clones share
+/// their state.
 #[derive(Clone)]
 pub struct Farm(Arc<Mutex<Inner>>);
 
@@ -130,7 +131,7 @@ impl Farm {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A new machine, whose BMC is found at `address`.
+    /// Adds a machine whose BMC has this `address`.
     pub fn add(&self, address: &str, node: NodeId, on: bool) {
         let mut inner = self.inner();
         let chance = inner.randomness.child(address);
@@ -211,13 +212,13 @@ impl Farm {
         }
     }
 
-    /// Whether this conductor reaches no machine.
+    /// Whether this conductor is cut off from all BMCs.
     #[must_use]
     pub fn is_cut(&self, host: Host) -> bool {
         self.inner().cut.contains(&host)
     }
 
-    // --- Conversations ---------------------------------------------------------------------------
+    // --- Requests and responses ------------------------------------------------------------------
 
     pub(crate) fn request(
         &self,

@@ -1,4 +1,4 @@
-//! The farm (the simulated machines and their BMCs) as one conductor process sees it.
+//! Connects one conductor process to the farm (the simulated machines and their BMCs).
 
 use super::{BmcRequest, BmcResponse, Farm, ProcessId};
 use crate::plant::Plant;
@@ -19,8 +19,9 @@ use std::time::Duration;
 pub struct FarmPort {
     farm: Farm,
     me: ProcessId,
-    /// The epoch of each node when this conductor last checked its lease (its right to act). That
-    /// check comes right before each command.
+    /// For each node, its epoch (a number that increases with each takeover of the node) when this
+    /// conductor last checked its lease. The lease is the conductor's right to act, and is checked
+    /// right before each command.
     checked: Mutex<BTreeMap<NodeId, Epoch>>,
     /// The open session with each BMC.
     sessions: Mutex<BTreeMap<Box<str>, Session>>,
@@ -31,19 +32,22 @@ pub struct FarmPort {
 /// The number of a session, and the password with which it was opened.
 type Session = (u32, Box<str>);
 
-/// Whether this BMC uses sessions. Every third BMC does not, like Redfish with basic
-/// authentication, so nothing stops a delayed command there.
+/// Whether this BMC uses login sessions. Every third BMC does not, like Redfish with basic
+/// authentication. On such a BMC, a new conductor cannot block a delayed command by ending the
+/// sender's session.
 fn has_sessions(address: &str) -> bool {
     let last = address.rsplit('.').next();
     last.and_then(|last| last.parse::<u32>().ok())
         .is_none_or(|number| number % 3 != 0)
 }
 
-/// With `Plant::StrayCommand`, one in this many reads comes with a stray command.
+/// With the deliberate bug `Plant::StrayCommand`, one in this many power reads also sends a
+/// power-off that nobody requested.
 const STRAY_ONE_IN: u64 = 20;
 
 impl FarmPort {
-    /// The farm as the `boot`-th process of `host` sees it.
+    /// Creates the client for a conductor process. `boot` counts the starts of the conductor on
+    /// `host`.
     #[must_use]
     pub const fn new(farm: Farm, host: Host, boot: u64, plant: Plant) -> Self {
         Self {
@@ -56,7 +60,8 @@ impl FarmPort {
         }
     }
 
-    /// Records the epoch of a lease check for a command to `node`.
+    /// Records that the conductor has just checked its lease for a command to `node`, and that the
+    /// node had this `epoch`.
     pub fn about_to_write(&self, node: NodeId, epoch: Epoch) {
         self.checked
             .lock()

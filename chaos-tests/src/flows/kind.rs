@@ -1,4 +1,5 @@
-//! The flows that users request: their start states, requests and target states.
+//! The provisioning operations ("flows") that simulated users request: their start states, requests
+//! and target states.
 
 use baton_flows::requests::{self, run_steps, step, verb, with_steps};
 use baton_model::node::provision::{ProvisionState as State, Verb};
@@ -18,7 +19,7 @@ pub enum Kind {
     Provide,
     /// Manual cleaning by the agent.
     Clean,
-    /// A step of the agent in a deployed machine.
+    /// Servicing of a deployed machine, with a step that the deploy agent runs.
     Service,
     /// Inspection by the agent.
     Inspect,
@@ -28,11 +29,11 @@ pub enum Kind {
     Unrescue,
     /// The adoption of a machine as it is.
     Adopt,
-    /// New firmware for BMC and BIOS, in a cleaning or a service.
+    /// A firmware update of the BMC and the BIOS, as a clean step or a service step.
     Firmware,
-    /// A new RAID volume, in a cleaning or a service.
+    /// The creation of a RAID volume, as a clean step or a service step.
     Raid,
-    /// A BIOS setting, in a cleaning or a service.
+    /// A change of a BIOS setting, as a clean step or a service step.
     Bios,
 }
 
@@ -54,7 +55,7 @@ impl Kind {
         Self::Bios,
     ];
 
-    /// Its name in reports.
+    /// Returns the flow's name in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -81,8 +82,9 @@ impl Kind {
         match self {
             Self::Bios => is_allowed && &*node.driver == "redfish",
             Self::Firmware | Self::Raid => Self::Bios.is_possible(node) && !node.disable_power_off,
-            // The fake machine cannot model ports or volumes that were attached outside baton for
-            // an instance.
+            // An adopted instance's ports and volumes would have been attached outside baton, which
+            // the fake machine cannot model. So adopt only nodes without an instance and without
+            // volumes.
             Self::Adopt => {
                 is_allowed && node.instance_uuid.is_none() && !node.interfaces.has_volumes()
             }
@@ -106,7 +108,7 @@ impl Kind {
         }
     }
 
-    /// The request that begins it in this state.
+    /// Returns the request that starts this flow for a node in `state`.
     pub(super) fn request(self, state: State) -> NodeRequest {
         let action = self.verb(state);
         let one = |name, arguments| run_steps(action, vec![step(name, &arguments, 90)]);

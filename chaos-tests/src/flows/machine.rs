@@ -1,5 +1,5 @@
-//! One machine that runs provisioning flows, with the committed record of its node and the
-//! `Checker` that tests the invariants.
+//! One simulated machine that runs provisioning flows (deployment, cleaning and so on), with the
+//! committed record of its node and the `Checker` that tests the invariants.
 
 use super::{Kind, Reply, Request, Response};
 use crate::farm::{ProcessId, address};
@@ -24,8 +24,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// The durations are short, so that several flows fit into a minute. A job still outlasts two
-/// rounds of power sync.
+/// The durations are short, so that several flows fit into a minute. A firmware or RAID job still
+/// lasts longer than two power sync intervals.
 const DURATIONS: Durations = Durations {
     self_test: Duration::from_millis(1500),
     step: Duration::from_secs(1),
@@ -33,8 +33,9 @@ const DURATIONS: Durations = Durations {
     job: Duration::from_secs(7),
 };
 
-/// The only reasons for which a flow may end early: an act of its user, or a lost response to a
-/// call that must not be repeated. The manual promises that a flow survives all other failures.
+/// Texts in `last_error` that give an acceptable reason for a flow to end early. The reason must be
+/// an action of the user, or a lost response to a call that must not be repeated. The manual
+/// promises that a flow survives all other failures.
 const REASONS: [&str; 4] = [
     "An administrator broke the lock",
     "aborted",
@@ -62,16 +63,18 @@ pub struct FlowMachine {
     /// The invariants that did not hold, each with its time.
     pub violations: Vec<(u64, Violation)>,
     pub(super) is_silent: bool,
-    /// The heartbeat that its agent is sending.
+    /// The heartbeat that the machine's deploy agent is about to send.
     pub(super) heartbeat: Option<Heartbeat>,
     /// The requests for flows that have not begun.
     pub(super) requested: BTreeMap<RequestId, Kind>,
-    /// When the record has last changed, or a job has last been writing.
+    /// The last time that the node record changed or a firmware or RAID job was running.
     pub(super) changed_at: u64,
-    /// Until this time, a conductor is paused at a breakpoint in a call for this machine.
+    /// A conductor was paused at a `Breakpoint` during a call for this machine. The pause lasts
+    /// until this time.
     pub(super) held_until: u64,
     running: Option<Kind>,
-    /// Whether the user has switched the machine during the running flow, which may then time out.
+    /// Whether a power action, such as a user's power request, has locked the node during the
+    /// running flow. If so, the flow is allowed to fail, for example by a timeout.
     was_switched: bool,
     node: Arc<NodeRecord>,
     /// How many committed versions of the record were checked.
@@ -79,10 +82,10 @@ pub struct FlowMachine {
     address: Box<str>,
     machine: Machine,
     checker: Checker,
-    /// The open BMC session of each conductor process, by its host and the number of its start on
-    /// that host.
+    /// The open BMC session of each conductor process. A process is identified by its host and its
+    /// start count on that host.
     sessions: BTreeMap<(Host, u64), Option<u32>>,
-    /// How much of the journal is in the trace.
+    /// The number of the machine's events that were copied to the simulation's trace.
     traced: usize,
     trace: Trace,
 }
@@ -145,13 +148,14 @@ impl FlowMachine {
         }
     }
 
-    /// The newest committed record; before the enrolment, the one to enroll.
+    /// Returns the newest committed record of the node. Before the node is enrolled, returns the
+    /// record that will be enrolled.
     #[must_use]
     pub const fn node(&self) -> &Arc<NodeRecord> {
         &self.node
     }
 
-    /// Whether the creation of its node has been committed to the Raft log.
+    /// Whether the creation of the machine's node has been committed to the Raft log.
     #[must_use]
     pub const fn is_enrolled(&self) -> bool {
         self.versions > 0
@@ -163,8 +167,8 @@ impl FlowMachine {
         &self.address
     }
 
-    /// Counts the delayed requests of previous conductors that have changed its networks and
-    /// volumes.
+    /// Returns how often a delayed request of a previous conductor has changed the machine's
+    /// networks or volumes.
     #[must_use]
     pub fn late_requests(&self) -> usize {
         let events = self.machine.journal().iter();
@@ -179,8 +183,8 @@ impl FlowMachine {
         self.checker.clone().at_rest(&self.node, &self.machine)
     }
 
-    /// Whether `at_rest` succeeds. If so, earlier delayed requests no longer excuse wrong
-    /// connections.
+    /// Whether `at_rest` succeeds. If so, the `Checker` stops tolerating wrong networks because of
+    /// earlier delayed requests.
     pub(super) fn settle(&mut self) -> bool {
         self.at_rest().is_ok() && self.checker.at_rest(&self.node, &self.machine).is_ok()
     }
@@ -193,7 +197,8 @@ impl FlowMachine {
         self.machine.is_writing()
     }
 
-    /// Checks the records that were committed since the last tick, and lets time pass.
+    /// Checks the versions of the node record that were committed since the last call, and advances
+    /// the machine to `now`.
     pub(super) fn advance(&mut self, now: u64, oracle: &Oracle) {
         while let Some(record) = oracle.version(self.node.id, self.versions) {
             (self.node, self.versions, self.changed_at) = (record, self.versions + 1, now);
@@ -209,7 +214,8 @@ impl FlowMachine {
         }
     }
 
-    /// Carries out a call. A silent BMC has no response.
+    /// Carries out a call. Returns `None` if the call is for the BMC and the BMC is set not to
+    /// respond.
     pub(super) fn call(&mut self, from: ProcessId, request: Request) -> Option<Response> {
         let response = match request {
             Request::Bmc(..) if self.is_silent => return None,
@@ -261,7 +267,8 @@ impl FlowMachine {
     }
 
     fn report(&mut self, result: Result<(), Violation>) {
-        // A wrong state is seen again by each check until it ends.
+        // Every check finds the same violation again for as long as it lasts, so report it only
+        // once.
         if let Err(violation) = result
             && self.violations.iter().all(|(_, known)| *known != violation)
         {

@@ -1,5 +1,6 @@
-//! Provisioning flows in the simulation: the fake machines of `baton-flows`, the calls that reach
-//! them, and their users.
+//! Provisioning flows (deployment, cleaning and so on) in the simulation: the fake machines of
+//! `baton-flows`, the conductors' calls to these machines, and the simulated users who request the
+//! flows.
 
 mod kind;
 mod machine;
@@ -43,13 +44,15 @@ enum Packet {
 /// Hands a response to its caller.
 type Response = Box<dyn FnOnce() + Send>;
 
-/// A moment at which a conductor can be paused. A pause at a random time rarely hits it.
+/// A place in a conductor's code where the simulation can pause the conductor. A pause at a random
+/// time would rarely hit this place.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Breakpoint {
     /// After the conductor has last checked its lease (its right to act), and before it sends a
     /// request to Neutron or Cinder.
     BeforeConnect,
-    /// After it has sent a firmware or RAID job, and before it has stored the response.
+    /// After the conductor has sent a firmware or RAID job, and before it has stored the BMC's
+    /// response.
     AfterJob,
 }
 
@@ -63,7 +66,7 @@ struct Inner {
     pauses: Vec<(Host, u64)>,
 }
 
-/// The machines that run flows. Clones are the same fleet.
+/// The machines that run flows. Clones share their state.
 #[derive(Clone)]
 pub struct Fleet(Arc<Mutex<Inner>>);
 
@@ -91,8 +94,8 @@ impl Fleet {
     }
 
     /// Advances all machines to `now`, and delivers the packets that are due. Machines change only
-    /// here, after their checkers have seen all committed records, so the checkers see records and
-    /// machine events in their true order.
+    /// in this function, and only after each machine's invariant `Checker` has seen all committed
+    /// node records. So a `Checker` sees records and machine events in their true order.
     pub fn deliver(&self, now: u64, oracle: &Oracle, farm: &Farm) {
         let inner = &mut *self.inner();
         inner.due.advance(now);
@@ -139,8 +142,8 @@ impl Fleet {
         self.inner().pauses.pop()
     }
 
-    /// Reports that a conductor has reached this point. If a breakpoint is set there, the conductor
-    /// is paused from the next tick on.
+    /// Reports that a conductor has reached `point`. If a breakpoint is set there, the conductor is
+    /// paused from the simulation's next tick on.
     fn reach(&self, point: Breakpoint, host: Host, node: NodeId) {
         let inner = &mut *self.inner();
         let Some(for_ms) = inner.breakpoints.remove(&point) else {

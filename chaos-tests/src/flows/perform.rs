@@ -1,4 +1,5 @@
-//! One request of a user, within the process that has received it.
+//! Performs one request of a simulated user inside the conductor process that has received the
+//! request.
 
 use crate::world::process::Conductor;
 use baton_engine::work::early_end;
@@ -6,7 +7,8 @@ use baton_model::command::{Command, Reply};
 use baton_model::ids::{NodeId, RequestId, Revision};
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 
-/// The text in `waiting_for` while baton waits for a job that may never have reached the BMC.
+/// The text that baton reports in `waiting_for` while it waits for a firmware or RAID job that
+/// might never have reached the BMC.
 const LOST_JOB: &str = "the response to the command was lost";
 
 /// An action of a user.
@@ -14,16 +16,18 @@ const LOST_JOB: &str = "the response to the command was lost";
 pub(super) enum Action {
     /// A request to the conductor that manages the node.
     Request(NodeRequest),
-    /// An enrolment, or an edit of the revision that the user has read.
+    /// The creation of a node, or an edit that is based on the revision of the node that the user
+    /// has read.
     Propose(Box<Command>),
     BreakLock,
-    /// Breaks the lock of this revision if baton reports that it waits for a lost job.
+    /// Forcibly releases ("breaks") the node's lock, but only if the node still has this revision
+    /// and baton reports `LOST_JOB`.
     BreakLostJob(Revision),
 }
 
 /// Why an action was not done.
 pub(super) enum Failure {
-    /// A client retries: after 409 or 503, or without a response.
+    /// The user should retry. This corresponds to HTTP 409 or 503, or to a missing response.
     Temporary(String),
     Refused(String),
 }
@@ -75,8 +79,8 @@ async fn propose(conductor: &Conductor, command: Command) -> Result<(), Failure>
     }
 }
 
-/// Breaks a lock like the admin API, which decides the outcome from this conductor's copy of the
-/// record.
+/// Breaks a node's lock as the admin API does: the resulting state of the node is computed from
+/// this conductor's copy of the record.
 async fn break_lock(
     conductor: &Conductor,
     node: NodeId,

@@ -1,4 +1,5 @@
-//! The fleet as one conductor process sees it: BMCs, deploy agents, Neutron and Cinder.
+//! Connects one conductor process to the simulated machines that run provisioning flows (the
+//! fleet): to their BMCs and deploy agents, and to Neutron and Cinder.
 
 use super::{Breakpoint, Fleet, Request};
 use crate::farm::{FarmPort, ProcessId, address, silent};
@@ -18,24 +19,25 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-/// The timeout of a call to an agent or a service: as long as that of the slowest BMC command.
+/// The timeout of a call to a deploy agent, Neutron or Cinder. It equals the timeout of the slowest
+/// BMC command.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// How long an `AgentCall::Connect` takes. It consists of several requests, and only the last one
-/// changes the machine. A conductor that is paused or loses its lock during this time sends that
-/// last request late.
+/// How long a `ProvisionCall::Connect` takes. The real call consists of several requests, and only
+/// the last one changes the machine. If a conductor is paused or loses the node's lock during this
+/// time, that last request arrives late.
 const CONNECT_TAKES: Duration = Duration::from_millis(500);
 
-/// The BMC and agent client of one conductor process. Calls for machines that run no flows go to
-/// the farm.
+/// The BMC and agent client of one conductor process. Calls for machines that run no flows are
+/// passed on to `farm`.
 pub struct FleetPort {
     /// The machines that run flows.
     pub fleet: Fleet,
-    /// The machines that are only switched.
+    /// The machines that are only powered on and off.
     pub farm: Arc<FarmPort>,
     /// This process.
     pub me: ProcessId,
-    /// The bug that was planted, if any.
+    /// The deliberate bug that is enabled to test the checks, if any.
     pub plant: Plant,
 }
 
@@ -87,7 +89,8 @@ impl Machines for FleetPort {
 }
 
 impl FleetPort {
-    /// The call as it is sent: a planted bug may change it, or drop it.
+    /// Returns the call to send in place of `call`. A deliberate bug (`plant`) can change the call,
+    /// or drop it.
     fn planted(&self, node: &NodeRecord, mut call: ProvisionCall) -> Option<ProvisionCall> {
         match (self.plant, &mut call) {
             (Plant::SkipErase, ProvisionCall::Agent(AgentCall::RunStep { step, .. }))
@@ -118,12 +121,14 @@ impl Provisioner for FleetPort {
         };
         let (fleet, me) = (self.fleet.clone(), self.me);
         let is_connect = matches!(call, ProvisionCall::Connect(_));
-        // Repairs get no breakpoint, because a delayed repair would rarely change anything.
+        // Pause only during provisioning, and not when baton repairs the machine's networks
+        // afterwards. A delayed repair would rarely change anything.
         if is_connect && node.provision_state.is_working() {
             fleet.reach(Breakpoint::BeforeConnect, me.host, node.id);
         }
         let (reply, receiver) = oneshot::channel();
-        // A task of its own sends it, even if the actor of the node has stopped meanwhile.
+        // Send the call from a separate task, so that it arrives even if the node's actor has
+        // stopped meanwhile.
         tokio::spawn(async move {
             if is_connect {
                 sleep(CONNECT_TAKES).await;

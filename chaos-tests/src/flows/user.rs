@@ -1,7 +1,9 @@
-//! The users: each has one machine, starts one flow after another, and interrupts some of them.
+//! The simulated users. Each has one machine, starts one provisioning operation ("flow") after
+//! another, and interrupts some of these flows.
 //!
-//! After fault injection has ended they start nothing. They only end a maintenance and break the
-//! lock of a lost job, as the manual instructs an operator to.
+//! After fault injection has ended, the users start no more flows. They only do what the manual
+//! tells an operator to do: end maintenance, and break a node's lock if baton waits for a firmware
+//! or RAID job that never reached the BMC.
 
 use super::perform::{Action, Failure, perform};
 use super::{Fleet, FlowMachine, Kind};
@@ -26,22 +28,25 @@ use uuid::Uuid;
 /// The delay between two polls of the node, and before a retry, in milliseconds.
 const PAUSE_MS: (u64, u64) = (200, 1200);
 
-/// The timeout of a request: longer than the wait for a lock and a proposal together.
+/// The timeout of a request. It is longer than waiting for the node's lock plus committing the
+/// request to the Raft log.
 const TIMEOUT_MS: u64 = 9_000;
 
-/// Attempts of one request: enough to outlast a takeover and an election.
+/// The maximum number of attempts of one request. It is enough to outlast a takeover of the node by
+/// another conductor, and a Raft election.
 const ATTEMPTS_MAX: u32 = 6;
 
-/// The probability of an interruption each time the user polls a node whose work is running. With
+/// The probability of an interruption each time the user polls a node whose flow is running. With
 /// this value, about a third of the flows are interrupted.
 const INTERRUPTS_PERCENT: u64 = 3;
 
-/// The minimum duration of a maintenance. It is longer than the time in which a previous holder of
-/// the lock can still send a job to the BMC.
+/// The minimum duration of a maintenance. After this time, no job that the previous holder of the
+/// node's lock has sent can still reach the BMC.
 const MAINTENANCE_MS: u64 = 2_000;
 
-/// If no job has been writing and the record has not changed for this long, the user suspects that
-/// a job never reached the BMC. The value is above 10 s because baton polls at least every 10 s.
+/// If no firmware or RAID job has been running and the node record has not changed for this long,
+/// the user suspects that a job never reached the BMC. The value is above 10 s because baton can
+/// take up to 10 s between two polls of a job.
 const LOST_JOB_MS: u64 = 12_000;
 
 /// A request that has not succeeded yet.
@@ -56,9 +61,9 @@ struct Pending {
 
 struct User {
     randomness: Rng,
-    /// Whether this user starts the next flow only after the previous flow has left nothing behind,
-    /// and any delayed request has arrived and its effect is repaired. Starting earlier would
-    /// change the networks, and so hide a missing repair.
+    /// Whether this user waits before starting the next flow. The user then waits until the
+    /// previous flow is cleaned up, any delayed Neutron or Cinder request has arrived, and baton
+    /// has repaired its effect. A new flow would change the networks, and so hide a missing repair.
     is_patient: bool,
     next_at: u64,
     pending: Option<Pending>,
@@ -67,7 +72,7 @@ struct User {
 
 /// The simulated users of all machines that run flows.
 pub struct Users {
-    /// How often each kind of request has succeeded, other than those for flows.
+    /// How often each kind of request has succeeded. Requests that start a flow are not counted.
     pub done: BTreeMap<&'static str, u64>,
     users: Vec<User>,
     requests: u64,
@@ -111,7 +116,7 @@ impl Users {
                 && let Some((_, process, conductor)) = any(processes, &mut self.randomness)
             {
                 let (id, request) = (RequestId("".into()), NodeRequest::Heartbeat(heartbeat));
-                // The agent retries with its next heartbeat.
+                // Errors are ignored, because the agent sends another heartbeat later.
                 process.spawn(async move {
                     drop(perform(&conductor, node, id, Action::Request(request)).await);
                 });
@@ -158,7 +163,7 @@ impl Users {
     }
 }
 
-/// A random conductor, if it has started.
+/// Picks a random conductor process. Returns `None` if that process has not finished starting.
 fn any<'a>(
     processes: &'a BTreeMap<Host, Process>,
     chance: &mut Rng,
@@ -219,7 +224,8 @@ impl User {
             return Some(("enrolment", Action::Propose(Box::new(create))));
         }
         let state = node.provision_state;
-        // A power fault ends by itself.
+        // End the maintenance, unless baton has set it for a power fault. baton ends that kind of
+        // maintenance by itself.
         if node.maintenance && node.fault != Some(Fault::Power) {
             let ends = *self.maintenance_ends.get_or_insert(now + MAINTENANCE_MS);
             if ends <= now && !machine.is_writing() {
@@ -276,7 +282,8 @@ impl User {
     fn next_flow(&mut self, machine: &mut FlowMachine, id: &RequestId) -> Option<Decision> {
         let node = machine.node().clone();
         let state = node.provision_state;
-        // An adoption takes the machine as it is, so its user starts the instance.
+        // Adoption does not reboot the machine, so an `active` machine can still run the ramdisk.
+        // The user then reboots it into the instance.
         if state == State::Active && machine.runs_ramdisk() {
             let reboot = power(PowerRequest::Reboot, Caller::Operator);
             return Some(("power", Action::Request(reboot)));

@@ -1,5 +1,6 @@
-//! No acknowledged write is lost: the write is in the committed history, every later state has it
-//! or a newer write, and so does every read that began after its response.
+//! Checks that no acknowledged write is lost. The write must be in the committed Raft log. Every
+//! later state must contain that write or a newer one, and so must every read that began after the
+//! write was acknowledged.
 
 use super::{moment, short};
 use crate::workload::{Call, ClientRequest, ClientResult};
@@ -76,8 +77,8 @@ const fn responded_at(call: &Call) -> u64 {
     }
 }
 
-/// Returns the index of the Raft log entry that wrote each description text. Every text is written
-/// only once.
+/// Returns the index of the Raft log entry that wrote each value of a node's `description`. Clients
+/// write every value only once.
 fn written(world: &World) -> BTreeMap<(NodeId, String), u64> {
     let mut written = BTreeMap::new();
     for (node, versions) in world.oracle().nodes() {

@@ -1,4 +1,5 @@
-//! Members that have applied the same Raft log entry hold the same state, also across restarts.
+//! Checks that cluster members hold the same state after they have applied the same Raft log entry,
+//! even if they restarted in between.
 
 use super::moment;
 use crate::world::World;

@@ -1,6 +1,8 @@
-//! Every power change has a cause. An intent is the lock on a node, together with a description of
-//! the work. Each command must belong to an intent that its sender holds. Each intent must belong
-//! to a client's request, or restore the recorded power state of a machine.
+//! Checks that every power change has a cause.
+//!
+//! An intent is the lock on a node, together with a description of the operation that holds the
+//! lock. Each BMC command must belong to an intent that the command's sender holds. Each intent
+//! must either belong to a client's request, or restore the recorded power state of a machine.
 
 use super::{moment, short};
 use crate::farm::Received;
@@ -53,7 +55,7 @@ fn intent_of(version: &Version) -> Option<&Intent> {
     version.record.as_ref()?.intent.as_ref()
 }
 
-/// Reports intents that match neither a client's request nor a correction to the recorded state.
+/// Reports intents that neither match a client's request nor restore the recorded power state.
 fn unfounded_intents(
     node: NodeId,
     versions: &[Version],
@@ -99,8 +101,10 @@ fn unfounded_intents(
 }
 
 /// Whether there is a reason for a power change that no client is waiting for. The possible reasons
-/// are: a bulk action has queued it, it restores the recorded state, or it is a suspended
-/// correction that an operator has resumed.
+/// are:
+/// - a bulk action has queued the change;
+/// - the change restores the recorded power state;
+/// - restoring the recorded power state was suspended, and an operator has resumed it.
 fn is_due(
     record: &NodeRecord,
     request: PowerRequest,
@@ -139,13 +143,15 @@ fn requests_intent(ask: &ClientRequest, kind: &IntentKind) -> bool {
     }
 }
 
-/// Whether the sender held an intent that includes this command, under the command's epoch, when
-/// the command was sent.
+/// Whether the sender of `command` held a matching intent at the time of sending. The intent must
+/// include the command's action and have the command's epoch (a number that increases with each
+/// takeover of the node).
 fn is_covered(world: &World, versions: &[Version], command: &Received) -> bool {
     let last = versions
         .iter()
         .rposition(|version| version.at < command.sent);
-    // Within one millisecond the order is not known, so every state in it counts.
+    // The order of events within one millisecond is unknown. So every version of the record from
+    // the millisecond of sending counts, as does the last version before it.
     let at_that_time = versions
         .iter()
         .enumerate()

@@ -1,5 +1,6 @@
-//! Power sync corrects (switches back to the recorded state) no more machines than its limit
-//! allows, and power-ons keep their minimum interval.
+//! Two invariants about power changes. Power sync corrects a machine by switching it back to its
+//! recorded power state, and must not correct more machines than its limit allows. Also, the
+//! power-ons of corrections and of bulk actions must keep a minimum interval.
 
 use super::{moment, short};
 use crate::world::World;
@@ -9,16 +10,17 @@ use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::settings::Safeguards;
 use std::collections::BTreeSet;
 
-/// A power change that nobody was waiting for: a correction, or one of a bulk action.
+/// A power change for which no client request was waiting: a correction, or the part of a bulk
+/// action that concerns one machine.
 struct Change {
     at: u64,
     node: NodeId,
     request: PowerRequest,
-    /// Power sync has decided it alone.
+    /// Whether power sync started the change by itself, without an operator's decision.
     is_automatic: bool,
 }
 
-/// Returns all such changes, sorted by the time at which they took the lock.
+/// Returns every `Change` of the run, sorted by the time at which it locked its node.
 fn changes(world: &World) -> Vec<Change> {
     let machines: BTreeSet<NodeId> = world.workload.nodes().iter().map(|(id, _)| *id).collect();
     let mut changes = Vec::new();
@@ -53,8 +55,9 @@ fn changes(world: &World) -> Vec<Change> {
 }
 
 /// Checks the limit on automatic corrections. One count over the whole run suffices, for two
-/// reasons. A run is shorter than the time window to which the limit applies. And after an operator
-/// has resumed corrections, no script makes a machine differ from its record again.
+/// reasons. First, a run is shorter than the time window to which the limit applies. Second, no
+/// test script makes a machine differ from its record again after an operator has resumed
+/// corrections.
 pub(super) fn braked(world: &World) -> Vec<String> {
     let max = Safeguards::default().limit.map_or(0, |limit| limit.max);
     let automatic = changes(world).into_iter().filter(|one| one.is_automatic);
@@ -66,8 +69,8 @@ pub(super) fn braked(world: &World) -> Vec<String> {
     )
 }
 
-/// Checks the interval between power-ons. It applies to every pair, because all machines are in one
-/// rack.
+/// Checks the minimum interval between power-ons in one rack. All simulated machines are in the
+/// same rack, so the interval applies to every pair of power-ons.
 pub(super) fn paced(world: &World) -> Vec<String> {
     let interval = Safeguards::default().start_interval;
     let mut starts = changes(world);

@@ -1,4 +1,4 @@
-//! A conductor that an operator has drained owns no nodes until it is undrained, even after a
+//! A conductor that an operator has drained manages no nodes until it is undrained, even after a
 //! restart.
 
 use super::moment;

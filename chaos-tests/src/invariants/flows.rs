@@ -1,5 +1,6 @@
-//! The invariants of `baton-flows` hold for each machine that runs flows: after each call, after
-//! each committed change of its record, and in the stable state at the end.
+//! The invariants of the `baton-flows` crate hold for each machine that runs flows (cleaning,
+//! deployment, service). They are checked after each call that the machine receives, after each
+//! committed change of its node's record, and at the end of the run.
 
 use super::{moment, short};
 use crate::world::World;

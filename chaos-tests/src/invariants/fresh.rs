@@ -6,7 +6,8 @@ use crate::settings::SYNC_INTERVAL;
 use crate::world::World;
 use std::time::Duration;
 
-/// Two intervals: one may have begun right before the run ended, and a read may be retried.
+/// The maximum age of the last read. It is two sync intervals, because one interval can have begun
+/// right before the run ended, and a read can need a retry.
 const READ_WITHIN: Duration = SYNC_INTERVAL.saturating_mul(2);
 
 pub(super) fn check(world: &World) -> Vec<String> {

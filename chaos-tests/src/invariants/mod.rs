@@ -1,8 +1,9 @@
-//! The invariants of every run, one property in each file.
+//! The invariants of every simulation run, one property in each file.
 //!
-//! Each check runs after the simulated world has healed. It reads the history of commits (the
-//! oracle), the commands that each machine received (its ledger) and the clients' requests. It
-//! returns messages that name the machine, the conductor and the time of each violation.
+//! Each check runs at the end, after the injected faults have been undone and the cluster has had
+//! time to recover. A check reads the history of commits (`Oracle`), the commands that each machine
+//! received (`ledger`) and the clients' requests. It returns messages that name the machine, the
+//! conductor and the time of each violation.
 
 mod acknowledged;
 mod agreement;

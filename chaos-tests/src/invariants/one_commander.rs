@@ -1,5 +1,7 @@
-//! No machine is commanded by two conductors. A node's epoch increases when another conductor first
-//! changes the node. After that, no command of an older epoch reaches the machine.
+//! No machine receives commands from two conductors at the same time. A node's record has an epoch,
+//! a number that increases when the node has moved to another conductor and that conductor first
+//! changes the record. After the increase, no command that was sent with an older epoch must reach
+//! the machine.
 
 use super::{moment, short};
 use crate::oracle::Version;
@@ -45,7 +47,8 @@ pub(super) fn check(world: &World) -> Vec<String> {
     wrong
 }
 
-/// Returns the version of the record that ended `epoch` before `at`, if there is one.
+/// Returns the first version of the record that has a higher epoch than `epoch` and was committed
+/// before `at`.
 fn superseded(versions: &[Version], at: u64, epoch: u64) -> Option<&Version> {
     versions.iter().find(|version| {
         let now = version.record.as_ref().map(|record| record.epoch.0);

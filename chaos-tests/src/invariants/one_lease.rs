@@ -1,6 +1,6 @@
-//! No lease outlives its session. The lease is the time for which a conductor believes that it is
-//! allowed to act. During that time, the cluster must still record the conductor's session as
-//! alive.
+//! No lease outlives its session. A session is the cluster's record that a conductor is allowed to
+//! manage nodes. The lease is the time for which the conductor itself believes that it has this
+//! right. While the lease lasts, the session must not have ended.
 
 use super::moment;
 use crate::world::World;

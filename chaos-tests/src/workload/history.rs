@@ -18,9 +18,10 @@ pub enum ClientRequest {
     Manage,
     /// Change its power.
     Power(PowerRequest),
-    /// Change its power as part of a bulk action, whose starts are paced.
+    /// Change its power as part of a bulk action, in which power-ons keep a minimum interval.
     PacedPower(PowerRequest),
-    /// Hold, resume or accept corrections.
+    /// Send an operator's decision about corrections, in which power sync switches machines back to
+    /// their recorded power state.
     Corrections(CorrectionsCommand),
     /// Remove its instance, and disable automated cleaning, because the machine has no agent.
     Release,

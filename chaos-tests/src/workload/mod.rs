@@ -1,4 +1,5 @@
-//! The clients: random requests at random conductors, through the ports that the public API uses.
+//! The simulated clients. They send random requests to random conductors, through the same Rust
+//! traits that the public API uses.
 
 mod history;
 mod perform;
@@ -15,7 +16,7 @@ use baton_model::node::power::PowerRequest;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// Between two requests, in milliseconds.
+/// The range of the pause between two requests, in milliseconds.
 const PAUSE_MS: (u64, u64) = (40, 400);
 
 /// The simulated clients, with their nodes and their history.

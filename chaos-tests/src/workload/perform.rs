@@ -18,7 +18,7 @@ use baton_model::port::cluster::ProposeError;
 use baton_model::port::node::{Caller, NodeError, NodeRequest};
 use uuid::Uuid;
 
-/// The id of request `number`, as the lock shows it.
+/// The request ID of request `number`, as it is stored in a node's lock.
 #[must_use]
 pub fn request_id(number: u64) -> RequestId {
     RequestId(format!("req-{number}").into())
@@ -118,7 +118,8 @@ fn create(node: NodeId, address: &str) -> Command {
     Command::NodeCreate(Box::new(record))
 }
 
-/// Waits until this conductor has applied all entries that were committed before now.
+/// Waits until this conductor has applied all Raft log entries that were committed before this
+/// call.
 async fn barrier(conductor: &Conductor) -> Result<(), ProposeError> {
     if conductor.plant == Plant::StaleReads {
         return Ok(());
@@ -146,8 +147,8 @@ async fn request_work(
     match nodes.request(node, request_id(number), request).await {
         Ok(_) => ClientResult::Done(None),
         Err(NodeError::Refused(refused)) => ClientResult::Refused(refused.text.into()),
-        // The node's conductor might have proposed the work before it lost the node or its access
-        // to the Raft log.
+        // The outcome is unknown: the node's conductor might have proposed the operation to the
+        // Raft log before it lost the node or its access to the log.
         Err(error) => ClientResult::Unknown(error.to_string()),
     }
 }

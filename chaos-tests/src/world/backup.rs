@@ -32,7 +32,8 @@ impl World {
         backup.map_err(|error| error.to_string())
     }
 
-    /// Restores a backup on the first host of a new world, starts it, and then starts the others.
+    /// Restores a backup on the first host of a new world, and starts that host's conductor. Then
+    /// starts the other conductors.
     ///
     /// # Errors
     /// Why the restore has failed.

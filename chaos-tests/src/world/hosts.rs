@@ -52,7 +52,8 @@ impl World {
     }
 
     /// Gives a host whose process has ended a new, empty disk. Do not call this while another host
-    /// is being rebuilt: data that was only on the lost disks would be lost.
+    /// is still catching up after losing its disk: committed data that was only on those two disks
+    /// would be lost.
     pub fn lose_disk(&mut self, host: Host) {
         if let Some(state) = self.hosts.get_mut(&host) {
             state.disk = MemDisk::default();
@@ -62,8 +63,8 @@ impl World {
         }
     }
 
-    /// Whether every host is a voter and has applied all entries, so that losing a disk loses no
-    /// committed data.
+    /// Whether every host is a Raft voter and has applied all log entries, so that losing one disk
+    /// loses no committed data.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         let conductors = self.conductors();
@@ -84,7 +85,7 @@ impl World {
             })
     }
 
-    /// Writes of a host that a power cut could lose.
+    /// Returns the number of the host's unsynced disk writes, which a power cut could lose.
     #[must_use]
     pub fn unsynced(&self, host: Host) -> usize {
         self.hosts

@@ -1,7 +1,10 @@
-//! Checks that no lease outlives its session. The lease is the time for which a conductor believes
-//! that it is allowed to act; the session is the cluster's record of that right. When the Raft log
-//! entry that ends a session is committed, the lease must already have expired. Machines refuse a
-//! late command anyway, so no other check would detect a violation.
+//! Checks that no lease outlives its session. A session is the cluster's record that a conductor is
+//! allowed to manage nodes. The lease is the time for which the conductor itself believes that it
+//! has this right. When the Raft log entry that ends a session is committed, the lease must already
+//! have expired.
+//!
+//! No other check would detect a violation, because the simulated machines refuse a late command
+//! anyway.
 
 use super::net::Host;
 use super::process::Process;

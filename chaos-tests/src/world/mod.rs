@@ -37,7 +37,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// With `Plant::AckBeforeSync`, only one in this many syncs of a disk is real.
 const HONEST_SYNC_ONE_IN: u64 = 40;
 
-/// The interval at which operators check that the wanted hosts are drained.
+/// The interval at which the simulated operators check that the hosts in `to_be_drained` are
+/// drained.
 const OPERATORS_POLL_MS: u64 = 250;
 
 /// How long the service manager waits before it restarts a conductor that has exited.
@@ -60,7 +61,7 @@ pub struct World {
     shared: SharedParts,
     /// The clients.
     pub workload: Workload,
-    /// The users of the machines that run flows.
+    /// The users of the machines that run provisioning flows, such as cleaning and deployment.
     pub users: Users,
     /// The fault injector.
     pub nemesis: Nemesis,
@@ -155,7 +156,7 @@ impl World {
         &self.shared.net
     }
 
-    /// The machines.
+    /// The machines that are only powered on and off.
     #[must_use]
     pub const fn farm(&self) -> &Farm {
         &self.shared.farm
@@ -185,7 +186,7 @@ impl World {
         self.hosts.keys().copied().collect()
     }
 
-    /// The processes that exist, stopped ones included.
+    /// The processes that exist, including paused ones.
     #[must_use]
     pub const fn processes(&self) -> &BTreeMap<Host, Process> {
         &self.processes
@@ -248,7 +249,8 @@ impl World {
             .check(self.now, running, &self.shared.oracle, &self.shared.trace);
     }
 
-    /// Leases that outlived their session.
+    /// The cases in which a conductor still believed that it was allowed to act (its lease) after
+    /// the cluster had ended its session.
     #[must_use]
     pub const fn leases(&self) -> &Leases {
         &self.leases
@@ -267,8 +269,8 @@ impl World {
                 .log(format_args!("conductor {host} ends by itself"));
             if self.processes.get(&host).is_some_and(Process::was_expelled) {
                 self.kill(host);
-                // Follow the error message's advice to the operator: rejoin with an empty
-                // directory.
+                // The conductor was removed from the cluster. Do what its error message tells the
+                // operator to do: rejoin with an empty data directory.
                 self.lose_disk(host);
                 self.restarts.insert(host, self.now + RESTART_MS);
                 continue;
@@ -321,7 +323,7 @@ impl World {
         self.workload.send(now, node, ask, &self.processes);
     }
 
-    /// The disk of a host; for faults.
+    /// Returns the disk of a host, for injecting disk faults.
     #[must_use]
     pub fn disk(&self, host: Host) -> Option<&MemDisk> {
         self.hosts.get(&host).map(|state| &state.disk)

@@ -16,8 +16,9 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a new member retries joining.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Has no effect here: a lost voter is replaced only by a waiting learner, and the simulation has
-/// none.
+/// How long a Raft voter must be unreachable to count as lost. This has no effect here: a lost
+/// voter is replaced only if a learner is waiting to become a voter, and the simulation has no such
+/// learner.
 const VOTER_LOST_AFTER: Duration = Duration::from_secs(30);
 
 /// Returns the cluster options of `host`. Every host is always configured as an initial member,

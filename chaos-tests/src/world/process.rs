@@ -1,9 +1,9 @@
-//! One conductor process: the production conductor on simulated ports, on a runtime of its own with
-//! paused time.
+//! One simulated conductor process: the production conductor with simulated I/O, on its own tokio
+//! runtime with paused time.
 //!
-//! A separate runtime per process makes `kill -9` and `SIGSTOP` realistic. Dropping the runtime
-//! ends every task at its current await. Not driving it stops every task between two polls while
-//! time passes for the other processes.
+//! A separate runtime per process makes `kill -9` and `SIGSTOP` realistic. For `kill -9`, the
+//! runtime is dropped, which ends every task at its current await. For `SIGSTOP`, the runtime is
+//! not driven, which stops every task between two polls while time passes for the other processes.
 
 use super::clock;
 use super::net::{Host, Net};
@@ -42,11 +42,11 @@ use uuid::Uuid;
 pub struct SharedParts {
     /// The network.
     pub net: Net,
-    /// The machines.
+    /// The machines that are only powered on and off.
     pub farm: Farm,
-    /// The machines that run flows.
+    /// The machines that run provisioning flows, such as cleaning and deployment.
     pub fleet: Fleet,
-    /// Whether conductors have `fast_track`.
+    /// Whether the conductors' option `fast_track` is on.
     pub fast_track: bool,
     /// The compute service.
     pub nova: Nova,
@@ -54,7 +54,7 @@ pub struct SharedParts {
     pub oracle: Oracle,
     /// The trace of the run.
     pub trace: Trace,
-    /// The bug that was planted, if any.
+    /// The deliberate bug that is enabled to test the checks, if any.
     pub plant: Plant,
     /// All hosts of the cluster.
     pub hosts: Vec<Host>,
@@ -69,11 +69,11 @@ pub struct Conductor {
     pub state: StateView,
     /// Its actors, which handle requests for nodes.
     pub actors: baton_actors::Conductor,
-    /// The bug that was planted, if any.
+    /// The deliberate bug that is enabled to test the checks, if any.
     pub plant: Plant,
 }
 
-/// The instance on a node; every node has one.
+/// Returns the UUID of the Nova instance on a node. In the simulation, every node has an instance.
 #[must_use]
 pub const fn instance_of(node: NodeId) -> Uuid {
     node.0
@@ -163,7 +163,8 @@ impl Process {
         fatal.is_some_and(|fatal| fatal.expelled)
     }
 
-    /// Its session and how much of its lease is left, on its own clock.
+    /// Returns the conductor's session with the cluster, and the time left on its lease: how much
+    /// longer, by its own clock, the conductor believes that it is allowed to manage nodes.
     #[must_use]
     pub fn lease(&self) -> Option<(Session, Duration)> {
         let actors = self.conductor()?.actors;
@@ -213,8 +214,10 @@ impl Drop for Process {
     }
 }
 
-/// Wraps the check of the conductor's lease (its right to act) that comes right before a command is
-/// sent. Passes the node's epoch on, so that the simulated machine records it with the command.
+/// Wraps the check of the conductor's lease (its right to act), which runs right before a command
+/// is sent to a BMC. The wrapper passes the node's epoch to the simulated machine, which records it
+/// with the command. The epoch is a number that increases when another conductor takes over the
+/// node.
 struct RecordingLeaseCheck {
     lease: Arc<Lease>,
     port: Arc<FarmPort>,

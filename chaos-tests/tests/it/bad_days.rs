@@ -1,4 +1,4 @@
-//! Events that hit a whole rack, with conductors killed meanwhile.
+//! Tests of events that hit a whole rack (`BadDay`), during which conductors are also killed.
 
 use super::seeds::assert_clean;
 use baton_chaos_tests::plant::Plant;
@@ -34,8 +34,8 @@ fn a_restore_gives_no_running_machine_away() {
     survives(BadDay::Restore);
 }
 
-/// Runs a bad day with a dozen machines. These decisions are made for each node separately, so
-/// forty would test nothing more.
+/// Runs the event `day` with a dozen machines instead of forty. In the tests below, conductors
+/// decide for each node separately, so forty machines would test nothing more.
 fn a_dozen_survive(day: BadDay) {
     let report = assert_clean(Plan {
         machines: 12,

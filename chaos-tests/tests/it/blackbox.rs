@@ -1,10 +1,13 @@
-//! Black box rounds for the test suite. Every run has rounds that only switch machines and a short
-//! one with provisioning flows, all with fixed seeds. The nightly run adds longer ones and a fresh
+//! Black-box tests: the `baton-chaos` program injects faults into a cluster of real `baton`
+//! processes. Each test plays one such run, called a round.
+//!
+//! The normal test suite has rounds that only power machines on and off, and one short round with
+//! provisioning flows, all with fixed seeds. The nightly suite adds longer rounds and a random
 //! seed.
 //!
-//! The tests use the `baton` binary beside the harness. A test run of the workspace has just built
-//! it; to test this package alone, build it first. Building it here would take longer than the
-//! test.
+//! The tests use the `baton` binary in the directory of `baton-chaos`. `cargo test` for the whole
+//! workspace builds that binary. To test this package alone, run `cargo build` first. Building the
+//! binary here would take longer than the test.
 
 use baton_chaos_tests::blackbox::SKIPPED;
 use serde_json::Value;
@@ -12,13 +15,14 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 use std::process::Command;
 
-/// A round without flows, which takes about a minute.
+/// The options of a round without provisioning flows, which takes about a minute.
 const POWER: &[&str] = &["--trouble-s", "30", "--flow-machines", "0"];
-/// A round in which each flow runs several times, which takes two to four minutes.
+/// The options of a round in which each provisioning flow runs several times, which takes two to
+/// four minutes.
 const LONG: &[&str] = &["--trouble-s", "120"];
 
-/// Runs a round, which must have no violations. Returns its summary, or `None` if this host cannot
-/// run the black box.
+/// Runs a round, which must have no violations. Returns its summary, or `None` if the test cannot
+/// use namespaces and nftables on this host.
 fn play(name: &str, seed: u64, options: &[&[&str]]) -> Option<Value> {
     let out = format!("{}/blackbox-{name}", env!("CARGO_TARGET_TMPDIR"));
     let harness = Path::new(env!("CARGO_BIN_EXE_baton-chaos"));
@@ -34,7 +38,8 @@ fn play(name: &str, seed: u64, options: &[&[&str]]) -> Option<Value> {
         .expect("the harness runs");
     let stdout = String::from_utf8_lossy(&output.stdout);
     eprintln!("{stdout}{}", String::from_utf8_lossy(&output.stderr));
-    // A user without the rights for namespaces may skip this test; CI must not.
+    // The test is skipped for a user who is not allowed to use namespaces and nftables. In CI, a
+    // skip is a failure.
     let is_skipped = output.status.code() == Some(SKIPPED.into());
     let may_skip = std::env::vars_os().all(|(name, _)| name != "CI");
     assert!(

@@ -1,5 +1,6 @@
-//! Tests of the simulation for every test run: a few seeds, their determinism, and planted bugs
-//! that it must detect.
+//! The simulation's part of the normal test suite. It checks that a few seeds run without
+//! violations, that runs are deterministic, and that the simulation detects deliberately planted
+//! bugs.
 
 mod bad_days;
 mod blackbox;

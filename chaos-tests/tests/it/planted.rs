@@ -1,12 +1,12 @@
-//! The harness detects bugs: some seed catches each planted bug, through the invariant that is
-//! meant for it.
+//! Tests that the simulation detects bugs. Each `Plant` is a deliberate bug. With some seed, that
+//! bug must violate the invariant that is meant to catch it.
 
 use baton_chaos_tests::plant::Plant;
 use baton_chaos_tests::scenario::{Plan, run};
 use baton_chaos_tests::world::nemesis::FaultMix;
 
-/// The number of seeds to try. If that many miss a bug, a normal run with a few seeds would miss it
-/// too.
+/// The number of seeds to try. If this many seeds miss a bug, a normal test run with a few seeds
+/// would miss the bug too.
 const SEEDS_MAX: u64 = 60;
 
 fn first_catch(plan: impl Fn(u64) -> Plan, by: &[&str]) -> Option<Plan> {
@@ -48,8 +48,8 @@ fn disks_that_acknowledge_before_they_sync_are_caught() {
     assert_eq!(honest.violations, [], "seed {}", caught.seed);
 }
 
-/// Asserts that one of these invariants catches the planted bug, and that the same run without the
-/// bug is clean.
+/// Asserts that one of the invariants named in `by` catches the planted bug, and that the same run
+/// without the bug has no violations.
 fn assert_caught(plant: Plant, by: &[&str]) {
     let plan = |seed| Plan {
         plant,
@@ -98,10 +98,10 @@ fn events_that_two_send_are_caught() {
     assert_caught(Plant::TwoNotifiers, &["notified"]);
 }
 
-/// Asserts that this invariant of flows catches the planted bug, and that the same run without the
-/// bug is clean.
+/// Asserts that `invariant`, an invariant of provisioning flows, catches the planted bug, and that
+/// the same run without the bug has no violations.
 fn assert_caught_in_flows(plant: Plant, invariant: &str) {
-    // Many flows in a short run: the cost of a run is mostly its length.
+    // Use many machines in a short run, because the CPU time of a run depends mostly on its length.
     let plan = |seed, plant| Plan {
         machines: 1,
         flow_machines: 24,

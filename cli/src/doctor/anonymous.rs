@@ -68,7 +68,8 @@ impl Kind {
     fn of(name: &str) -> Option<Self> {
         let name = name.to_lowercase();
         let found = NAMES.iter().find(|(part, _)| name.contains(part));
-        // A name with `@` is an annotation of a property.
+        // A name with `@` is a Redfish annotation of a property, not the property itself, so it is
+        // not sensitive.
         found.map(|(_, kind)| *kind).filter(|_| !name.contains('@'))
     }
 }
@@ -187,8 +188,9 @@ impl Redactor {
     }
 }
 
-/// Whether the sensitive value `text` is also replaced where it occurs inside other properties. A
-/// value that is short or has no digit is not, because it could be a common word.
+/// Whether the sensitive value `text` is also replaced where it occurs inside other properties.
+/// Returns false for a value that is short or has no digit, because such a value could be a common
+/// word.
 fn is_replaced_everywhere(text: &str) -> bool {
     text.len() >= LENGTH_MIN && text.contains(|c: char| c.is_ascii_digit())
 }

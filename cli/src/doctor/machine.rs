@@ -13,11 +13,11 @@ use hyper::{Method, Uri};
 use serde_json::Value;
 use std::path::Path;
 
-/// Interfaces that every node needs.
+/// The Ironic hardware interfaces that every node needs.
 const ALWAYS: [&str; 2] = ["power", "management"];
 
-/// Runs all checks of a node in sequence. They contact its BMC and the servers of its boot files.
-/// `config` is the configuration of a conductor, if available.
+/// Runs all checks of a node in sequence. The checks contact the node's BMC and the servers of its
+/// boot files. `config` is the configuration of a conductor, if available.
 pub(super) async fn examine(
     operator: &AdminClient,
     config: Option<&Config>,
@@ -33,7 +33,7 @@ pub(super) async fn examine(
     let image = node["instance_info"]["image_source"].as_str();
     let mut slots = ALWAYS.to_vec();
     slots.extend(is_deployed.then_some("boot"));
-    // Without an image there is nothing to deploy yet.
+    // Validate the deploy interface only if the node already has an image to deploy.
     slots.extend(image.filter(|_| is_deployed).map(|_| "deploy"));
     let validated = operator.get(&format!("{path}/validate")).await?;
     for slot in slots {
@@ -128,8 +128,8 @@ pub(crate) async fn fetch(what: &str, url: &str) -> CheckResult {
     let client = Client::new(base);
     match client.send(Method::HEAD, path, None).await {
         Ok((200..=299 | 405, _)) => Ok(shown),
-        // A redirect or a 401 is not a failure: a real deployment follows redirects and can have
-        // credentials for the server, unlike this check.
+        // A redirect or a 401 is not a failure. This check follows no redirects and sends no
+        // credentials, but a real deployment can do both.
         Ok((300..=399 | 401, _)) => Ok(format!(
             "{shown}: the server responds; the file was not checked"
         )),

@@ -34,9 +34,9 @@ use tokio::time::{Instant, timeout};
 /// The message of a check: `Ok` describes what passed, `Err` the problem and its remedy.
 type CheckResult = Result<String, String>;
 
-/// A function that loads the policy file of a configuration and returns an error message if the
-/// file is unusable. The `baton` binary supplies the function, because the policy language is
-/// implemented in the `api` crate.
+/// A function that loads the API's access policy file named in a configuration, and returns an
+/// error message if the file is unusable. The `baton` binary supplies the function, because the
+/// policy language is implemented in the `api` crate.
 pub type CheckPolicy = fn(&Config) -> Result<(), String>;
 
 /// Prefix of the line of a failed check.
@@ -50,7 +50,8 @@ const RENEW_BEFORE: Duration = Duration::from_secs(14 * 24 * 3600);
 const FREE_BYTES_MIN: u64 = 2 << 30;
 
 /// Longest acceptable duration of a synchronous disk write. The duration matters because a change
-/// of the records is committed only after two conductors have written it to disk.
+/// to the cluster's records is committed only after a majority of the conductors have written it to
+/// disk.
 const WRITE_MAX: Duration = Duration::from_millis(20);
 
 /// Number of measured writes. The median is used.
@@ -183,8 +184,8 @@ fn certificate(cert: &Path, key: &Path, ca: Option<&Path>, host: &str) -> Result
     let name = ServerName::try_from(host)
         .map_err(|_| format!("`[DEFAULT] host` = {host} cannot be the name in a certificate"))?;
     let (own, intermediates) = chain.split_first().ok_or("the file is empty")?;
-    // Returns the fault that a client would find at time `at`. The validity period is checked
-    // before the issuer.
+    // Returns the certificate error that a client would get at time `at`. The verifier checks the
+    // validity period before the issuer.
     let verified = |at: Duration| {
         let at = UnixTime::since_unix_epoch(at);
         match verifier.verify_server_cert(own, intermediates, &name, &[], at) {
@@ -216,7 +217,7 @@ fn certificate(cert: &Path, key: &Path, ca: Option<&Path>, host: &str) -> Result
     }
 }
 
-/// Returns a verifier that trusts `ca`, or else the certificate itself.
+/// Returns a verifier that trusts `ca` or, without `ca`, the certificates in `chain`.
 fn verifier(
     chain: &[CertificateDer<'static>],
     ca: Option<&Path>,
@@ -257,8 +258,8 @@ fn files(config: &Config, check_policy: CheckPolicy) -> Vec<CheckResult> {
     found
 }
 
-/// When run as root, reports the files that baton's user (the owner of the data directory) cannot
-/// read.
+/// When run as root, reports the files that baton's system user cannot read. That user is taken to
+/// be the owner of the data directory.
 fn unreadable_secrets(config: &Config) -> Vec<CheckResult> {
     let (cluster, api, admin) = (&config.cluster, &config.api, &config.admin);
     let users = Some(&config.default.http_basic_auth_user_file);
@@ -419,7 +420,7 @@ fn address_in(url: &str) -> Option<String> {
 }
 
 /// Checks that `address` accepts a TCP connection. Unless `must_run` is set, a refused connection
-/// passes too, because the conductors of a cluster are started one after another.
+/// passes too: conductors are started one after another, so a peer might not be running yet.
 async fn reach(who: &str, address: &str, must_run: bool) -> CheckResult {
     let why = match timeout(CONNECT_LIMIT, TcpStream::connect(address)).await {
         Ok(Ok(_)) => return Ok(format!("{who} at {address}")),
@@ -500,7 +501,7 @@ mod tests {
         config.keystone_authtoken.auth_url = Some(format!("http://{closed}/v3"));
         let found = examine(&config, |_| Ok(())).await;
         let wrong = found.iter().filter_map(|found| found.as_ref().err());
-        // The disk of this computer may be a slow one.
+        // Ignore the check of the data directory, which fails if the test runs on a slow disk.
         let wrong: Vec<_> = wrong
             .filter(|why| !why.starts_with("data directory"))
             .collect();

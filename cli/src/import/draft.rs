@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 /// The network interfaces that reconfigure the switch ports of a machine.
 pub(super) const SWITCHED: [&str; 2] = ["neutron", "ironic-networking"];
 
-/// Fields of a node that an operator or user has set, beside its interfaces.
+/// The fields of a node that an operator or user can set, apart from the `*_interface` fields.
 const NODE: &[&str] = &[
     "uuid",
     "name",
@@ -80,8 +80,8 @@ impl Draft {
         self.node["driver"].as_str().unwrap_or_default()
     }
 
-    /// Copies the interfaces of `node` that baton has enabled, and adds a note for each other one.
-    /// `driver` is baton's description of the hardware type.
+    /// Copies each hardware interface of Ironic's `node` that is enabled in baton, and adds a note
+    /// for each interface that is not. `driver` is baton's description of the hardware type.
     pub(super) fn compose(&mut self, node: &Value, driver: &Value) {
         for slot in Slot::ALL {
             let key = format!("{}_interface", slot.as_str());

@@ -100,18 +100,20 @@ fn name(node: &Value) -> &str {
     name.unwrap_or_default()
 }
 
-/// If an operator has put `node` into maintenance, returns the request body that sets this
-/// maintenance again. Returns `None` for a maintenance caused by a fault, because such a
-/// maintenance ends automatically.
+/// If an operator has put `node` into maintenance, returns the request body that puts it into
+/// maintenance again with the same reason. Returns `None` if a fault caused the maintenance,
+/// because such a maintenance ends automatically.
 fn maintenance(node: &Value) -> Option<Value> {
     let by_hand = node["maintenance"] == true && node["fault"].is_null();
     let reason = node["maintenance_reason"].as_str().unwrap_or_default();
     by_hand.then(|| json!({"reason": reason}))
 }
 
-/// Detects an interrupted move from the `maintenance_reason` of Ironic's `node`. Returns `None` if
-/// no move was interrupted. Otherwise the inner value is the request body that restores the
-/// maintenance from before the move, or `None` if the node was not in maintenance.
+/// Detects an interrupted move from the `maintenance_reason` of Ironic's `node`. Returns:
+///
+/// - `None` if no move was interrupted
+/// - `Some(None)` if the node was not in maintenance before the interrupted move
+/// - otherwise, the request body that restores the maintenance from before the move
 fn interrupted_move(node: &Value) -> Option<Option<Value>> {
     let rest = node["maintenance_reason"].as_str()?.strip_prefix(BEGUN)?;
     let reason = rest.strip_prefix(BEFORE);
@@ -158,8 +160,8 @@ impl AdminClient {
         })
     }
 
-    /// Enables retries while a node is locked, because the work of an interrupted move may still
-    /// hold the lock.
+    /// Enables retries while a node is locked, because an operation that an interrupted move has
+    /// started can still hold the lock.
     pub(super) const fn waiting_for_locks(mut self) -> Self {
         self.lock_wait = LOCK_WAIT;
         self
@@ -185,8 +187,8 @@ impl AdminClient {
         Err(ClientError::new(error))
     }
 
-    /// Whether the record exists. Only a 404 with an error body of the API counts as "no"; any
-    /// other failure is an error.
+    /// Whether the record exists. Returns false only for a 404 whose body has the API's error
+    /// format; any other failure is an error.
     async fn has(&self, collection: &str, ident: &str) -> Result<bool, ClientError> {
         let path = format!("/v1/{collection}/{ident}");
         let (status, body) = self.send(Method::GET, &path, None).await?;
@@ -208,7 +210,7 @@ impl AdminClient {
 }
 
 impl Move<'_> {
-    /// Returns the nodes of Ironic that are named in `wanted`, or all if it is empty.
+    /// Returns the nodes of Ironic that are named in `wanted`, or all nodes if `wanted` is empty.
     async fn nodes(&self, wanted: &[String]) -> Result<Vec<Value>, ClientError> {
         let mut all: Vec<Value> = Vec::new();
         let mut path = "/v1/nodes/detail".to_owned();
@@ -267,8 +269,8 @@ impl Move<'_> {
                 draft.notes.extend(fetch(key, url).await.err());
             }
         }
-        // The BMC login above was tested from one conductor only, so the other conductors could
-        // lack the CA file.
+        // `redfish_verify_ca` can be the path of a CA file. The BMC login above was tested from one
+        // conductor only, so the other conductors could lack that file.
         if let Some(file) = info["redfish_verify_ca"].as_str()
             && file.starts_with('/')
         {
@@ -318,7 +320,8 @@ impl Move<'_> {
         self.all(&nodes, each, done).await
     }
 
-    /// Returns the network interfaces that reconfigure switch ports and are not enabled in baton.
+    /// Returns Ironic's network interface drivers (values of `network_interface`) that reconfigure
+    /// switch ports and are not enabled in baton.
     async fn missing_networks(&self) -> Result<Vec<&'static str>, ClientError> {
         let drivers = self.baton.get("/v1/drivers?detail=true").await?;
         let is_missing = |name: &&str| {
@@ -386,7 +389,7 @@ impl Move<'_> {
         Ok(here)
     }
 
-    /// Moves one node, from the beginning if an earlier move was interrupted.
+    /// Moves one node. If an earlier move of the node was interrupted, first undoes that move.
     async fn restart_move(&self, node: &Value) -> Result<Vec<String>, ClientError> {
         let Some(was) = interrupted_move(node) else {
             return self.move_node(node).await;
@@ -410,8 +413,8 @@ impl Move<'_> {
         let begun = json!({"reason": begun});
         self.ironic.maintain(uuid, Some(begun)).await?;
         let taken = async {
-            // Read the node again once it is idle: it may have been deployed since the list was
-            // read.
+            // Read the node again when it is idle, because it might have been deployed after the
+            // list of nodes was read.
             let node = self.ironic.wait_until_idle(uuid).await?;
             let draft = self.draft(&node).await?;
             self.create(&node, draft.node).await?;
@@ -440,8 +443,8 @@ impl Move<'_> {
         }
     }
 
-    /// Deletes the node in baton. In Ironic, ends the maintenance or restores the previous one,
-    /// `was`.
+    /// Deletes the node in baton. In Ironic, restores the maintenance `was` from before the move,
+    /// or ends the maintenance if `was` is `None`.
     async fn return_to_ironic(&self, uuid: &str, was: Option<Value>) -> Result<(), ClientError> {
         if self.baton.has("nodes", uuid).await? {
             let reason = json!({"reason": "moved to Ironic"});
@@ -452,7 +455,7 @@ impl Move<'_> {
         self.ironic.maintain(uuid, was).await
     }
 
-    /// Returns the moved nodes that are named in `wanted` to Ironic, or all if it is empty.
+    /// Returns moved nodes to Ironic: those named in `wanted`, or all if `wanted` is empty.
     pub(super) async fn undo(&self, wanted: &[String]) -> Result<(), ClientError> {
         let mut nodes = self.nodes(wanted).await?;
         nodes.retain(|node| {
@@ -473,12 +476,13 @@ impl Move<'_> {
             return self.return_to_ironic(uuid, was).await;
         }
         let mut was = None;
-        // `unchanged` fails if baton has deployed an instance since the move. Such a node must not
-        // be returned, because Ironic would consider the machine free.
+        // `unchanged` fails if baton has deployed an instance after the move. Such a node must not
+        // go back to Ironic, which would consider the machine free.
         if self.baton.has("nodes", uuid).await? {
             let here = self.unchanged(node).await?;
             self.update_ironic_power_state(uuid, &here, node).await?;
-            // Keep the maintenance: a technician may be working on the machine.
+            // If an operator has put the node into maintenance in baton, keep it in maintenance in
+            // Ironic: a technician might be working on the machine.
             was = maintenance(&here);
         }
         self.return_to_ironic(uuid, was).await
@@ -499,8 +503,8 @@ impl Move<'_> {
         if state == recorded || state.is_null() || recorded.is_null() {
             return Ok(());
         }
-        // In maintenance, baton's record of the power state may be stale, so the request might
-        // switch the machine.
+        // Skip the request for a node in maintenance. baton's record of its power state can be
+        // stale, so the request could really power the machine on or off.
         if here["maintenance"] == false {
             let path = format!("/v1/nodes/{uuid}/states/power");
             self.ironic.put(&path, json!({"target": state})).await?;
@@ -520,7 +524,8 @@ impl Move<'_> {
             let found = self.ironic.get(&format!("/v1/chassis/{chassis}")).await?;
             let draft = picked(&found, &["uuid", "description", "extra"]);
             let made = self.baton.post("/v1/chassis", draft.into()).await;
-            // The concurrent move of another node may have created the chassis.
+            // Ignore the error if the chassis exists now: the concurrent move of another node might
+            // have created it.
             if !self.baton.has("chassis", chassis).await? {
                 made?;
             }
@@ -546,7 +551,7 @@ impl Move<'_> {
         match state {
             "active" => self.baton.provision(uuid, "adopt", "active").await?,
             "available" => {
-                // Ironic already cleaned the machine when the node became available.
+                // Skip cleaning: Ironic already cleaned the machine when the node became available.
                 set("automated_clean", &Value::Bool(false)).await?;
                 self.baton.provision(uuid, "provide", "available").await?;
                 set("automated_clean", &node["automated_clean"]).await?;

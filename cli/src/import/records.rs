@@ -92,8 +92,8 @@ const SHARED: [(&str, &str, &[&str]); 3] = [
 ];
 
 impl Move<'_> {
-    /// Copies the shared records that baton lacks. A refused record causes a warning and does not
-    /// stop the import of nodes.
+    /// Copies the records that belong to no node (`SHARED`) and that baton lacks. If baton refuses
+    /// a record, this causes a warning and does not stop the import of nodes.
     pub(super) async fn copy_shared_records(&self, is_trial: bool) -> Result<(), ClientError> {
         for (collection, word, keys) in SHARED {
             let path = format!("/v1/{collection}?detail=true");
@@ -159,7 +159,7 @@ impl Move<'_> {
         Ok(())
     }
 
-    /// Copies the allocation of the node. The node must already have its instance.
+    /// Copies the allocation of the node. The node's `instance_uuid` must already be set in baton.
     pub(super) async fn allocate(&self, node: &Value) -> Result<(), ClientError> {
         let Some(allocation) = node["allocation_uuid"].as_str() else {
             return Ok(());

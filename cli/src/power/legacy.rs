@@ -1,6 +1,6 @@
-//! The fallback of `baton power` for an older conductor, as during an upgrade. Such a conductor
-//! cannot switch many machines with one request (a bulk action), so this module sends one request
-//! for each machine.
+//! The fallback of `baton power` for a conductor of an older version, for example during an
+//! upgrade. Such a conductor has no request that changes the power state of many machines (a bulk
+//! action), so this module sends one request for each machine.
 
 use super::super::batch::BatchLimits;
 use super::super::nodes::Node;
@@ -13,7 +13,8 @@ use std::time::Duration;
 const LIMIT: Duration = Duration::from_secs(900);
 
 impl AdminClient {
-    /// Switches one machine, and waits until it has the target power state.
+    /// Requests the power action for one machine, and waits until the machine has the target power
+    /// state.
     async fn switch(&self, name: &str, action: PowerAction) -> Result<(), ClientError> {
         let path = format!("/v1/nodes/{name}/states");
         let request = action.request();

@@ -1,4 +1,4 @@
-//! A byte string that bincode encodes with a single copy.
+//! A byte string that bincode encodes with one memory copy instead of byte by byte.
 
 use bytes::Bytes;
 use serde::de::Visitor;

@@ -1,14 +1,15 @@
 //! Encodes and decodes everything that this crate stores or sends to a peer. No other module
 //! imports bincode.
 //!
-//! A value is encoded as a *frame*: magic, schema, length, CRC-32, payload. The schema identifies
-//! the record's family (its type, such as log entry or vote) and its feature level (the version of
-//! the data format). So a record of another family or from a newer baton can be distinguished from
-//! a damaged record.
+//! A value is encoded as a *frame*: magic, schema, length, CRC-32, payload. The schema has two
+//! parts: the record's family (its type, such as log entry or vote) and its feature level (the
+//! version of the data format). With the schema, a reader can tell a damaged record from an intact
+//! one that has another type or was written by a newer baton.
 //!
-//! bincode is not self-describing: the payload types are baton's own structs and enums, which must
-//! only be extended in the ways that [`baton_model::level`] describes. Golden files in
-//! `tests/it/format/` freeze the bytes. If such a test fails, fix the code, not the test.
+//! bincode is not self-describing. So the payload types, which are baton's own structs and enums,
+//! must only be extended in the ways that [`baton_model::level`] describes. Tests compare the
+//! encoded bytes with golden files in `tests/it/format/`. If such a test fails, fix the code, not
+//! the test.
 
 pub mod blob;
 pub mod peer;
@@ -26,12 +27,13 @@ const MAGIC: [u8; 2] = *b"bt";
 /// The header size in bytes: magic 2, schema 2, length 4, checksum 4.
 pub const HEADER_LEN: usize = 12;
 
-/// Spare capacity after a frame. The store splits large values into chunks and appends a two-byte
-/// chunk count to each value; this lets it do so without reallocating.
+/// Spare capacity in the buffer of a frame. The store splits large values into chunks, and appends
+/// a two-byte chunk count to each value. With the spare capacity, appending the count needs no
+/// reallocation.
 const SPARE: usize = 2;
 
-/// The maximum size of a payload: sixteen times the largest proposal, and small enough to hold
-/// several copies in memory.
+/// The maximum size of a payload. It is sixteen times the size limit of a proposal, and small
+/// enough that several copies of a payload fit in memory.
 pub const PAYLOAD_MAX: usize = 16 << 20;
 
 /// The family of a record (high byte) and the feature level of its layout (low byte). The
@@ -43,7 +45,7 @@ pub struct Schema(pub u16);
 const LEVEL_BITS: u16 = 0xFF;
 
 impl Schema {
-    /// The same family with the layout of another level.
+    /// Returns the schema of the same family at the feature level `level`.
     fn at(self, level: u32) -> Self {
         let level = u16::try_from(level).unwrap_or(LEVEL_BITS);
         Self(self.0 & !LEVEL_BITS | level & LEVEL_BITS)
@@ -57,10 +59,11 @@ impl Schema {
     pub const LOG_ENTRY: Self = Self(0x0101);
     /// The Raft vote.
     pub const VOTE: Self = Self(0x0201);
-    /// A log id: the last committed one, or the last purged one.
+    /// A Raft log id: that of the last committed entry, or of the last purged entry.
     pub const LOG_ID: Self = Self(0x0301);
-    /// The metadata stored with the replicated state: last applied entry, membership, and the
-    /// generation of the valid records (installing a snapshot starts a new generation).
+    /// The metadata stored with the replicated state: the last applied log entry, the membership,
+    /// and the current generation. The generation is a number in the storage keys of the records;
+    /// installing a snapshot starts a new generation.
     pub const STATE_META: Self = Self(0x0401);
     /// One record of the replicated state.
     pub const STATE_RECORD: Self = Self(0x0501);
@@ -68,7 +71,8 @@ impl Schema {
     pub const COMMAND: Self = Self(0x0601);
     /// The reply to a command.
     pub const REPLY: Self = Self(0x0701);
-    /// A group of stored replies of one conductor, kept to deduplicate retried proposals.
+    /// A group of stored replies to the proposals of one conductor. They are kept so that a retried
+    /// proposal is not applied twice.
     pub const REPLIES: Self = Self(0x0901);
     /// A message between conductors.
     pub const PEER: Self = Self(0x0801);
@@ -146,7 +150,7 @@ impl From<CodecError> for std::io::Error {
     }
 }
 
-/// The one set of bincode options; changing any of them changes every stored byte.
+/// The only set of bincode options. Changing any option changes the format of all stored data.
 fn options() -> impl Options {
     bincode::DefaultOptions::new()
         .with_fixint_encoding()
@@ -186,7 +190,7 @@ pub fn encode<T: Serialize + ?Sized>(schema: Schema, value: &T) -> Result<Vec<u8
     Ok(bytes)
 }
 
-/// The feature level that a reader of this frame must have.
+/// The feature level that a conductor must support to decode this frame.
 #[must_use]
 pub fn level_of(frame: &[u8]) -> u32 {
     match frame {
@@ -214,7 +218,7 @@ fn seal(schema: Schema, bytes: &mut [u8]) -> Result<(), CodecError> {
     Ok(())
 }
 
-/// CRC-32 over the header before its checksum field, and the payload.
+/// CRC-32 over the header fields before the checksum, followed by the payload.
 fn checksum(header: &[u8], payload: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(header);
@@ -321,7 +325,8 @@ pub fn decode<T: DeserializeOwned>(schema: Schema, bytes: &[u8]) -> Result<T, Co
     decode_as(schema, bytes, LEVEL)
 }
 
-/// Decodes like a version of baton whose feature level is `newest`.
+/// Decodes a frame in the same way as a version of baton that supports feature levels up to
+/// `newest`.
 fn decode_as<T: DeserializeOwned>(
     schema: Schema,
     bytes: &[u8],
@@ -502,8 +507,8 @@ mod tests {
 
         #[test]
         fn a_valid_frame_around_arbitrary_payload_never_panics(payload: Vec<u8>, variant in 0_u32..16) {
-            // The first number selects an enum variant, and arbitrary bytes rarely select a valid
-            // variant.
+            // The first four bytes of a payload select an enum variant, and arbitrary bytes rarely
+            // select a valid one. So also test the payload with a small variant number in front.
             for payload in [payload.clone(), [variant.to_le_bytes().to_vec(), payload].concat()] {
                 let mut bytes = vec![0; HEADER_LEN];
                 bytes.extend(payload);

@@ -32,7 +32,7 @@ pub enum Purpose {
     Snapshot,
     /// Proposals, read barriers, membership and requests about nodes.
     Call,
-    /// Discovery and join requests from a process that does not call as a member.
+    /// Discovery and join requests, which the caller sends without identifying itself as a member.
     Join,
 }
 
@@ -44,7 +44,7 @@ pub struct Process {
     /// A random number chosen at process start. Distinguishes two processes with the same start
     /// count.
     pub nonce: u64,
-    /// The index of the last log entry on disk when the process started.
+    /// The index of the last Raft log entry on disk when the process started.
     pub log_end: u64,
     /// The feature level (version of the data format) that the process supports.
     pub level: u32,
@@ -104,21 +104,26 @@ pub enum HelloResponse {
     },
 }
 
-/// What a refused caller has to do. `Twin` and `Outdated` make the caller exit, so only an
-/// authoritative member sends them: the leader, or, if the calling conductor is itself the leader,
-/// one of its followers. Other members send [`Refusal::Now`]. Otherwise, if two processes ran as
-/// the same conductor, different members might each tell a different process to exit.
+/// What a refused caller has to do.
+///
+/// `Twin` and `Outdated` make the caller exit. Only an authoritative member sends them: the leader
+/// or, if the calling conductor is itself the leader, one of its followers. All other members send
+/// [`Refusal::Now`] instead.
+///
+/// Without this rule, two processes that run as the same conductor could both be told to exit, each
+/// by a different member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Refusal {
-    /// Try again later.
+    /// The refusal applies only for now; try again later.
     Now,
     /// Exit and do not restart: another process is running as this conductor.
     Twin,
-    /// Exit: the caller's data is older than what the conductor has acknowledged to its peers. The
-    /// next start rebuilds the data.
+    /// Exit: the caller's data directory lacks data that this conductor has already acknowledged to
+    /// its peers. At the next start, the conductor gets the data from the peers again.
     Outdated,
-    /// Exit, and keep the data: the responder belongs to the given cluster, which was restored from
-    /// a backup of the caller's cluster. Any member may send this.
+    /// Exit, and keep the data. The caller's cluster was replaced: the responder belongs to the
+    /// cluster with this id, which was restored from a backup of the caller's cluster. Any member
+    /// is allowed to send this refusal.
     #[serde(serialize_with = "baton_model::level::Since::<2>::variant")]
     Replaced(Uuid),
 }
@@ -167,9 +172,11 @@ pub enum AppendResult {
     All,
     /// The entries up to this log id are on disk.
     UpTo(Option<LogIdRec>),
-    /// The entry before the first one is missing or differs.
+    /// The entry that precedes the sent entries is missing from the receiver's log, or differs
+    /// there.
     Conflict,
-    /// The receiver has a higher vote than the sender.
+    /// The receiver has a higher vote than the sender. In openraft, a vote is a term together with
+    /// its candidate or leader.
     HigherVote(VoteRec),
 }
 
@@ -242,8 +249,9 @@ pub struct VoteResult {
 }
 
 impl VoteResult {
-    /// Converts openraft's response. `lease_kept` is whether the voter honoured the leader lease,
-    /// that is, had not heard from the previous leader for an election timeout before it voted.
+    /// Converts openraft's response. `lease_kept` tells whether the voter honoured the leader
+    /// lease: before it voted, it had not heard from the previous leader for a whole election
+    /// timeout.
     pub(crate) fn new(response: VoteResponse<TypeConfig>, lease_kept: bool) -> Self {
         Self {
             vote: response.vote.into(),
@@ -355,11 +363,12 @@ impl From<TransferResult> for TransferLeaderResponse<TypeConfig> {
 pub struct SnapshotHead {
     /// The leader's vote.
     pub vote: VoteRec,
-    /// The last entry that the snapshot includes.
+    /// The last Raft log entry that the snapshot includes.
     pub last_applied: Option<LogIdRec>,
     /// The membership as of that entry.
     pub membership: StoredMembershipRec,
-    /// The id of this snapshot transfer. Parts of an abandoned transfer are refused.
+    /// The id of this snapshot transfer. Each part of the snapshot repeats the id, so that the
+    /// receiver can refuse parts of an abandoned transfer.
     pub transfer: u64,
 }
 
@@ -392,7 +401,7 @@ pub struct Founder {
 /// The data that a founder sends to the other founders before the cluster exists.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FounderInfo {
-    /// The sender's id in `cluster.peers`.
+    /// The sender's id in the option `cluster.peers`, the list of initial members.
     pub conductor: RaftId,
     /// The sender's host name, address and random number.
     pub founder: Founder,
@@ -452,10 +461,10 @@ pub enum Request {
     /// Proposals for the leader, as one or more frames of [`Schema::COMMAND`]. Together they become
     /// one Raft log entry.
     Propose(Blob),
-    /// Asks the leader for the read index: the index that a reader must have applied to see
-    /// everything committed so far.
+    /// Asks the leader for the read index: the log index up to which a member must have applied
+    /// entries before its reads see everything committed so far.
     ReadIndex,
-    /// An encoded `PeerCall`, such as a request for a node.
+    /// An encoded `PeerCall`, such as an operation on a bare-metal node that the receiver manages.
     Call(Blob),
     /// A change of membership, for the leader.
     Membership(MembershipChange),
@@ -466,11 +475,13 @@ pub enum Request {
         /// The host name and address of the new member.
         member: Member,
     },
-    /// Asks the leader to transfer leadership to this member; zero lets the leader choose.
+    /// Asks the leader to transfer leadership to the member with this id; zero lets the leader
+    /// choose.
     HandOver(RaftId),
     /// A conductor renews its session (its right to manage nodes) at the leader.
     Renew(Session),
-    /// Discovery: asks the receiver to identify itself. A founder includes its `FounderInfo`.
+    /// Discovery: asks the receiver to identify itself. If the sender is a founder, it includes its
+    /// `FounderInfo`.
     Look(Option<FounderInfo>),
     /// Reserves an id under which a non-member can join. The cluster does not record which
     /// conductor the id was reserved for.
@@ -482,7 +493,8 @@ pub enum Request {
 pub enum LeaderError {
     /// The receiver is not the leader. Contains the leader, if the receiver knows it.
     NotLeader(Option<RaftId>),
-    /// The request may have been carried out, for example if the leader changed before the commit.
+    /// The outcome is unknown: the request might have been carried out, for example if the leader
+    /// changed before the commit.
     Unknown(String),
     /// The request was refused, and a retry would be refused too.
     Refused(String),
@@ -503,8 +515,8 @@ pub enum Response {
     SnapshotGoOn,
     /// To [`Request::SnapshotEnd`]: the receiver's vote.
     SnapshotInstalled(VoteRec),
-    /// To [`Request::Propose`]: the entry's index and a reply for each proposal, frames of
-    /// [`Schema::REPLY`].
+    /// To [`Request::Propose`]: the log entry's index, and a reply for each proposal. The replies
+    /// are frames of [`Schema::REPLY`].
     Proposed {
         /// The log index of the entry.
         index: u64,
@@ -540,13 +552,14 @@ pub enum Response {
     Standing(ClusterInfo),
 }
 
-/// The body of a [`Request::Call`]: a request that is unrelated to Raft. Add new variants at the
-/// end, because members of two versions communicate during an upgrade.
+/// The body of a [`Request::Call`]: a request that is unrelated to Raft. Add new variants only at
+/// the end: variants are encoded by position, and members with different versions of baton
+/// communicate during an upgrade.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum PeerCall {
-    /// A request for a node that the receiving conductor manages.
+    /// A request about a bare-metal node that the receiving conductor manages.
     Node(Forwarded),
-    /// Requests a report on how fresh the power states of the receiver's nodes are.
+    /// Requests a report on how long ago the receiver last read the power states of its nodes.
     Power { worst: u32 },
 }
 

@@ -2,7 +2,8 @@
 //!
 //! openraft's types change between its releases, so baton stores its own types instead. Their
 //! fields are encoded by position, and golden-file tests keep the bytes from changing. Proposals
-//! stay opaque bytes here: a follower stores and forwards them without decoding.
+//! (the commands in a log entry) stay opaque bytes here, so a follower can store and forward them
+//! without decoding.
 
 use super::blob::Blob;
 use super::{CodecError, Schema, decode, encode};
@@ -103,7 +104,7 @@ impl TryFrom<MembershipRec> for Membership {
     }
 }
 
-/// A membership and the entry that set it.
+/// A Raft membership and the id of the log entry that set it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StoredMembershipRec {
     set_by: Option<LogIdRec>,

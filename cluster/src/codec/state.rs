@@ -13,12 +13,12 @@ use serde::{Deserialize, Serialize};
 /// metadata is written in the same batch as the records that it describes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StateMeta {
-    /// The last entry that the records include.
+    /// The last Raft log entry that was applied to the records.
     pub last_applied: Option<LogId>,
     /// The membership as of that entry.
     pub membership: StoredMembership,
-    /// The generation of the valid records, which is a prefix of their storage keys. Installing a
-    /// snapshot starts a new generation.
+    /// The generation of the records that are currently valid. A generation is a number at the
+    /// start of each record's storage key. Installing a snapshot starts a new generation.
     pub generation: u32,
 }
 
@@ -109,8 +109,8 @@ pub fn record_key(change: Change) -> Vec<u8> {
     key
 }
 
-/// Returns the key byte for a kind of object. The bytes are stored, so never reuse a byte for
-/// another kind.
+/// Returns the byte that identifies a kind of object in a storage key. These bytes are on disk, so
+/// never reuse a byte for another kind.
 const fn kind_byte(kind: Kind) -> u8 {
     match kind {
         Kind::Port => 1,
@@ -131,16 +131,17 @@ const fn kind_byte(kind: Kind) -> u8 {
     }
 }
 
-/// The first byte of the key of a group of replies.
+/// The first byte of the storage key of a group of replies; see `REPLIES_GROUP`.
 pub const REPLIES_KIND: u8 = 4;
 
-/// The number of replies stored under one key. Every proposal stores its reply, about 50 bytes, so
-/// that a retry of the proposal can be answered without applying it again. With one key per reply,
-/// replies would be half of all writes. A group of this size takes a few KiB.
+/// The number of replies that are stored together under one storage key. The reply to every
+/// proposal is stored (about 50 bytes), so that a retry of the proposal can be answered without
+/// applying it again. If each reply had its own key, replies would be half of all writes. A group
+/// of this size takes a few KiB.
 pub const REPLIES_GROUP: u64 = 64;
 
-/// Encodes the group of stored replies to the proposals of `conductor` that contains the reply
-/// number `slot`. Returns `None` if the group is empty.
+/// Encodes one group of the stored replies to the proposals of `conductor`: the group that contains
+/// the reply with the number `slot`. Returns `None` if the group is empty.
 ///
 /// # Errors
 /// [`CodecError::TooLarge`].

@@ -9,7 +9,7 @@ use std::sync::Weak;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-/// Maximum of readers waiting for the next round. Further readers get `Unavailable`.
+/// Maximum number of readers that wait for the next round trip. Further readers get `Unavailable`.
 pub(crate) const WAITING_MAX: usize = 16 << 10;
 
 /// The channel on which a waiting reader receives its result.
@@ -33,8 +33,8 @@ pub(crate) async fn serve(
         let Some(cluster) = cluster.upgrade().map(Cluster::from_inner) else {
             return;
         };
-        // All queued readers arrived before this round starts, so its read index is valid for all
-        // of them.
+        // All queued readers arrived before the following `ReadIndex` request is sent, so the index
+        // in its response is valid for all of them.
         let mut waiting = vec![first];
         while let Ok(reader) = readers.try_recv() {
             waiting.push(reader);
@@ -45,7 +45,7 @@ pub(crate) async fn serve(
             outcome = cluster.read_round() => outcome,
         };
         for reader in waiting {
-            // A reader may have given up.
+            // The send fails if the reader has stopped waiting, which is harmless.
             drop(reader.send(outcome.clone()));
         }
     }

@@ -1,8 +1,12 @@
-//! [`Cluster`]: the handle through which the rest of baton uses a running member.
+//! [`Cluster`]: the handle through which the rest of baton uses a running member of the Raft
+//! cluster.
 //!
-//! Any member accepts proposals, read barriers and membership changes. It finds the leader and
-//! retries, with the same proposal id, until the timeout. Invariant: a failure is reported as
-//! `Unavailable` only if nothing can have been applied, and as `Unknown` otherwise.
+//! Any member accepts proposals (commands for the Raft log), linearizable reads and membership
+//! changes. The member finds the leader and retries until the timeout. A retried proposal keeps its
+//! id, so it is applied at most once.
+//!
+//! Invariant: a failure is reported as `Unavailable` only if the request was certainly not applied,
+//! and as `Unknown` otherwise.
 
 mod barrier;
 mod proposals;
@@ -49,12 +53,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
-/// Maximum size of an encoded proposal. The largest realistic proposal, a node with a config drive
-/// reference and its `driver_info`, takes some tens of KiB.
+/// Maximum size of an encoded proposal. The largest realistic proposal takes some tens of KiB: it
+/// is a node record with its `driver_info` and a reference to a config drive.
 pub const PROPOSAL_BYTES_MAX: usize = 1 << 20;
 
-/// Timeout of one attempt to reach the leader. Longer than an election, so that a slow disk is not
-/// mistaken for a dead leader.
+/// Timeout of one attempt to reach the leader. It is longer than an election takes, so that a
+/// leader with a slow disk is not mistaken for a dead one.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(2);
 
 /// Pause before the next attempt. A new leader needs some 5 to 13 ms until it accepts its first
@@ -95,12 +99,13 @@ pub(crate) struct Inner {
     pub(crate) proposals: mpsc::Sender<QueuedProposal>,
     pub(crate) vault: Arc<LockedStorage>,
     pub(crate) vitals: Vitals,
-    /// Whether an operator wants this conductor to leave.
+    /// Whether an operator wants this conductor to leave the cluster.
     pub(crate) leaving: watch::Sender<bool>,
 }
 
 impl Inner {
-    /// Spawns a task that must run as long as the member. The process exits if the task ends.
+    /// Spawns a task that must run for as long as the member runs. The process exits if the task
+    /// ends.
     pub(crate) fn start(
         &self,
         name: &'static str,
@@ -159,8 +164,8 @@ impl Cluster {
         Self(inner)
     }
 
-    /// Returns the monitor of vital tasks, those that must run as long as the process. If such a
-    /// task ends, the failure is published in [`Cluster::fatal`].
+    /// Returns the monitor of the vital tasks, which are the tasks that must run for as long as the
+    /// process runs. If such a task ends, the failure is published in [`Cluster::fatal`].
     #[must_use]
     pub fn vitals(&self) -> Vitals {
         self.0.vitals.clone()
@@ -194,7 +199,7 @@ impl Cluster {
         &self.0.store
     }
 
-    /// This conductor.
+    /// The id of this conductor.
     #[must_use]
     pub fn conductor(&self) -> ConductorId {
         ConductorId(self.0.local.id)
@@ -231,7 +236,7 @@ impl Cluster {
         self.0.view.clone()
     }
 
-    /// Returns a receiver for the index of the last locally applied entry.
+    /// Returns a receiver for the index of the last Raft log entry that this member has applied.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.0.applied.clone()
@@ -267,8 +272,8 @@ impl Cluster {
 
     // --- Requests to the leader ------------------------------------------------------------------
 
-    /// Sends `request` to the leader, which may be this member. Retries until the leader responds
-    /// or refuses, or `timeout` has passed.
+    /// Sends `request` to the leader, which can be this member itself. Retries until the leader
+    /// responds or refuses, or `timeout` has passed.
     pub(crate) async fn call_leader(
         &self,
         timeout: Duration,
@@ -410,10 +415,10 @@ impl Cluster {
 
     // --- Reads -----------------------------------------------------------------------------------
 
-    /// Waits until everything that was committed before this call is applied here.
+    /// Waits until this member has applied everything that was committed before this call.
     ///
     /// # Errors
-    /// [`ProposeError::Unavailable`] if no leader confirmed it in time.
+    /// [`ProposeError::Unavailable`] if no leader confirmed the commit index in time.
     pub async fn linearizable(&self) -> Result<(), ProposeError> {
         let (reader, outcome) = oneshot::channel();
         self.0
@@ -450,8 +455,7 @@ impl Cluster {
 
     // --- Membership ------------------------------------------------------------------------------
 
-    /// Makes a change of membership, from any member. Adding a learner waits until it has caught
-    /// up.
+    /// Changes the Raft membership. Works on any member.
     ///
     /// # Errors
     /// [`ClusterError::Refused`] or [`ClusterError::Unconfirmed`].
@@ -479,7 +483,7 @@ impl Cluster {
         let deadline = Instant::now() + limit;
         let mut metrics = self.0.raft.metrics();
         while self.leader_id() != Some(to) {
-            // A transfer request is cheap and may have no effect, so it is repeated until
+            // A transfer request is cheap, but does not always succeed, so it is repeated until
             // leadership has moved.
             let left = deadline.saturating_duration_since(Instant::now());
             self.call_leader(left, &Request::HandOver(to)).await?;

@@ -1,9 +1,9 @@
-//! Batches proposals: all proposals that arrive while earlier Raft log entries are in flight share
-//! the next entry.
+//! Batches proposals (commands for the Raft log). All proposals that arrive while earlier log
+//! entries are still being committed share the next entry.
 //!
 //! The cost of an entry (a round trip, an fsync on each member, openraft's bookkeeping) hardly
 //! depends on its content, so batching is what makes throughput grow with the number of writers. A
-//! single proposal is sent immediately.
+//! proposal never waits for a batch to fill up.
 
 use super::window::WindowSlot;
 use super::{Cluster, Failure, Inner};
@@ -23,8 +23,8 @@ use tokio_util::sync::CancellationToken;
 /// conductor can have in flight; see the module `window`.
 pub(crate) const WAITING_MAX: usize = 4096;
 
-/// Maximum of entries that one member has in flight: one is written to disk while the next is being
-/// sent.
+/// Maximum number of uncommitted log entries that one member has proposed at a time. With two, one
+/// entry is written to disk while the next is being sent.
 const ENTRIES_IN_FLIGHT: usize = 2;
 
 /// Maximum of proposal bytes in one entry, unless a single proposal is larger. That is a few
@@ -39,8 +39,8 @@ pub(crate) struct QueuedProposal {
     pub(crate) caller: ProposalCaller,
 }
 
-/// The reply channel and the sequence number of a proposal. The caller may stop waiting while the
-/// proposal is still retried.
+/// The reply channel and the sequence number of a proposal. The proposal can still be retried after
+/// its caller has stopped waiting.
 pub(crate) struct ProposalCaller {
     pub(crate) outcome: oneshot::Sender<Outcome>,
     pub(crate) slot: WindowSlot,
@@ -56,7 +56,7 @@ impl ProposalCaller {
     }
 }
 
-/// The entry's index and the reply to this proposal.
+/// The index of the log entry that contains a proposal, and the reply to that proposal.
 pub(crate) type Outcome = Result<(u64, Reply), ProposeError>;
 
 /// Proposals that become one entry.
@@ -144,7 +144,8 @@ pub(crate) async fn serve(
         let Some(first) = next else {
             return;
         };
-        // Proposals that arrive during the wait for a permit join the batch.
+        // Each log entry in flight needs a permit. Proposals that arrive during the wait for the
+        // permit join this batch.
         let permit = tokio::select! {
             biased;
             () = stop.cancelled() => return,
@@ -171,8 +172,8 @@ pub(crate) async fn serve(
     }
 }
 
-/// Returns the proposal if its deadline has not passed. Otherwise fails it as `Unavailable`, since
-/// it was never sent.
+/// Returns the proposal if its deadline has not passed. Otherwise fails it as `Unavailable`
+/// (certainly not applied), because it was never sent.
 fn in_time(waiting: QueuedProposal) -> Option<QueuedProposal> {
     if Instant::now() < waiting.deadline {
         return Some(waiting);

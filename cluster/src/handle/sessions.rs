@@ -1,6 +1,6 @@
 //! Conductor sessions. A session is a conductor's right to manage nodes, and expires unless the
-//! conductor keeps renewing it at the Raft leader. Here a member renews its own session, and the
-//! leader marks conductors as down whose sessions have expired.
+//! conductor keeps renewing it at the Raft leader. This module has both sides: a member renews its
+//! own session, and the leader marks a conductor as down when its session has expired.
 
 use super::unavailable;
 use super::{Cluster, Inner};
@@ -19,8 +19,9 @@ use std::sync::Weak;
 /// Checks for expired sessions for as long as the member runs. Acts only while this member is the
 /// leader.
 pub(crate) async fn watch(inner: Weak<Inner>) {
-    // The sessions whose end could not be committed in the last check. Without a quorum this fails
-    // in every check, 40 times a second, so only the first failure is logged.
+    // The expired sessions for which the last check could not commit `ConductorDown`. Without a
+    // quorum, the commit fails in every check, 40 times a second. This list ensures that only the
+    // first failure is logged.
     let mut failed = Vec::new();
     loop {
         let Some(strong) = inner.upgrade() else {
@@ -70,9 +71,12 @@ pub(crate) async fn watch(inner: Weak<Inner>) {
     }
 }
 
-/// Proposes `ConductorDown` to the local Raft instance, and only while `term` lasts. The proposal
-/// must not be forwarded to the next leader. This member may have missed the renewals only because
-/// it was partitioned, and the next leader may have renewed the session meanwhile.
+/// Proposes `ConductorDown` to the local Raft instance, and only while this member is the leader of
+/// `term`.
+///
+/// The proposal must not be forwarded to the next leader. This member might have missed the
+/// session's renewals only because it was itself cut off from the network, and the conductor might
+/// meanwhile have renewed the session at the next leader.
 async fn declare_down(inner: &Inner, term: u64, session: Session) -> Result<(), String> {
     let limit = inner.service.sessions.periods().ttl;
     let written = async {

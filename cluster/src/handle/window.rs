@@ -1,9 +1,11 @@
-//! Assigns sequence numbers to proposals, so that a retry is always recognised as a duplicate.
+//! Assigns sequence numbers to proposals (commands for the Raft log), so that a retry is always
+//! recognised as a duplicate.
 //!
-//! The state machine recognises a retry by its stored reply, and keeps the replies to only the last
-//! [`RETRY_SLOTS`] proposals of each conductor. So the sequence number of a proposal that is still
-//! being retried must stay within that distance of the newest number. Otherwise its reply would be
-//! forgotten, and the retry would be applied as a new proposal.
+//! The state machine stores the reply to each proposal, and recognises a retry by finding that
+//! reply. It keeps only the replies to the last [`RETRY_SLOTS`] proposals of each conductor. So
+//! while a proposal is still being retried, new sequence numbers must not get that far ahead of its
+//! number. Otherwise its reply would be forgotten, and the retry would be applied as a new
+//! proposal.
 
 use baton_model::state::RETRY_SLOTS;
 use std::collections::BTreeSet;
@@ -57,8 +59,8 @@ impl Window {
         })
     }
 
-    /// Allocates the next sequence number, waiting while the oldest number in use is too far
-    /// behind.
+    /// Allocates the next sequence number. Waits while that number would be `RETRY_SLOTS` or more
+    /// ahead of the oldest number in use.
     pub(crate) async fn enter(&self) -> WindowSlot {
         loop {
             let left = self.0.left.notified();

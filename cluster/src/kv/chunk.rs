@@ -1,20 +1,23 @@
 //! Splits large values into chunks for the storage engine, and joins them again when loading.
 //!
-//! sled puts any page larger than a quarter of a segment (the unit in which it allocates its data
-//! file) into a separate file that it never fsyncs. So no value above [`CHUNK_MAX`] must reach
-//! sled. A stored key is the caller's key followed by a two-byte chunk number; the first chunk ends
-//! with the number of chunks. Chunks have no checksums of their own: the joined value is a frame of
-//! `crate::codec`, whose checksum verifies it.
+//! sled allocates its data file in units called segments. It puts any page larger than a quarter of
+//! a segment into a separate file, which it never fsyncs. So values larger than [`CHUNK_MAX`] must
+//! not reach sled.
+//!
+//! The key of a chunk is the caller's key followed by a two-byte chunk number. The first chunk ends
+//! with the number of chunks. Chunks have no checksums of their own, because the joined value is a
+//! frame of `crate::codec`, which has a checksum.
 
 use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
 use std::collections::BTreeMap;
 
-/// Maximum chunk size: 64 KiB including the two-byte chunk count. With 8 MiB segments, values of up
-/// to about 120 KiB keep sled's pages small enough. Using about half of that leaves space for the
-/// keys.
+/// Maximum chunk size: 64 KiB including the two-byte chunk count. With 8 MiB segments, a sled page
+/// must stay under 2 MiB, which it does with values of up to about 120 KiB. The limit is about half
+/// of that, to leave space for the keys.
 pub const CHUNK_MAX: usize = (64 << 10) - 2;
 
-/// Maximum of chunks per value: enough for the largest frame (16 MiB), plus one for its header.
+/// Maximum number of chunks per value: 256 chunks of 64 KiB for the largest payload (16 MiB), plus
+/// one more for the frame's header.
 const CHUNKS_MAX: usize = 257;
 
 /// An engine that takes values of any size up to 16 MiB.
@@ -26,8 +29,8 @@ pub struct Chunked<E> {
 }
 
 impl<E: Engine> Chunked<E> {
-    /// Wraps `engine`, which must hold only what a `Chunked` wrote. Load both trees before the
-    /// first write.
+    /// Wraps `engine`, which must hold only what a `Chunked` wrote. Call `load` for both
+    /// `Tree::Log` and `Tree::State` before the first write.
     pub const fn new(engine: E) -> Self {
         Self {
             engine,

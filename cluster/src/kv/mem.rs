@@ -29,7 +29,8 @@ struct Content {
     sync_only_every: u64,
     syncs: u64,
     identity: Option<Identity>,
-    /// See [`crate::identity::DataDir::seat`].
+    /// The random number that identifies this data directory; see
+    /// [`crate::identity::DataDir::seat`].
     seat: Option<u64>,
 }
 
@@ -50,7 +51,8 @@ impl Content {
 
 impl MemDisk {
     fn content(&self) -> MutexGuard<'_, Content> {
-        // A panic while holding this lock is a failed test already.
+        // Ignore poisoning: if a thread panicked while holding this lock, the test has already
+        // failed.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -78,7 +80,7 @@ impl MemDisk {
         content.synced = synced;
     }
 
-    /// Makes the next sync fail, losing what it should have made durable.
+    /// Makes the next sync fail. The writes that it should have made durable are lost.
     pub fn fail_next_sync(&self) {
         self.content().fail_sync = true;
     }
@@ -89,8 +91,8 @@ impl MemDisk {
     }
 
     /// Makes only one in `every` syncs take effect, though all report success. The chaos tests
-    /// inject this fault to show that they would detect a member that acknowledges before it has
-    /// synced.
+    /// inject this fault to show that they would detect a member that acknowledges Raft log entries
+    /// before they are on disk.
     pub fn sync_only_every(&self, every: u64) {
         self.content().sync_only_every = every;
     }
@@ -113,7 +115,8 @@ impl MemDisk {
         *self.content().seat.get_or_insert_with(generate)
     }
 
-    /// Erases the data and the identity, so that a new member can use the disk.
+    /// Erases the data and the member's identity (cluster id and conductor id), so that a new
+    /// member can use the disk.
     pub(crate) fn clear(&self) {
         let mut content = self.content();
         content.synced.clear();

@@ -23,9 +23,10 @@ use std::sync::Arc;
 /// One of the two trees of a store.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Tree {
-    /// The Raft log, the vote, and the last committed and last purged log ids.
+    /// The Raft log, this member's Raft vote, and the log ids of the last committed and the last
+    /// purged entry.
     Log,
-    /// The replicated state, and the id of the last applied entry.
+    /// The replicated state, and the id of the last Raft log entry that was applied to the state.
     State,
 }
 
@@ -38,7 +39,7 @@ pub enum Op {
         tree: Tree,
         /// The key. Numbers in keys are big-endian, so that keys sort numerically.
         key: Vec<u8>,
-        /// The value, a frame of [`crate::codec`].
+        /// The value, as encoded by [`crate::codec`] (a header and a payload).
         value: Vec<u8>,
     },
     /// Removes `key`.
@@ -53,14 +54,14 @@ pub enum Op {
 /// Whether a write must survive a power cut before the call returns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Durability {
-    /// The write may be lost. If it survives, all earlier writes survive too.
+    /// A power cut can lose the write. If the write survives, all earlier writes survive too.
     Buffered,
     /// The write and all earlier writes are on disk when the call returns.
     Synced,
 }
 
-/// An error of a storage engine. Only [`KvError::Busy`] is retried: a store that failed once is not
-/// trusted.
+/// An error of a storage engine. An operation is retried only after [`KvError::Busy`]. After any
+/// other error the engine is no longer trusted.
 #[derive(Debug, thiserror::Error)]
 pub enum KvError {
     /// An I/O operation failed.
@@ -83,11 +84,11 @@ pub enum KvError {
         "the store was written by a newer version of baton; start that version again, or a later one ({detail})"
     )]
     Newer {
-        /// The error from decoding the record, or the feature level (version of the data format)
-        /// that this baton does not support.
+        /// What this version could not read: either the error from decoding a record, or the
+        /// store's feature level (the version of its data format).
         detail: String,
     },
-    /// The store is encrypted with a key that this conductor does not have.
+    /// The store is encrypted with an encryption key that this conductor does not have.
     #[error(transparent)]
     Key(KeyError),
     /// Another process has the store open.
@@ -96,7 +97,7 @@ pub enum KvError {
     /// An invariant on which the durability of the engine depends was violated.
     #[error("internal error of the store: {detail}")]
     Rule {
-        /// The rule and what was seen.
+        /// The violated invariant, and what was found instead.
         detail: String,
     },
 }
@@ -117,8 +118,8 @@ impl From<KvError> for io::Error {
 /// The callback that [`Engine::load`] calls for each key and value.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), KvError> + 'a;
 
-/// A store of two trees. Calls come from one thread at a time, in the order that the caller wants
-/// on disk.
+/// A store of two trees. Only one thread calls the engine at a time. Writes must reach the disk in
+/// the order of the calls.
 pub trait Engine: Send {
     /// Calls `visit` for every key and value of `tree`, in the order of the keys.
     ///
@@ -126,13 +127,15 @@ pub trait Engine: Send {
     /// [`KvError::Damaged`], [`KvError::Io`], or any error that `visit` returns.
     fn load(&mut self, tree: Tree, visit: &mut Visit<'_>) -> Result<(), KvError>;
 
-    /// Applies `ops` in order, atomically within each tree, the log tree first.
+    /// Applies `ops` in order. The operations on one tree are atomic, and the log tree is written
+    /// before the state tree.
     ///
     /// # Errors
-    /// Any; afterwards the engine must not be used again.
+    /// Any `KvError`. After an error the engine must not be used again.
     fn write(&mut self, ops: Vec<Op>, durability: Durability) -> Result<(), KvError>;
 
-    /// Returns a function that measures the disk usage in bytes, and that any thread may call.
+    /// Returns a function that measures the disk usage in bytes. The function can be called from
+    /// any thread.
     fn gauge(&self) -> Gauge;
 }
 

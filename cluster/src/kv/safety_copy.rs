@@ -1,12 +1,13 @@
-//! A copy of the store that protects the store while it is being opened.
+//! A temporary copy of the store's directory, which protects the data while sled opens the store.
 //!
-//! sled repairs a store while opening it. It treats a failed read as the incomplete end of its log,
-//! and overwrites what follows. So one failed read, or a kill during a repair, could lose
-//! acknowledged writes. If opening fails, the same process restores the copy; if the process is
-//! killed, the next one does. The copy is removed when the whole store has been read.
+//! sled repairs a store while opening it. If a read fails, sled assumes that its own log ends
+//! there, and overwrites the rest. So one failed read, or a kill during a repair, could lose
+//! acknowledged writes. If opening fails, the same process restores the copy. If the process is
+//! killed, the next process restores the copy. The copy is removed when the whole store has been
+//! read.
 //!
 //! - `<data>/store.copying/`: a copy that is incomplete or no longer needed
-//! - `<data>/store.before/`: the store as it was before a start that has not succeeded
+//! - `<data>/store.before/`: the complete copy, which remains until the store has been read
 
 use super::KvError;
 use super::sled::sync_dir;
@@ -34,9 +35,9 @@ fn remove(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Copies a directory recursively and syncs the files. All files stay open until the last one is
-/// copied, so that a shortage of file descriptors causes an error here. If the shortage hit sled
-/// instead, it would be reported as a damaged store.
+/// Copies a directory recursively and syncs the files. All files deliberately stay open until the
+/// last one is copied, so that a shortage of file descriptors causes an error here. If sled ran out
+/// of descriptors instead, the store would be reported as damaged.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
     let mut open = Vec::new();
@@ -52,7 +53,7 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
             .write(true)
             .create_new(true)
             .open(target)?;
-        // On file systems that can, this shares the blocks instead of copying them.
+        // If the file system supports reflinks, this shares the blocks instead of copying them.
         io::copy(&mut source, &mut copied)?;
         copied.sync_all()?;
         open.push((source, copied));
@@ -104,7 +105,8 @@ impl SafetyCopy {
             beside(&self.store, "before"),
             beside(&self.store, "copying"),
         );
-        // Renamed first: a copy that is half removed must not be put back.
+        // Rename the copy before deleting it, so that a crash cannot leave a half-deleted copy that
+        // `put_back` would restore.
         match fs::rename(before, &copying) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(failed("remove the copy of it")(error));

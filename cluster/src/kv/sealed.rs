@@ -3,7 +3,7 @@
 use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
 use crate::keys::{KeyError, Keys};
 
-/// Values re-encrypted per batch after a key rotation.
+/// The number of values that are re-encrypted in one write, after the encryption key was rotated.
 const BATCH: usize = 1000;
 
 /// An engine whose values are encrypted, if encryption keys are configured.

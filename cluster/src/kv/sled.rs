@@ -1,24 +1,25 @@
 //! The storage engine on sled 0.34.7, with the rules that make it crash-safe. Power-cut tests
 //! showed each rule to be necessary.
 //!
-//! - `flush()` writes but does not fsync on Linux, so a second handle on the data file is synced
-//!   after each flush.
-//! - sled allocates its data file in segments. It stores a page larger than a quarter of a segment
-//!   as a separate file in `blobs/`, and never syncs that file. So segments are 8 MiB, values are
-//!   capped at 64 KiB by [`super::Chunked`], and `blobs/` must stay empty.
+//! - sled's `flush()` writes but does not fsync on Linux, so a second handle on the data file is
+//!   synced after each flush.
+//! - sled allocates its data file in segments, and keeps the values in pages. It stores a page
+//!   larger than a quarter of a segment as a separate file in `blobs/`, and never syncs that file.
+//!   So segments are 8 MiB, values are capped at 64 KiB by [`super::Chunked`], and `blobs/` must
+//!   stay empty.
 //! - The segment size of a store can never change; it is recorded in the `FORMAT` file and checked
 //!   before opening.
-//! - Opening a damaged store may fail or panic. sled treats a failed read during recovery as the
-//!   incomplete end of its log, and overwrites what follows. So the caller keeps a copy of the
-//!   store until the store has been read ([`super::safety_copy`]).
+//! - Opening a damaged store can fail or panic. If a read fails during recovery, sled assumes that
+//!   its own log ends there, and overwrites the rest. So the caller keeps a copy of the store until
+//!   the store has been read ([`super::safety_copy`]).
 //! - If a crash interrupts sled while it writes one of its own snapshot files, sled would later use
 //!   the incomplete file as the newest snapshot. So such a file is removed before opening.
 //! - A batch is atomic within one tree only.
-//! - Only the writer thread flushes; sled's own timer is off.
-//! - A log-structured store treats a damaged or truncated tail as writes that never happened. To
-//!   detect this, every synced write increments a counter in the store. After the sync, the counter
-//!   is also written to the `MARK` file, without syncing that file. If a store opens with a lower
-//!   counter than `MARK` has, it has lost acknowledged writes.
+//! - Only baton's writer thread flushes; sled's periodic flush is off.
+//! - If the end of sled's data is damaged or cut off, sled silently drops the writes that were
+//!   there. To detect this, every synced write increments a counter in the store. After the sync,
+//!   the counter is also written to the `MARK` file, without syncing that file. If a store opens
+//!   with a lower counter than `MARK` has, the store has lost acknowledged writes.
 
 use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
 use std::fs::{self, File, OpenOptions};
@@ -29,24 +30,26 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Sixteen times sled's default. sled does not sync pages larger than a quarter of a segment, so
-/// this size allows pages, which contain the values, of up to 2 MiB.
+/// The size of a segment of sled's data file: sixteen times the default. sled keeps values in
+/// pages, and does not sync a page larger than a quarter of a segment. With 8 MiB, pages of up to 2
+/// MiB are synced.
 const SEGMENT_SIZE: usize = 8 << 20;
 
-/// The size of sled's cache. With this size, test runs of the engine alone used 56 to 70 MiB of
-/// resident memory. A larger cache is not needed, because baton keeps the live data in its own
-/// memory.
+/// The size of sled's cache. With this size, tests that ran only the storage engine used 56 to 70
+/// MiB of resident memory. A larger cache is not needed, because baton keeps all current data in
+/// memory anyway.
 const CACHE_BYTES: u64 = 64 << 20;
 
-/// The number of syncs between two checks that the `blobs` directory is empty. About a minute under
-/// light load.
+/// The number of syncs between two checks that the `blobs` directory is empty. Under light load,
+/// 1024 syncs take about a minute.
 const BLOB_CHECK_EVERY: u32 = if cfg!(debug_assertions) { 1 } else { 1024 };
 
 /// The unit of `st_blocks` in bytes, regardless of the file system's block size (`stat(2)`).
 const BLOCK: u64 = 512;
 
-/// Attempts to take sled's file lock: ten seconds in total. That is many times what the threads of
-/// a just-closed sled instance need to end and release the lock.
+/// The number of attempts to take sled's file lock. With `LOCK_PAUSE` between them, they take ten
+/// seconds. The threads of a just-closed sled instance need only a fraction of that time to end and
+/// release the lock.
 const LOCK_ATTEMPTS: u32 = 500;
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
 
@@ -102,8 +105,9 @@ impl SledEngine {
     /// process has it open.
     pub fn open(dir: &Path) -> Result<Self, KvError> {
         prepare(dir)?;
-        // sled's threads may still hold a store that this process has just closed. The lock on the
-        // data directory excludes other processes, so this never waits for another process.
+        // If this process has just closed the store, sled's background threads may still hold its
+        // file lock, so retry. The holder is never another process, because baton's own lock on the
+        // data directory keeps other processes out.
         for _ in 1..LOCK_ATTEMPTS {
             match Self::open_once(dir) {
                 Err(KvError::Busy) => std::thread::park_timeout(LOCK_PAUSE),
@@ -117,13 +121,13 @@ impl SledEngine {
         let opened = catch_unwind(AssertUnwindSafe(|| open_trees(dir)));
         let (db, log, state, count_tree) = match opened {
             Ok(Ok(trees)) => trees,
-            // sled does not wait for its lock, and reports the conflict as an I/O error that only
-            // its text identifies.
+            // If its file lock is taken, sled fails at once with an I/O error. Only the message
+            // distinguishes that error from others.
             Ok(Err(::sled::Error::Io(error))) if error.to_string().contains("lock") => {
                 return Err(KvError::Busy);
             }
-            // An error from the operating system. sled reports a torn file as an I/O error without
-            // an OS error code.
+            // An OS error code means that the operating system failed, not that the store is
+            // damaged. For a partly written file, sled returns an I/O error without such a code.
             Ok(Err(::sled::Error::Io(error))) if error.raw_os_error().is_some() => {
                 return Err(failed("open its files")(error));
             }
@@ -268,8 +272,8 @@ impl SledEngine {
                 Op::Remove { key, .. } => batches[place].remove(key),
             }
         }
-        // Write the log tree first, so that the state on disk is never ahead of the log that it
-        // came from.
+        // Write the log tree first, so that the state on disk never contains the effect of a Raft
+        // log entry that is not on disk.
         for ((tree, batch), used) in [Tree::Log, Tree::State].into_iter().zip(batches).zip(used) {
             if used {
                 self.tree(tree)
@@ -284,7 +288,7 @@ impl SledEngine {
     }
 }
 
-/// The content of the mark file.
+/// Returns the content of the `MARK` file: `count` and its CRC-32.
 fn mark(count: u64) -> [u8; 12] {
     let count = count.to_be_bytes();
     let mut content = [0; 12];
@@ -359,10 +363,10 @@ fn prepare(dir: &Path) -> Result<(), KvError> {
     }
 }
 
-/// Makes the names in a directory durable.
+/// Fsyncs a directory, so that the creation, renaming and removal of its files survive a power cut.
 pub(crate) fn sync_dir(dir: &Path) -> Result<(), KvError> {
-    // For a relative path with one component, `Path::parent` returns the empty path, which means
-    // the current directory.
+    // Callers pass the result of `Path::parent`. For a relative path with one component that is the
+    // empty path, which means the current directory.
     let dir = if dir.as_os_str().is_empty() {
         Path::new(".")
     } else {
@@ -391,8 +395,8 @@ fn guarded<T>(attempt: impl FnOnce() -> Result<T, KvError>) -> Result<T, KvError
 /// Syncs the `MARK` file when the store is closed.
 impl Drop for SledEngine {
     fn drop(&mut self) {
-        // If this fails, `MARK` may keep an older counter. That detects fewer lost writes, but
-        // never causes a false alarm.
+        // If this sync fails, `MARK` may keep an older counter. The next start then might miss lost
+        // writes, but it never reports a loss that did not happen.
         self.mark.sync_data().ok();
     }
 }

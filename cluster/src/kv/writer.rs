@@ -1,10 +1,10 @@
 //! The single writer of a storage engine. It does group commits: it writes all queued submissions
-//! in one batch, syncs once, and then notifies the submitters.
+//! (write requests) in one batch, syncs once, and then notifies the submitters.
 //!
-//! Votes, log entries and state reach the disk in the order of submission, so a crash loses only a
-//! suffix of the writes. The first failure of any kind is final: it is published as [`Fatal`],
-//! every later submission fails, and the process is expected to exit. The reason is that a retried
-//! fsync may report success for lost data.
+//! Raft votes, log entries and state reach the disk in the order of submission, so a crash loses
+//! only the most recent writes. The first failure of any kind is final: it is published as
+//! [`Fatal`], every later submission fails, and the process is expected to exit. Nothing is
+//! retried, because a retried fsync can report success although the data was lost.
 
 use super::sealed::Sealed;
 use super::{Chunked, Durability, Engine, Gauge, KvError, Op, Tree, Visit};
@@ -19,8 +19,8 @@ use tokio::sync::{mpsc, oneshot};
 /// Queue capacity. Raft has few submissions in flight; if the queue is full, the submitter waits.
 const QUEUE_MAX: usize = 1024;
 
-/// Maximum of operations in one group commit. A batch of this size takes about 40 ms, which bounds
-/// how long one group can delay the next.
+/// Maximum of operations in one group commit. Writing this many takes about 40 ms, so one group
+/// commit delays the next by at most about that long.
 const GROUP_OPS_MAX: usize = 4096;
 
 /// Called once with the outcome of a durable write.
@@ -36,7 +36,7 @@ pub struct Fatal {
     pub expelled: bool,
 }
 
-/// Where the first fatal error is published.
+/// The sender of the channel on which the first fatal error is published.
 #[derive(Clone)]
 pub struct FatalSender(Arc<watch::Sender<Option<Fatal>>>);
 
@@ -84,12 +84,12 @@ impl Default for FatalSender {
     }
 }
 
-/// One submission.
+/// One queued write request.
 struct Job {
     ops: Vec<Op>,
     /// The callback for when the write is durable.
     done: Option<Done>,
-    /// Everything submitted earlier must be durable before this is written.
+    /// Whether all earlier jobs must be durable before this job is written.
     after_sync: bool,
 }
 
@@ -121,7 +121,7 @@ enum Message {
     Stop,
 }
 
-/// Both trees of a store while it is being opened.
+/// A store that is being opened: its trees can be loaded, and its writer has not started yet.
 pub struct Opening(Owned);
 
 impl Opening {
@@ -140,7 +140,8 @@ impl Opening {
         self.0.reencrypt()
     }
 
-    /// Visits a tree. Both must have been visited before [`Opening::start`].
+    /// Calls `visit` for every key and value of `tree`. Both trees must have been loaded before
+    /// [`Opening::start`].
     ///
     /// # Errors
     /// As [`Engine::load`].
@@ -163,7 +164,7 @@ impl Opening {
     /// Starts the writer thread.
     ///
     /// # Errors
-    /// The system's refusal to start a thread.
+    /// If the operating system cannot start a thread.
     pub fn start(self, fatal: FatalSender) -> io::Result<Store> {
         let (queue, jobs) = mpsc::channel(QUEUE_MAX);
         let mut worker = Worker::new(self.0, fatal.clone());
@@ -210,7 +211,7 @@ impl Store {
         self.submit(ops, None, false).await
     }
 
-    /// Queues a write that happens only once everything before it is durable.
+    /// Queues a write that is made only after all earlier writes are durable.
     ///
     /// # Errors
     /// If the store failed or was closed.
@@ -226,10 +227,10 @@ impl Store {
         self.submit(ops, Some(done), false).await
     }
 
-    /// Writes and waits until it is durable.
+    /// Writes `ops` and waits until they are durable.
     ///
     /// # Errors
-    /// If the write failed, now or earlier.
+    /// If this write or an earlier write failed.
     pub async fn write_durably(&self, ops: Vec<Op>) -> io::Result<()> {
         let (send, receive) = oneshot::channel();
         let done: Done = Box::new(move |outcome| {
@@ -261,7 +262,8 @@ impl Store {
         }
     }
 
-    /// Returns the disk usage in bytes. Blocks to list a directory with a few files.
+    /// Returns the disk usage in bytes. This blocks briefly, because it lists a directory of a few
+    /// files.
     #[must_use]
     pub fn disk_bytes(&self) -> u64 {
         (self.0.gauge)()
@@ -278,7 +280,7 @@ impl Store {
         }
     }
 
-    /// Where the first failure is published.
+    /// Returns the sender on which the store publishes its first failure.
     #[must_use]
     pub fn fatal(&self) -> FatalSender {
         self.0.fatal.clone()
@@ -320,7 +322,8 @@ struct Worker {
     failed: bool,
 }
 
-/// The callbacks of a group commit, and its result. They are called after all locks are released.
+/// The callbacks and the result of a group commit. The callbacks are called after all locks are
+/// released.
 struct Outcome {
     dones: Vec<Done>,
     error: Option<String>,
@@ -385,7 +388,8 @@ impl Worker {
         self.finish();
     }
 
-    /// Writes the operations of all `jobs` at once and syncs if any of them asks for it.
+    /// Writes the operations of all `jobs` in one batch, and syncs if any job has a `done`
+    /// callback.
     fn group(&mut self, jobs: Vec<Job>) -> Outcome {
         let after_sync = jobs.first().is_some_and(|job| job.after_sync);
         let mut ops = Vec::with_capacity(jobs.iter().map(|job| job.ops.len()).sum());

@@ -1,6 +1,6 @@
-//! Updates the address of this member in the membership. A member that restarts with a new address
-//! gets no messages until the membership has that address, so it finds the leader itself and
-//! requests the change.
+//! Updates the address of this member in the Raft membership. A member that restarts with a new
+//! address gets no messages until the membership has that address. So the member itself looks for
+//! the leader and requests the change.
 
 use crate::codec::peer::{ClusterInfo, LeaderError, MembershipChange, Purpose, Request, Response};
 use crate::handle::Cluster;
@@ -10,8 +10,8 @@ use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::time::Duration;
 
-/// Timeout of one attempt to update the address. The leader writes one entry, and an election may
-/// come first.
+/// Timeout of one attempt to update the address. It leaves time for an election and for the leader
+/// to commit one log entry.
 const MOVE_LIMIT: Duration = Duration::from_secs(5);
 
 /// Returns the membership change that is needed if this member's address differs from its address

@@ -1,5 +1,5 @@
-//! The leader's side of joining: reserves an id for a conductor and adds it as a learner. `join.rs`
-//! is the client side.
+//! The leader's side of joining: reserves a member id for a new conductor and adds the conductor as
+//! a learner. `join.rs` is the joining conductor's side.
 
 use super::{index, remove};
 use crate::codec::peer::LeaderError;
@@ -13,8 +13,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{ChangeMembers, Instant as _, ServerState};
 use std::collections::BTreeMap;
 
-/// Reserves a member id that is unique for all time. The cluster does not record which conductor
-/// the id is for, so a conductor that dies before it has stored the id leaves nothing to clean up.
+/// Reserves a member id that is never given out again. The cluster does not record which conductor
+/// got the id. So if that conductor dies before it has stored the id, there is nothing to clean up.
 pub(crate) async fn reserve(
     raft: &Raft,
     state: &StateView,
@@ -24,8 +24,9 @@ pub(crate) async fn reserve(
     for (other, _) in same_host_members(raft, 0, member)? {
         refuse_if_alive(raft, state, other, member)?;
     }
-    // Commit a membership entry that changes nothing, and derive the id from its index. Log indexes
-    // are unique, and adding `FOUNDING_ID_MAX` keeps the id above those of the founders.
+    // Commit a membership log entry that changes nothing, and derive the id from its log index,
+    // which is unique. The cluster's initial members have ids up to `FOUNDING_ID_MAX`, so adding
+    // that constant avoids their ids.
     let same = raft
         .metrics()
         .borrow_watched()
@@ -40,9 +41,9 @@ pub(crate) async fn reserve(
     Ok(at + FOUNDING_ID_MAX)
 }
 
-/// Adds a new member as a learner under its reserved id. Idempotent. An existing member with the
-/// same host name is removed first if it is down, because the host has evidently lost its disk or
-/// was reinstalled.
+/// Adds a new member as a learner under its reserved id. Idempotent. If an existing member has the
+/// same host name and is down, that member is removed first: its host has evidently lost its disk
+/// or was reinstalled.
 pub(crate) async fn admit(
     raft: &Raft,
     state: &StateView,
@@ -94,8 +95,8 @@ fn require_leader(raft: &Raft) -> Result<RaftId, LeaderError> {
     }
 }
 
-/// Returns the other members with the same host name. Fails if a member with another host name has
-/// the same address.
+/// Returns the other members that have the host name of `member`. Fails if a member with a
+/// different host name has the address of `member`.
 fn same_host_members(
     raft: &Raft,
     id: RaftId,
@@ -126,8 +127,8 @@ fn same_host_members(
         .collect())
 }
 
-/// Whether a member has a conductor session (is not marked as down in the replicated state) or has
-/// recently acknowledged a heartbeat. Valid only on the leader.
+/// Whether member `id` is alive: either the replicated state does not mark its conductor as down,
+/// or it has recently acknowledged a heartbeat. Valid only on the leader.
 fn is_alive(raft: &Raft, state: &StateView, id: RaftId) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();

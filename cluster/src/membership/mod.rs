@@ -1,7 +1,8 @@
-//! Membership changes, which the leader makes one at a time.
+//! Changes of the Raft membership, which the leader makes one at a time.
 //!
-//! A new member starts as a learner and becomes a voter only after it has caught up. Ids are never
-//! reused: a member with an empty log under an old id could cause a split brain.
+//! A new member starts as a learner and becomes a voter only after it has caught up. Member ids are
+//! never reused. A member with an empty log under an old id would lack the votes and log entries
+//! that were acknowledged under that id, which could cause a split brain.
 
 mod address;
 mod admit;
@@ -68,11 +69,14 @@ pub(crate) async fn change(raft: &Raft, change: MembershipChange) -> Result<u64,
     }
 }
 
-/// Completes a membership change that was left in joint consensus, because the leader died between
-/// the two phases of the change or the caller stopped waiting. Until the change is completed, each
-/// write also needs a majority of the old voters; if there were two old voters, the failure of
-/// either one blocks all writes. The joint configuration does not record whether a departing voter
-/// was to be removed entirely, so that voter stays as a learner.
+/// Completes a membership change that was left in joint consensus. That happens if the leader dies
+/// between the two phases of the change, or if the caller stops waiting.
+///
+/// Until the change is completed, each write also needs a majority of the old voters. With two old
+/// voters, that majority is both, so the failure of either blocks all writes.
+///
+/// A voter that the change drops stays as a learner, because the joint configuration does not
+/// record whether it was meant to leave the cluster entirely.
 pub(crate) async fn finish(raft: &Raft) -> Result<(), LeaderError> {
     let voters = {
         let metrics = raft.metrics();
@@ -112,7 +116,8 @@ async fn remove(raft: &Raft, id: RaftId) -> Result<u64, LeaderError> {
     }
     let ids = BTreeSet::from([id]);
     if votes {
-        // With `retain` false, the voter is removed entirely instead of becoming a learner.
+        // The argument `false` is `retain`: the voter is removed entirely instead of becoming a
+        // learner.
         index(
             raft.change_membership(ChangeMembers::RemoveVoters(ids), false)
                 .await,

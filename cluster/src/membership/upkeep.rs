@@ -1,11 +1,12 @@
-//! Automatic maintenance of the membership.
+//! Automatic maintenance of the Raft membership.
 //!
 //! The leader promotes learners if there are too few voters, and replaces voters that have been
-//! unreachable for too long. It removes new members that never connected. It also removes the
-//! records of conductors that are no longer members. It makes one change at a time and logs each.
+//! unreachable for too long. It removes new members that never connected. It also removes from the
+//! replicated state the records of conductors that are no longer members. It makes one change at a
+//! time and logs each change.
 //!
-//! Every member stores the addresses of its peers, reports a change of its own address, and exits
-//! if the leader reports that the member was removed.
+//! Every member stores the addresses of its peers, tells the leader if its own address has changed,
+//! and exits if the leader says that it is no longer a member.
 
 use crate::codec::peer::MembershipChange;
 use crate::handle::{Cluster, Inner, MEMBERSHIP_LIMIT};
@@ -29,15 +30,15 @@ use tokio::time::Instant;
 /// disks.
 const VOTERS_MAX: usize = 5;
 
-/// Delay between two maintenance rounds.
+/// Delay between two runs of the maintenance loop.
 const TICK: Duration = Duration::from_millis(500);
 
 /// A member counts as reachable if it acknowledged a heartbeat within this time, which is about ten
 /// heartbeats.
 const REACHABLE_WITHIN: Duration = Duration::from_secs(1);
 
-/// A learner is promoted only if it lags by at most this many entries, because a lagging voter
-/// would delay commits.
+/// A learner is promoted only if it is at most this many log entries behind the leader, because a
+/// lagging voter would delay commits.
 const LAG_MAX: u64 = 200;
 
 /// A new member that has never responded is removed after this time. It may join again.
@@ -46,8 +47,8 @@ const NEWCOMER_LIMIT: Duration = Duration::from_secs(600);
 /// Interval at which a follower or learner asks the leader whether it is still a member.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-/// The shorter interval for a member whose address has changed. Such a member is unreachable until
-/// it has told the leader its new address.
+/// Replaces `CHECK_INTERVAL` on a member whose address has changed. It is shorter because such a
+/// member is unreachable until it has told the leader its new address.
 const MOVED_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The leader's view of one member.
@@ -58,8 +59,8 @@ struct MemberHealth {
     silent: Duration,
     /// Whether the member's log lags by at most `LAG_MAX` entries.
     caught_up: bool,
-    /// Whether the member has neither acknowledged a log entry to this leader nor ever registered
-    /// as a conductor in the replicated state.
+    /// Whether the member seems never to have connected: it has acknowledged no log entry to this
+    /// leader, and the replicated state has no conductor record for it.
     new: bool,
 }
 
@@ -102,11 +103,11 @@ fn plan(
         .map(|(id, _)| MembershipChange::Remove(*id))
 }
 
-/// The state kept between maintenance rounds.
+/// The state kept between two runs of the maintenance loop.
 struct MembershipUpkeep {
     /// See [`crate::Options::voter_lost_after`].
     lost_after: Duration,
-    /// The time since which each unreachable member has been unreachable for this leader.
+    /// For each unreachable member, when this leader first found it unreachable.
     silent: BTreeMap<RaftId, Instant>,
     stored_peers: Option<KnownPeers>,
     last_check: Instant,
@@ -174,8 +175,8 @@ impl MembershipUpkeep {
         commit_own_address(cluster).await;
         let finished = cluster.inner().service.finish_change(cluster.raft());
         let finished = tokio::time::timeout(MEMBERSHIP_LIMIT, finished).await;
-        // Plan a change only if no earlier change is still in joint consensus, where `plan` could
-        // not distinguish the old voters from the new voters.
+        // Plan a change only if no earlier change is still in joint consensus. During joint
+        // consensus, `plan` could not distinguish the old voters from the new voters.
         if let Ok(Ok(())) = finished
             && let Some(change) = plan(&self.member_health(cluster), self.lost_after)
         {
@@ -230,8 +231,9 @@ impl MembershipUpkeep {
                 voter: voters.contains(id),
                 silent,
                 caught_up: matched.is_some_and(|matched| matched.index + LAG_MAX >= last),
-                // `matched` alone is not enough, because a new leader starts without the
-                // replication progress. The conductor record survives a change of leader.
+                // `matched` alone is not enough: after an election it is `None` for every member
+                // that the new leader has not reached yet. The conductor's record in the replicated
+                // state survives an election.
                 new: matched.is_none() && state.conductor(ConductorId(*id)).is_none(),
             };
             sights.insert(*id, sight);
@@ -255,8 +257,8 @@ impl MembershipUpkeep {
                     .collect(),
             }
         };
-        // Before its admission a member knows no peers; keep the addresses that were stored when it
-        // joined.
+        // Until the leader has admitted this member, the local membership lists no peers. Do not
+        // overwrite the addresses that were stored during the join with that empty list.
         if self.stored_peers.as_ref() == Some(&peers)
             || peers.addresses.is_empty() && self.stored_peers.is_none()
         {
@@ -280,8 +282,9 @@ impl MembershipUpkeep {
         }
     }
 
-    /// Asks the leader for the membership, because a member that was removed or has a new address
-    /// receives no more messages. The last known leader may be gone, so all members are queried.
+    /// Asks the leader whether this member is still in the membership, and with which address. The
+    /// member has to ask, because it receives no messages after a removal or a change of address.
+    /// The last known leader may be gone, so all members are queried.
     async fn check_own_membership(&mut self, cluster: &Cluster) {
         let pause = match moved(cluster) {
             Some(_) => MOVED_CHECK_INTERVAL,
@@ -319,7 +322,8 @@ async fn raise_level(cluster: &Cluster) {
             if id == metrics.id {
                 return LEVEL;
             }
-            // A member that has not connected yet may run any version.
+            // The version of a member that has not connected yet is unknown, so assume the lowest
+            // level.
             lives.level(id).unwrap_or(level::FIRST)
         };
         nodes.map(|(id, _)| level(*id)).min()
@@ -343,7 +347,8 @@ async fn raise_level(cluster: &Cluster) {
     }
 }
 
-/// Returns the conductors that are down and are not members.
+/// Returns the conductors that the replicated state records as down and that are no longer Raft
+/// members.
 fn strays(cluster: &Cluster) -> Vec<ConductorId> {
     let members: BTreeSet<RaftId> = {
         let metrics = cluster.raft().metrics();

@@ -1,8 +1,8 @@
 //! Creates a certificate authority for one cluster, and a certificate for each conductor's host
 //! name.
 //!
-//! Anyone with `ca.key` can create a conductor certificate for that cluster. The key is needed only
-//! here: keep it off the conductors.
+//! Anyone with `ca.key`, the authority's private key, can create a conductor certificate for that
+//! cluster. Only this module needs `ca.key`, so do not copy it to the conductors' hosts.
 
 use baton_model::ids::WallMs;
 use rcgen::{
@@ -22,12 +22,13 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// The certificates to create.
 #[derive(Clone, Debug)]
 pub struct CertsRequest {
-    /// Host names of the conductors, as in their `[DEFAULT] host`.
+    /// Host names of the conductors, as set by the option `[DEFAULT] host` of each conductor.
     pub hosts: Vec<String>,
     /// Names and addresses under which clients reach any of the conductors, such as the name of a
     /// load balancer. Every conductor's certificate includes them.
     pub shared: Vec<String>,
-    /// The output directory. If it already contains `ca.pem` and `ca.key`, that authority signs.
+    /// The output directory. If it already contains `ca.pem` and `ca.key`, that existing authority
+    /// signs the new certificates.
     pub dir: PathBuf,
     /// How many days the conductors' certificates are valid.
     pub days: u16,
@@ -41,8 +42,8 @@ pub enum CertsError {
     /// The host name cannot be used as a file name.
     #[error("`{0}` is no host name")]
     Host(String),
-    /// A shared name, which goes into every certificate, is also a conductor's host name. Other
-    /// conductors could then impersonate that conductor.
+    /// A name in `CertsRequest::shared` is also a conductor's host name. Shared names go into every
+    /// certificate, so the other conductors could impersonate that conductor.
     #[error("`{0}` is the name of a conductor, which the others must not have too")]
     Shared(String),
     /// The output file already exists.
@@ -164,13 +165,14 @@ fn validity(params: &mut CertificateParams, now: WallMs, days: u16) {
     params.not_after = now + DAY * u32::from(days);
 }
 
-/// Returns the parameters of the authority, which depend only on the key.
+/// Returns the certificate parameters of the authority. They depend only on its key `pair`.
 fn authority(pair: &KeyPair) -> Result<CertificateParams, CertsError> {
     let mut params = CertificateParams::new(Vec::new())?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    // Give each authority a distinct name. With equal names, a certificate from another cluster
-    // would be reported as having a bad signature instead of an unknown issuer.
+    // Give each authority a distinct name, derived from its public key. If two clusters'
+    // authorities had the same name, a certificate from the other cluster would be reported as
+    // having a bad signature instead of an unknown issuer.
     let tail = pair.public_key_raw().iter().rev().take(4);
     let tail: String = tail.map(|byte| format!("{byte:02x}")).collect();
     params

@@ -1,5 +1,5 @@
-//! The framing of messages on a stream: length, number, body. The number matches a response to its
-//! request.
+//! The framing of messages on a stream. Each message consists of the length of its body, a request
+//! number, and the body. A response carries the number of its request.
 
 use crate::codec::{HEADER_LEN, PAYLOAD_MAX};
 use std::io;
@@ -14,7 +14,7 @@ pub const BODY_MAX: usize = PAYLOAD_MAX + HEADER_LEN;
 pub struct Message {
     /// Unique among the requests in flight on a connection.
     pub number: u64,
-    /// A frame of the codec.
+    /// The request or response, as encoded by `crate::codec`.
     pub body: Vec<u8>,
 }
 
@@ -54,7 +54,8 @@ pub async fn write(stream: &mut (impl AsyncWrite + Unpin), message: &Message) ->
     stream.write_all(&message.body).await
 }
 
-/// Writes the messages of `queue` until it is closed, and flushes whenever it is empty.
+/// Writes the messages from `queue` to `stream` until the queue is closed. Flushes the stream
+/// whenever the queue is empty.
 pub(super) async fn write_queue(
     stream: &mut (impl AsyncWrite + Unpin),
     queue: &mut mpsc::Receiver<Message>,

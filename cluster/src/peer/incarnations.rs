@@ -1,20 +1,22 @@
-//! Tracks the current process of each peer, to ensure that a conductor runs in only one process at
-//! a time.
+//! Ensures that a conductor runs in only one process at a time. For each peer, this member tracks
+//! which process it has accepted: the peer's *current* process. A process is identified by its
+//! nonce, a random number that it chooses at startup.
 //!
-//! The process that was accepted first stays current as long as it might be alive. A new process is
-//! accepted immediately if this member has seen no other process of that conductor. Otherwise this
-//! member must probe the conductor's registered address ([`Handshake::Unsure`]). After a normal
-//! restart, the new process responds there. If the new process is a duplicate that runs on a copy
-//! of the data, the first process responds. A replaced process is never accepted again.
+//! A process stays current as long as it might be alive. A new process is accepted immediately if
+//! this member has seen no other process of that conductor. Otherwise this member must probe the
+//! conductor's address in the Raft membership ([`Handshake::Unsure`]). After a normal restart, the
+//! new process responds there. If the new process is a duplicate that runs on a copy of the data,
+//! the current process responds instead. A replaced process is never accepted again.
 //!
-//! A process that was started on an old copy of the data is detected by its start count or its last
-//! log index, which are lower than what this member knows of the conductor ([`PeerRequirements`]).
-//! That process must not participate in Raft, because it has lost votes and entries that the
-//! conductor had acknowledged.
+//! Each process reports how often its conductor has been started (the start count) and its last
+//! Raft log index. If either is lower than what this member knows of the conductor
+//! ([`PeerRequirements`]), the process was started on an old copy of the data. That process must
+//! not participate in Raft, because it has lost votes and log entries that the conductor had
+//! acknowledged.
 //!
 //! Neither a closed connection nor silence proves that a process is gone. A process that is starved
-//! of CPU time is silent too, and it closes connections because their responses appear to have
-//! timed out.
+//! of CPU time is silent too. It also closes its connections, because its own requests appear to
+//! have timed out.
 
 use crate::codec::peer::{Process, Refusal};
 use crate::raft::types::RaftId;
@@ -25,9 +27,10 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A process on an unreachable machine is considered gone after this time without a message. A
-/// conductor renews its session at the leader seven times a second, and the session expires after
-/// 0.6 s. This limit is longer than that, because a network outage may last a second or two.
+/// A process on an unreachable machine is considered gone after this time without a message. A live
+/// conductor is never silent for long: seven times a second it asks the leader to renew its session
+/// (its right to manage nodes), which expires after 0.6 s. This limit is longer than 0.6 s because
+/// a network outage can last a second or two.
 pub const SILENCE: Duration = Duration::from_secs(3);
 
 struct PeerProcess {
@@ -35,7 +38,8 @@ struct PeerProcess {
     last_contact: Instant,
 }
 
-/// The minimum that a conductor's data and version must have reached, according to this member.
+/// The minimum values that this member requires of a conductor's process. Lower values show that
+/// the process has outdated data or runs too old a version.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct PeerRequirements {
     /// The conductor's start count as recorded in the replicated state.
@@ -67,8 +71,8 @@ pub enum Handshake {
         /// The time since the last message from the other process.
         silent: Duration,
     },
-    /// The process is refused: a process with the same or a higher start count was seen, or its
-    /// data or version is too old.
+    /// The process is refused. Either another process of the conductor had the same or a higher
+    /// start count, or the data or baton version of the refused process is too old.
     Refused(Denied),
 }
 
@@ -169,8 +173,8 @@ impl PeerProcesses {
     }
 
     /// Makes `process` the conductor's current process, unless `process` is outdated. Call this if
-    /// `process` responded at the conductor's registered address, or if the previous process was
-    /// found to be gone.
+    /// `process` responded at the conductor's address in the Raft membership, or if the previous
+    /// process was found to be gone.
     ///
     /// # Errors
     /// The reason for refusing the process.
@@ -190,10 +194,11 @@ impl PeerProcesses {
         memory.map_or(PeerRequirements::default(), |known| known(id))
     }
 
-    /// Checks that the process supports the feature level of the cluster.
+    /// Checks that the process supports the cluster's feature level (the version of its data
+    /// format).
     ///
     /// # Errors
-    /// The version of the process is too old.
+    /// The process runs too old a version of baton.
     pub fn check_version(&self, process: Process) -> Result<(), Denied> {
         let level = self.known(0).level;
         if process.level >= level {
@@ -208,10 +213,12 @@ impl PeerProcesses {
         })
     }
 
-    /// Checks whether a new process is allowed to become the conductor's current process. Must be
-    /// called with the lock on `seen` held. Otherwise another connection could accept the same
-    /// process meanwhile, and the process could acknowledge new entries. Its `log_end`, which dates
-    /// from its start, would then wrongly look outdated.
+    /// Checks whether a new process is allowed to become the conductor's current process.
+    ///
+    /// The caller must hold the lock on `self.seen`. Otherwise another connection could accept the
+    /// same process meanwhile, and the process could acknowledge new log entries. That would raise
+    /// the required `log_end`. But `process.log_end` is the value from the start of the process, so
+    /// the process would wrongly look outdated.
     fn judge(
         &self,
         id: RaftId,
@@ -245,7 +252,8 @@ impl PeerProcesses {
         })
     }
 
-    /// Returns the feature level of the conductor's version, or `None` if it has never connected.
+    /// Returns the feature level (version of the data format) that the conductor supports, or
+    /// `None` if the conductor has never connected.
     pub fn level(&self, id: RaftId) -> Option<u32> {
         self.seen().get(&id).map(|seen| seen.process.level)
     }
@@ -259,7 +267,8 @@ impl PeerProcesses {
     /// Waits until the process with `nonce` has been replaced as the current process of conductor
     /// `id`.
     pub async fn replaced(&self, id: RaftId, nonce: u64) {
-        /// The maximum extra time that a request to the replaced process stays pending.
+        /// How often to check. A request to a replaced process stays pending for up to this long
+        /// after the replacement.
         const POLL_INTERVAL: Duration = Duration::from_secs(1);
         let is_other = |seen: &PeerProcess| seen.process.nonce != nonce;
         while !self.seen().get(&id).is_some_and(is_other) {

@@ -60,8 +60,8 @@ struct Connection {
     outgoing: mpsc::Sender<Message>,
     waiting: Mutex<Option<Waiting>>,
     next: AtomicU64,
-    /// The number of responses received. If it does not change while a request times out, the
-    /// connection is considered dead.
+    /// The number of responses received. If a request times out and this number has not changed
+    /// since the request was sent, the connection is considered dead.
     received: AtomicU64,
     closed: CancellationToken,
 }
@@ -92,20 +92,21 @@ impl Drop for PendingGuard<'_> {
     }
 }
 
-/// What every link of a process shares.
+/// The data that all `Link`s of a process share.
 pub struct Dialer {
     /// Opens streams.
     pub transport: Arc<dyn Transport>,
-    /// The identity of this process, sent in each `Hello`.
+    /// The cluster id, conductor id and process details that this process sends in each `Hello`.
     pub local: Local,
     /// Our host name.
     pub host: String,
-    /// Tracks the current process of each peer.
+    /// Tracks which process of each peer is accepted, so that a duplicate or outdated process is
+    /// refused.
     pub processes: Arc<PeerProcesses>,
     /// Looks up the host name and address of a member. Set once the Raft instance is running.
     pub member_lookup: OnceLock<MemberLookup>,
-    /// Stops this member, and if necessary marks its data as unusable, when a peer refuses it
-    /// permanently. `None` if this process is not a member.
+    /// Used when a peer refuses this member permanently: stops this member and, if necessary, marks
+    /// its data as unusable. `None` if this process is not a member.
     pub(crate) retirement: Option<Retirement>,
     /// Owns the connections' tasks.
     pub tasks: TaskTracker,
@@ -114,7 +115,8 @@ pub struct Dialer {
 }
 
 impl Dialer {
-    /// Returns the host name and address of a member from the local membership.
+    /// Returns the host name and address of a member, from this member's copy of the Raft
+    /// membership.
     #[must_use]
     pub fn member(&self, id: RaftId) -> Option<Member> {
         self.member_lookup.get().and_then(|known| known(id))
@@ -260,7 +262,8 @@ impl Link {
         Ok(connection)
     }
 
-    /// Performs the handshake. Returns the stream and the nonce of the responding process.
+    /// Performs the handshake. Returns the stream and the peer's nonce, a random number that
+    /// identifies the peer's process.
     async fn greet(
         &self,
         (mut stream, proof): (BoxStream, Proof),
@@ -319,7 +322,8 @@ impl Link {
         }
     }
 
-    /// Checks that the responder is the expected conductor, and not an outdated process of it.
+    /// Checks that the responder is the expected conductor, and that its process is not outdated
+    /// (for example, started on an old copy of the data).
     fn check(&self, conductor: RaftId, process: Process, host: &str) -> Result<(), String> {
         if conductor != self.0.peer {
             return Err(format!("conductor {conductor} answers there"));

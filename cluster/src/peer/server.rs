@@ -1,5 +1,5 @@
-//! The server side of peer connections: accepts connections, checks the caller's identity, and
-//! handles many concurrent requests on each.
+//! The server side of the connections between conductors: accepts connections, checks the caller's
+//! identity, and handles many concurrent requests on each connection.
 
 use super::frame::{self, Message};
 use super::transport::{BoxStream, Listener, Transport};
@@ -23,7 +23,7 @@ use tokio_util::task::TaskTracker;
 const CONNECTIONS_MAX: usize = 1024;
 
 /// Maximum of concurrent requests on one connection. At the limit, the server stops reading from
-/// it.
+/// that connection.
 const IN_FLIGHT_MAX: usize = 1024;
 
 /// Timeout of the handshake. A caller that takes longer is gone, or is not a conductor.
@@ -32,7 +32,7 @@ const GREETING_LIMIT: Duration = Duration::from_secs(5);
 /// Pause after a failed accept; the usual cause is that no file descriptors are left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Buffer of either direction.
+/// Size of the read buffer and of the write buffer, in bytes.
 const BUFFER: usize = 64 << 10;
 
 /// A caller that has completed the handshake.
@@ -40,16 +40,16 @@ const BUFFER: usize = 64 << 10;
 pub struct Caller {
     /// The caller's id; zero for a non-member.
     pub id: RaftId,
-    /// What its connection is for.
+    /// The kind of traffic that the caller's connection carries.
     pub purpose: Purpose,
-    /// The nonce of the caller's process.
+    /// The random number that identifies the caller's process.
     pub nonce: u64,
 }
 
 /// Handles the handshakes and requests that a `Server` receives.
 pub trait RequestHandler: Send + Sync {
-    /// Accepts or refuses a caller. To decide, the handler might connect to the caller's registered
-    /// address.
+    /// Accepts or refuses a caller. To decide, the handler might connect to the caller's address in
+    /// the Raft membership, to see which process responds there.
     fn greet<'a>(&'a self, hello: &'a Hello) -> BoxFuture<'a, HelloResponse>;
 
     /// Handles one request. The handling runs to completion even if the caller disconnects.
@@ -66,16 +66,16 @@ pub struct Server {
     pub tasks: TaskTracker,
     /// Stops the server and cancels the connections' tasks.
     pub stop: CancellationToken,
-    /// The last logged refusal and its time. Limits the logging, because a refused caller retries
-    /// many times a second.
+    /// The message and time of the last refusal that was logged. It is used to limit the logging,
+    /// because a refused caller retries many times a second.
     pub refused: Mutex<Option<(String, Instant)>>,
 }
 
-/// How often the same refusal is logged.
+/// The minimum time between two log lines for the same refusal.
 const REFUSAL_EVERY: Duration = Duration::from_secs(60);
 
 impl Server {
-    /// Accepts until stopped, and hands the listener back.
+    /// Accepts connections until `stop` is cancelled, and then returns the listener.
     pub async fn run(self, mut listener: Box<dyn Listener>) -> Box<dyn Listener> {
         let server = Arc::new(self);
         let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));

@@ -45,7 +45,8 @@ impl Tls {
         let chain = certificates(&files.certificate)?;
         let key = private_key(&files.key)?;
         let roots = Arc::new(authorities(&files.authority)?);
-        // Checks who signed a certificate, and leaves the name to `Proof::check`.
+        // Check only that the cluster's authority signed the certificate. `Proof::check` checks the
+        // host name later.
         let (signers, algorithms) = (Arc::clone(&roots), algorithms().all);
         let is_signed =
             move |own: &CertificateDer<'_>, chain: &[CertificateDer<'_>], now: UnixTime| {

@@ -28,7 +28,7 @@ pub trait Transport: Send + Sync {
     /// Listens on `host:port`.
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>>;
 
-    /// Completes an accepted stream (the TLS handshake); runs in the connection's own task.
+    /// Performs the TLS handshake on an accepted stream. It runs in the connection's own task.
     fn complete(&self, stream: BoxStream) -> BoxFuture<'_, io::Result<BoxStream>>;
 
     /// Like [`Transport::connect`], but also returns the peer's proof of identity.
@@ -58,10 +58,11 @@ pub enum Proof {
 }
 
 impl Proof {
-    /// Checks that the peer is entitled to the host name `host`.
+    /// Checks that the peer's certificate is valid for the host name `host`. Succeeds if there is
+    /// no authentication.
     ///
     /// # Errors
-    /// A message for the operator of either end.
+    /// A message for the operator of either conductor.
     pub fn check(&self, host: &str) -> Result<(), String> {
         let Self::Certificate(certificate) = self else {
             return Ok(());

@@ -10,14 +10,15 @@ use openraft::{ReadPolicy, ServerState};
 /// The openraft instance of a member.
 pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
-/// Whether `id` is a member. Only the leader knows for sure, so other members always return `true`.
+/// Whether `id` is a member. Only the leader knows for sure, so on a follower or learner this
+/// always returns `true`.
 pub(crate) fn is_member(raft: &Raft, id: RaftId) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     metrics.state != ServerState::Leader || metrics.membership_config.get_node(&id).is_some()
 }
 
-/// Returns the address of a member from the local membership.
+/// Returns the address of member `id`, from this member's copy of the Raft membership.
 pub(crate) fn address_of(raft: &Raft, id: RaftId) -> Option<String> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -42,8 +43,9 @@ pub(crate) async fn read_index(raft: &Raft) -> Result<u64, LeaderError> {
     }
 }
 
-/// On the leader, starts a leadership transfer to `to`, or, if `to` is zero, to the voter with the
-/// highest replicated log index. Returns the last log index without waiting for the transfer.
+/// On the leader, starts a leadership transfer to member `to`. If `to` is zero, the target is the
+/// other voter with the most up-to-date log. Returns the last log index without waiting for the
+/// transfer.
 pub(crate) async fn transfer_leadership(raft: &Raft, to: RaftId) -> Result<u64, LeaderError> {
     let (leader, me, to, votes, last) = {
         let metrics = raft.metrics();
@@ -84,9 +86,11 @@ pub(crate) async fn transfer_leadership(raft: &Raft, to: RaftId) -> Result<u64, 
     Ok(last.unwrap_or(0))
 }
 
-/// Returns the last leader before `term` that has an entry in this member's log. Any leader between
-/// that one and `term` can be ignored, because it never confirmed its leadership. To do so it would
-/// have had to commit an entry, and that entry would be in this log too.
+/// Returns the most recent leader of a term before `term` that has an entry in this member's log.
+///
+/// Other leaders may have been elected between the returned leader and `term`. They can be ignored,
+/// because they never confirmed their leadership. To confirm it, a leader has to commit an entry,
+/// and that entry would be in this member's log too.
 pub(crate) async fn leader_before(raft: &Raft, term: u64) -> Option<RaftId> {
     let found = raft.with_raft_state(move |state| {
         let ids = &state.log_ids;

@@ -2,7 +2,8 @@
 //!
 //! The unpurged log, a few thousand entries, is kept in memory; the disk is read only at startup.
 //! Votes and entries go to the store's single writer thread in the order in which openraft issues
-//! them. If a vote reached the disk before an earlier entry, a crash could lose a committed entry.
+//! them. The order matters: if a vote reached the disk before an entry that was issued earlier, a
+//! crash could lose a committed entry.
 
 use crate::codec::CodecError;
 use crate::codec::raft::{
@@ -80,9 +81,9 @@ struct Content {
 /// The content of the log tree, loaded at startup.
 pub struct LoadedLog {
     content: Content,
-    /// A random number that is written into both the store and the conductor's identity file
-    /// (`member.json`) when they are created. A mismatch reveals a store that was emptied or
-    /// replaced.
+    /// The store's *anchor*: a random number that is written into both the store and the
+    /// conductor's identity file (`member.json`) when they are created. If the two numbers differ,
+    /// the store was emptied or replaced.
     pub anchor: Option<u64>,
 }
 
@@ -150,7 +151,8 @@ pub fn load(opening: &mut Opening) -> Result<LoadedLog, KvError> {
     Ok(LoadedLog { content, anchor })
 }
 
-/// Writes the anchor of a new store.
+/// Writes the anchor of a new store: the random number that ties the store to the conductor's
+/// identity file.
 ///
 /// # Errors
 /// As [`crate::kv::Engine::write`].
@@ -161,13 +163,13 @@ pub fn write_anchor(opening: &mut Opening, anchor: u64) -> Result<(), KvError> {
     )])
 }
 
-/// Returns the writes that initialize the log tree of a new store whose state includes all entries
-/// up to `base`.
+/// Returns the writes that initialize the log tree of a new store. `base` is the last log entry
+/// that the store's initial state already includes; the log continues after `base`.
 ///
 /// # Errors
 /// Never fails in practice; the `Result` comes from bincode.
 pub fn first_ops(base: LogId) -> Result<Vec<Op>, CodecError> {
-    // Storing this vote ensures that the next leader has a higher term than `base`.
+    // Store a vote with the term of `base`, so that the next election uses a higher term.
     let vote = Vote {
         leader_id: base.leader_id,
         committed: false,
@@ -260,8 +262,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
             .map(|(_, entry)| entry)
             .take_while(|entry| {
                 let first = bytes == 0;
-                // Count one extra byte per entry, so that `bytes` is not zero after a blank first
-                // entry.
+                // Count one extra byte per entry. A blank entry has size zero, so `first` would
+                // otherwise still be true for the entry after it.
                 bytes += size(entry) + 1;
                 first || bytes <= SEND_BYTES_MAX
             })
@@ -295,9 +297,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        // To save a write, the commit index is stored together with the next entries. A stale value
-        // on disk is harmless: it only limits how many entries a restarted member applies before a
-        // leader contacts it.
+        // To avoid an extra disk write, the commit index is written later, together with the next
+        // appended entries. A stale value on disk is harmless: a restarted member then just applies
+        // fewer entries before a leader contacts it.
         let mut content = self.write();
         content.committed = committed;
         content.committed_moved = true;
@@ -349,8 +351,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let kept = content.entries.split_off(&(log_id.index + 1));
             std::mem::replace(&mut content.entries, kept)
         };
-        // The replicated state that includes these entries was queued for writing earlier. It must
-        // be durable before the entries are removed, hence `write_after_sync`.
+        // The replicated state that includes the effect of the purged entries was queued for
+        // writing earlier. That state must be durable before the entries are removed, hence
+        // `write_after_sync`.
         let value = encode_log_id(Some(log_id))?;
         self.store
             .write_after_sync(vec![put(PURGED_KEY.to_vec(), value)])

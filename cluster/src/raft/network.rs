@@ -1,5 +1,5 @@
-//! openraft's messages over [`crate::peer`]. Log entries, heartbeats and snapshots have a
-//! connection each.
+//! Sends openraft's messages over the connections of [`crate::peer`]. Log entries, heartbeats and
+//! snapshots each use a separate connection.
 
 use crate::codec::blob::Blob;
 use crate::codec::peer::{Purpose, Request, Response, SnapshotHead, VoteResult};
@@ -23,24 +23,24 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// Bytes of records in one part of a snapshot, unless a single record is larger.
+/// Maximum bytes of state records in one part of a snapshot, unless a single record is larger.
 const PART_BYTES: usize = 1 << 20;
 
-/// Maximum of proposal bytes in one `AppendEntries` request, unless a single entry is larger. The
-/// follower must store the entries of a request within the election timeout; storing this many
-/// bytes takes on the order of ten milliseconds.
+/// Maximum bytes of entry payloads in one `AppendEntries` request, unless a single entry is larger.
+/// The follower must store the entries of a request within the election timeout; storing 4 MiB
+/// takes on the order of ten milliseconds.
 const MESSAGE_BYTES: usize = 4 << 20;
 
 /// Timeout for a follower to store entries. It is generous, because the follower's disk may be
 /// briefly slow, and a timeout would only make the leader back off and resend. A dead follower is
-/// detected through its connection or the heartbeats instead.
+/// noticed without this timeout, by a broken connection or unanswered heartbeats.
 const STORE_LIMIT: Duration = Duration::from_secs(1);
 
 /// Timeout for one part of a snapshot; the receiver has to decode 1 MiB.
 pub(crate) const PART_LIMIT: Duration = Duration::from_secs(10);
 
-/// Timeout for installing a snapshot: 100,000 records at about 20,000 a second, with a margin for a
-/// slow disk.
+/// Timeout for installing a snapshot. A state of 100,000 records takes about 5 s, at 20,000 records
+/// a second; the rest is a margin for a slow disk.
 pub const INSTALL_LIMIT: Duration = Duration::from_secs(120);
 
 /// All links (connections to peers) of this process, opened on demand.
@@ -53,8 +53,9 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Creates an empty set of links. `first_transfer` is the first snapshot transfer id, which
-    /// must not collide with the ids of earlier processes.
+    /// Creates an empty set of links. Snapshot transfers are numbered from `first_transfer` on. The
+    /// caller must choose it so that the numbers differ from those that this conductor used before
+    /// a restart.
     #[must_use]
     pub(crate) fn new(dialer: Arc<Dialer>, first_transfer: u64, lease: Arc<LeaderLease>) -> Self {
         Self {
@@ -112,7 +113,8 @@ impl Peers {
     }
 }
 
-/// How many of these entries go into one message: at least one.
+/// Returns how many of the first `entries` fit into one message. The first entry always counts as
+/// fitting.
 fn fitting(entries: &[Entry]) -> usize {
     let mut bytes = 0;
     let fitting = entries.iter().take_while(|entry| {
@@ -150,8 +152,8 @@ fn unexpected(response: &Response) -> RPCError<TypeConfig> {
 }
 
 impl Peer {
-    /// Sends a request. openraft keeps this client when the member's address changes, so after a
-    /// failure the link is switched to the address in the current membership.
+    /// Sends a request. openraft keeps using the same `Peer` even if the member's address changes.
+    /// So after a failure, this method switches the link to the address in the current membership.
     async fn send_request(
         &mut self,
         request: Request,

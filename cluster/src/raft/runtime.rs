@@ -1,9 +1,9 @@
 //! The async runtime for openraft: tokio, without hidden sources of randomness, so that simulations
 //! are reproducible.
 //!
-//! Random numbers come from the seed that openraft was started with, and the waiters of a watch
-//! channel wake in a fixed order. Everything else is tokio's, which is deterministic on one thread
-//! with paused time.
+//! It differs from tokio in two ways: random numbers come from the seed that openraft was started
+//! with, and the waiters of a watch channel wake in a fixed order. For everything else it uses
+//! tokio, which is deterministic if it runs on one thread with its clock paused.
 
 use crate::watch::InOrder;
 use openraft::TokioRuntime;

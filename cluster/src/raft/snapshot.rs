@@ -9,12 +9,12 @@ use baton_model::state::{ClusterState, Stored};
 use openraft::alias::SnapshotOf;
 use std::sync::Arc;
 
-/// The replicated state at one log index. The records are shared with the live state, so an image
-/// copies only pointers.
+/// A frozen copy of the replicated state at one log index. The records are shared with the live
+/// state, so making an `Image` copies only pointers.
 #[derive(Clone, Debug)]
 pub struct Image(pub Arc<ClusterState>);
 
-/// An image with its last log id and membership.
+/// An `Image` with its last log id and Raft membership.
 pub type Snapshot = SnapshotOf<TypeConfig, Image>;
 
 /// A snapshot that is being received. Its parts must arrive in order.

@@ -1,11 +1,12 @@
 //! The Raft state machine. The replicated state is in memory for all readers, and is persisted
 //! incrementally.
 //!
-//! Applying a log entry changes the state in memory and marks the changed records as dirty. The
-//! dirty records and the id of the last applied entry are written to the store's state tree in one
-//! atomic batch. That happens whenever there are [`DIRTY_MAX`] dirty records, and before every
-//! snapshot. Until then the records can be rebuilt from the log, which is purged only up to the
-//! persisted id.
+//! A log entry holds one or more proposals, which are requested changes of the state. Applying the
+//! entry changes the state in memory and marks the changed records as dirty. The dirty records and
+//! the id of the last applied entry are written to the store's state tree in one atomic batch. That
+//! happens whenever there are [`DIRTY_MAX`] dirty records, and before every snapshot. Until then
+//! the dirty records can be rebuilt from the log, because the log is never purged beyond the last
+//! applied entry that is on disk.
 
 use crate::codec::CodecError;
 use crate::codec::blob::Blob;
@@ -38,14 +39,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 const META_KEY: &[u8] = &[0x00];
 const RECORD_PREFIX: u8 = 0x01;
 
-/// Maximum of dirty records. Delaying their write saves work, because a record that changes several
-/// times is written only once. A snapshot, by default every 2000 entries, normally persists all
-/// records before this limit is reached; the limit matters for longer snapshot intervals. A batch
-/// of this size takes the writer thread about 40 ms, and a restart has to apply at most this many
-/// entries again.
+/// The number of dirty records at which they are written. Delaying the write saves work, because a
+/// record that changes several times is written only once.
+///
+/// Each snapshot, by default every 2000 log entries, also writes all dirty records. So this limit
+/// normally matters only with longer snapshot intervals. Writing 6000 records takes the writer
+/// thread about 40 ms. The limit also bounds how much a restart has to apply again from the log.
 const DIRTY_MAX: usize = 6000;
 
-/// Records in one batch of a snapshot's installation.
+/// The number of records written per batch while a snapshot is installed.
 const INSTALL_CHUNK: usize = 512;
 
 fn stored_key(generation: u32, change: Change) -> Vec<u8> {
@@ -55,13 +57,15 @@ fn stored_key(generation: u32, change: Change) -> Vec<u8> {
     key
 }
 
-/// Turns changed records into write operations. The replies to proposals, which are kept to
-/// deduplicate retries, are stored in groups that share one storage key. The changes must be in key
-/// order, so that the replies of one group are adjacent.
+/// Turns changed records into write operations.
+///
+/// The state also keeps the reply to each recent proposal, so that a retried proposal is not
+/// applied twice. These replies are stored in groups, with one storage key per group. The changes
+/// must be passed in key order, so that the replies of one group are adjacent.
 struct RecordWriter<'a> {
     state: &'a ClusterState,
     generation: u32,
-    /// The key of the group of replies written last.
+    /// The storage key of the group of replies that was written last.
     group: Vec<u8>,
 }
 
@@ -213,16 +217,16 @@ pub struct StateMachine {
     store: Store,
     fatal: FatalSender,
     sinks: Vec<Arc<dyn ChangeSink>>,
-    /// The id and start count of this process, if notifications are wanted. Only the proposals of
-    /// this process cause notifications here.
+    /// The conductor id and start count that identify this process; `None` if no sink wants
+    /// notifications. This process creates notifications only for its own proposals.
     notifies: Option<(ConductorId, StartCount)>,
     applied: watch::Sender<u64>,
     current: Arc<Mutex<Option<Snapshot>>>,
 }
 
 impl StateMachine {
-    /// Creates the state machine from the loaded state. `sinks` are notified of every change, in
-    /// the given order.
+    /// Creates the state machine from the loaded state. `sinks` are the listeners that are told of
+    /// every change of the state, in the given order.
     #[must_use]
     pub fn new(loaded: LoadedState, store: Store, sinks: Vec<Arc<dyn ChangeSink>>) -> Self {
         let applied = loaded.applied().map_or(0, |id| id.index);
@@ -240,7 +244,8 @@ impl StateMachine {
         }
     }
 
-    /// Enables notifications for the proposals of this process, if any sink wants them.
+    /// Makes the state machine create notifications when it applies proposals that this process
+    /// made. Has no effect unless a sink wants notifications.
     #[must_use]
     pub fn notifying(mut self, conductor: ConductorId, starts: StartCount) -> Self {
         let is_wanted = self.sinks.iter().any(|sink| sink.wants_notifications());
@@ -348,8 +353,8 @@ impl StateMachine {
         if self.dirty.len() >= DIRTY_MAX {
             self.persist().await?;
         }
-        // Store the new index without waking the receivers. They are woken once per batch of
-        // entries, in `RaftStateMachine::apply`.
+        // Store the new index without waking the receivers of the `applied` channel. They are woken
+        // only once per batch of entries, in `RaftStateMachine::apply`.
         self.applied.send_if_modified(|applied| {
             *applied = entry.log_id.index;
             false
@@ -389,9 +394,10 @@ impl StateMachine {
             membership: meta.last_membership.clone(),
             generation,
         };
-        // The new records were written under keys with the new generation number. This single write
-        // of the metadata switches to that generation atomically; until the write is durable, the
-        // old records are valid.
+        // Each record's storage key contains a generation number, and the metadata names the valid
+        // generation. The snapshot's records were written under a new generation. So this single
+        // write of the metadata switches to them atomically. Until the write is durable, the old
+        // records stay valid.
         self.store
             .write_durably(vec![put(META_KEY.to_vec(), encode_meta(&self.meta)?)])
             .await?;
@@ -400,7 +406,7 @@ impl StateMachine {
         let mut last = Vec::new();
         for record in old.all_stored() {
             let key = stored_key(old_generation, record.key());
-            // The replies of a group have one key and follow each other.
+            // Consecutive replies of one group share a storage key, so remove that key only once.
             if key != last {
                 ops.push(remove(key.clone()));
                 last = key;
@@ -446,8 +452,8 @@ const fn remove(key: Vec<u8>) -> Op {
     }
 }
 
-/// A snapshot builder that holds an image taken at its creation, so building only returns that
-/// image.
+/// A snapshot builder. It gets a copy of the state when it is created, so `build_snapshot` only
+/// returns that copy.
 pub struct Builder {
     image: Snapshot,
     current: Arc<Mutex<Option<Snapshot>>>,
@@ -458,7 +464,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        // A newer snapshot may have been installed meanwhile.
+        // Do not replace `current` if a newer snapshot from the leader was installed meanwhile.
         if current
             .as_ref()
             .is_none_or(|current| current.meta.last_log_id <= self.image.meta.last_log_id)

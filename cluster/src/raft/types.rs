@@ -8,7 +8,7 @@ use crate::codec::blob::Blob;
 use baton_model::command::Reply;
 use serde::{Deserialize, Serialize};
 
-/// A conductor's id as openraft sees it; `baton_model::ids::ConductorId` outside.
+/// A conductor's id as openraft sees it. Other crates use `baton_model::ids::ConductorId`.
 pub type RaftId = u64;
 
 pub use super::runtime::Runtime;
@@ -42,7 +42,7 @@ pub type Vote = openraft::alias::VoteOf<TypeConfig>;
 pub type Entry = openraft::alias::EntryOf<TypeConfig>;
 /// A Raft membership: voters and learners.
 pub type Membership = openraft::Membership<RaftId, Member>;
-/// A membership and the entry that set it.
+/// A membership and the id of the log entry that set it.
 pub type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
 /// The last log id and the membership of a snapshot.
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;

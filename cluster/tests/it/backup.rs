@@ -52,8 +52,8 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
         let state = state.read();
         state.nodes().map(|node| (**node).clone()).collect()
     };
-    // The state of the machines after the backup is unknown, so a restore clears the power state
-    // and fails running work.
+    // After a restore, it is unknown what happened to the machines since the backup. So a restore
+    // clears each node's power state and fails any operation that was running, such as cleaning.
     let busy = old.iter_mut().find(|node| node.power_state.is_some());
     let busy = busy.expect("the node that was being cleaned");
     leave_backup(busy, &EngineRules);
@@ -103,8 +103,8 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
             !has(&cluster, 1),
             "a conductor of the old cluster is in the new one"
         );
-        // The new log continues after the old log, so serial numbers derived from log indexes are
-        // not reused.
+        // The new Raft log continues at the index where the backup ends. Nodes get their serial
+        // numbers from log indexes, so a new node's number is higher than all old ones.
         cluster.propose(node(100 + u128::from(life))).await.unwrap();
         let id = NodeId(Uuid::from_u128(100 + u128::from(life)));
         let serial = state.read().node(id).unwrap().serial;
@@ -188,7 +188,8 @@ async fn a_backup_that_was_cut_or_changed_is_refused_and_leaves_nothing() {
     }
 }
 
-/// The size of the store depends on the live data, not on the total amount ever written.
+/// The size of the store depends on the amount of current data, not on the total amount ever
+/// written.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_disk_is_bounded_by_what_lives() {
     let dir = tempfile::tempdir().unwrap();
@@ -219,8 +220,8 @@ async fn the_disk_is_bounded_by_what_lives() {
         sizes[0] > 100_000,
         "a status that cannot be true: {sizes:?}"
     );
-    // The limit allows for five times the live data, and for the segments in which sled allocates
-    // its file.
+    // The limit of 64 MiB leaves room for five times the current data, plus the large segments by
+    // which sled grows its file.
     assert!(sizes[3] < 64 << 20, "{sizes:?}");
     founders.stop_all().await;
 }
@@ -267,7 +268,8 @@ async fn with_a_key_no_password_is_on_disk_and_the_key_can_be_replaced() {
     let refused = start(with(""), 2).await.err().unwrap();
     let refused = std::error::Error::source(&refused).unwrap().to_string();
     assert!(refused.contains("encryption_key_file"), "{refused}");
-    // After one start with both keys, the old key is no longer needed.
+    // The first start has the new and the old encryption key, and re-encrypts the store. The second
+    // start then needs only the new key.
     for keys in [format!("{new}\n{old}"), new.clone()] {
         let cluster = start(with(&keys), 3).await.unwrap();
         let found = cluster.state().read().node(id).cloned().unwrap();

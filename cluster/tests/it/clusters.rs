@@ -86,7 +86,8 @@ async fn many_proposals_at_once_share_entries_and_each_gets_its_own_reply() {
     let leader = founders.get(founders.leader().await);
     let before = *leader.applied().borrow();
     let all = (1..=200).map(|n| {
-        // Every second proposal is refused, because it names a session that was never started.
+        // Every second proposal is refused, because it refers to a conductor session that was never
+        // started.
         let stranger = Session {
             conductor: ConductorId(5000 + n),
             incarnation: Incarnation(1),
@@ -133,8 +134,9 @@ async fn without_a_majority_a_proposal_fails_and_is_never_called_safe_once_sent(
     let disks = std::array::from_fn::<_, 3, _>(|_| MemDisk::default());
     let mut founders = Founders::start(3, memory(&disks), Compaction::default()).await;
     founders.get(1).propose(change(1)).await.unwrap();
-    // A leader that has already noticed the loss of its quorum appends nothing, and may return
-    // `Unavailable`. That is rare and proves nothing, so such a round is repeated.
+    // The test needs a leader that appends the entry to its log but cannot commit it. Rarely, the
+    // leader has already noticed that its followers are gone; it then appends nothing and can
+    // return `Unavailable`. Such an attempt proves nothing, so the loop tries again.
     for n in 2..=5 {
         let leader = founders.leader().await;
         let followers = [leader % 3 + 1, (leader + 1) % 3 + 1];
@@ -147,8 +149,8 @@ async fn without_a_majority_a_proposal_fails_and_is_never_called_safe_once_sent(
         assert!(!matches!(read, Ok(Ok(()))), "a read without a quorum");
         let error = outcome.unwrap_err();
 
-        // Of the two members, the member with the longer log wins the election and commits the
-        // entries in its log.
+        // Restart one follower to restore the quorum. If the old leader appended the entry, it has
+        // the longer log, so it wins the election and commits the entry.
         founders.restart(followers[0]).await.unwrap();
         lonely.propose(change(100 + n)).await.unwrap();
         if has(&lonely, n) {
@@ -256,7 +258,8 @@ async fn a_change_of_the_voters_that_was_left_half_done_is_finished() {
     founders.get(leader).change_membership(three).await.unwrap();
     eventually("three voters", role_is(MemberRole::Learner)).await;
 
-    // Dropping the future after its first poll leaves the leader in joint consensus.
+    // Drop the `change_membership` future after its first poll. This leaves the leader in joint
+    // consensus, and the leader must then complete the change by itself.
     tokio::select! {
         biased;
         _ = founders.get(leader).change_membership(MembershipChange::SetVoters(all)) => panic!("done at once"),
@@ -285,8 +288,8 @@ async fn a_host_name_or_address_in_use_cannot_join() {
 async fn a_peer_of_another_cluster_is_refused() {
     let disks = std::array::from_fn::<_, 2, _>(|_| MemDisk::default());
     let mut others = Founders::start(2, memory(&disks), Compaction::default()).await;
-    // Start conductor 1 of a new cluster at the address of the other cluster's conductor 1.
-    // Conductor 2 of the other cluster then mistakes the new conductor for its peer.
+    // Start a second cluster whose conductor 1 uses the address of the stopped conductor 1 of
+    // `others`. Conductor 2 of `others` then mistakes the new conductor for its peer.
     others.stop(1).await;
     let mut options = options("c1", Storage::Memory(MemDisk::default()), "");
     options.listen = others.addresses[&ConductorId(1)].clone();

@@ -1,5 +1,5 @@
-//! Crash tests with `kill -9` in a loop. This test binary starts itself as a child process, which
-//! proposes changes and prints those that were acknowledged.
+//! Crash tests with `kill -9` in a loop. This test binary starts itself as a child process. The
+//! child proposes changes to a single-member cluster and prints which were acknowledged.
 
 use crate::support::*;
 use baton_cluster::Storage;
@@ -7,8 +7,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// The variable with the child's data directory. If it is set, `crash_child` acts as the child
-/// process.
+/// The environment variable with the child's data directory. If it is set, `crash_child` acts as
+/// the child process.
 const DATA: &str = "BATON_TEST_CRASH_DATA";
 /// The environment variable with the number of the first change that the child proposes.
 const FIRST: &str = "BATON_TEST_CRASH_FIRST";
@@ -28,8 +28,8 @@ async fn crash_child() {
         .unwrap();
     let cluster = single(Storage::Directory(dir)).await.unwrap();
     for n in first.. {
-        // Propose several changes at a time, so that the kill hits group commits, snapshots and
-        // purges.
+        // Propose several changes at a time, so that the kill can interrupt group commits,
+        // snapshots and log purges.
         let batch = (0..8).map(|k| cluster.propose(change(8 * n + k)));
         let done = futures_util::future::join_all(batch).await;
         assert!(done.iter().all(Result::is_ok), "{done:?}");
@@ -55,8 +55,8 @@ async fn kill_9_at_any_moment_loses_nothing_acknowledged() {
             .unwrap();
         let mut acknowledged = None;
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        // Kill the child after a different number of proposals in each round, sometimes after a log
-        // purge.
+        // Vary the number of acknowledgements before the kill from one iteration to the next, so
+        // that some kills come after a log purge.
         let wanted = next + round * 13 % 90;
         for line in lines.by_ref() {
             // The test harness prints its own output on the same line as the first acknowledgement.
@@ -70,7 +70,8 @@ async fn kill_9_at_any_moment_loses_nothing_acknowledged() {
         }
         child.kill().unwrap();
         child.wait().unwrap();
-        // The acknowledgements printed between the last line read and the kill count too.
+        // The child may have printed more acknowledgements before the kill took effect. Those
+        // changes must survive too.
         for line in lines {
             if let Some((_, n)) = line.unwrap().split_once("acknowledged ")
                 && let Ok(n) = n.parse()

@@ -15,7 +15,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A data directory with some hundred entries, cleanly closed.
+/// Creates a data directory with 300 committed changes, and shuts its member down cleanly.
 async fn template(dir: &Path) {
     let cluster = single(Storage::Directory(dir.to_owned())).await.unwrap();
     for n in 0..300 {
@@ -38,8 +38,9 @@ fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     files
 }
 
-/// Starts a member on `data`. Asserts that either all changes are present, or two starts report
-/// damage without changing any file. Returns whether damage was reported.
+/// Starts a member on `data` and asserts one of two outcomes. Either the member starts with all 300
+/// changes, or it reports damage on two attempts in a row and changes no file. Returns whether
+/// damage was reported.
 async fn is_reported_as_damaged(data: &Path, what: &str) -> bool {
     let before = content(data);
     for _ in 0..2 {
@@ -129,8 +130,9 @@ async fn a_store_that_is_gone_or_exchanged_never_votes() {
     assert!(is_reported_as_damaged(&format, "another format").await);
 }
 
-/// A process that is killed while it starts can leave an unfinished snapshot file of sled, or a
-/// partly written store beside the safety copy that was made before opening it.
+/// A process that is killed while it starts can leave two things behind: an unfinished snapshot
+/// file of sled, or a partly written store next to `store.before`, the copy made before opening.
+/// The next start must recover from both.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_start_that_was_killed_costs_nothing() {
     let root = tempfile::tempdir().unwrap();
@@ -155,7 +157,8 @@ async fn what_a_newer_version_wrote_is_no_damage() {
     opening.load(Tree::Log, &mut |_, _| Ok(())).unwrap();
     let mut key = Vec::new();
     let visit = &mut |found: &[u8], _: &[u8]| {
-        // Find the key of the first record, which follows the one-byte key of the metadata.
+        // Find the key of the first state record. The only key before it is the one-byte key of the
+        // metadata.
         if key.len() <= 1 {
             key = found.to_vec();
         }

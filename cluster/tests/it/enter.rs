@@ -10,10 +10,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A session TTL that is short enough for a session to expire during the test.
+/// A TTL for conductor sessions (a conductor's right to manage nodes) that is short enough for a
+/// session to expire during the test.
 const SHORT: Duration = Duration::from_millis(400);
 
-/// Starts the conductors of a test cluster, whose founders discover each other.
+/// Starts the conductors of a test cluster. The founders (initial members) find each other at the
+/// addresses in `first`.
 struct Rack {
     root: PathBuf,
     first: BTreeMap<ConductorId, String>,
@@ -86,7 +88,7 @@ impl Rack {
     }
 }
 
-/// Begins the conductor's session, as its actor does.
+/// Starts a session for the conductor by proposing `ConductorUp`, as a real conductor does.
 async fn begin(cluster: &Cluster) -> Session {
     let session = Session {
         conductor: cluster.conductor(),
@@ -137,8 +139,8 @@ async fn founders_wait_for_each_other_and_one_that_lost_its_disk_returns_as_a_ne
     let old = running[&3].conductor();
     assert_eq!(old, ConductorId(3));
 
-    // Conductor 3 loses its disk. Its host name stays taken until its conductor session expires;
-    // then a new member replaces the old member.
+    // Conductor 3 loses its disk. Its host name stays taken until its session expires. Then the
+    // restarted conductor joins under a new id, and its old id is removed.
     running.remove(&3).unwrap().shutdown().await;
     std::fs::remove_dir_all(dir.path().join("c3")).unwrap();
     let returned = rack.start(3).await.unwrap();
@@ -159,7 +161,7 @@ async fn founders_wait_for_each_other_and_one_that_lost_its_disk_returns_as_a_ne
         gone.then_some(())
     })
     .await;
-    // After a restart, the member keeps its id and is not admitted again.
+    // After a restart, the member keeps its new id and does not join again.
     running.remove(&3).unwrap().shutdown().await;
     let again = rack.start(3).await.unwrap();
     assert_eq!(again.conductor().0, id);
@@ -183,8 +185,9 @@ async fn a_newcomer_that_dies_on_its_way_in_leaves_nothing_and_may_try_again() {
     let (cluster, id) = prepare(72).await.unwrap();
     assert_eq!(cluster, prepared.0);
     assert!(id > prepared.1, "an id was given twice");
-    // The conductor is admitted with the prepared directory, and stops. With an empty directory it
-    // then joins as a new member, which replaces its earlier membership.
+    // The conductor joins with the id that `prepare` stored in its directory, and stops. Then its
+    // directory is deleted. It joins again under a new id, and the old id is removed from the
+    // membership.
     let seven = rack.join(7, DEADLINE).await.unwrap();
     assert_eq!(seven.conductor(), id);
     seven.shutdown().await;
@@ -211,8 +214,8 @@ async fn a_second_process_with_a_copy_of_the_data_is_refused_and_harms_nobody() 
     }
 }
 
-/// If `leads` is true, the conductor whose data is copied is the leader, so that only its followers
-/// can detect the copy.
+/// Tests that a second process, started on a copy of conductor 2's data, is refused. If `leads` is
+/// true, conductor 2 is the leader, so that only its followers can detect the copy.
 async fn second_process(leads: bool) {
     let dir = tempfile::tempdir().unwrap();
     let mut rack = Rack::new(dir.path(), 3);
@@ -220,15 +223,16 @@ async fn second_process(leads: bool) {
     let leader = ConductorId(if leads { 2 } else { 1 });
     running[&3].transfer_leader(leader).await.unwrap();
     let session = begin(&running[&2]).await;
-    // A copy of the directory, on another machine with the same configuration.
+    // Start a second process on a copy of the data directory, with the same configuration and
+    // address.
     copy(&dir.path().join("c2"), &dir.path().join("copy"));
     let mut options = rack.options(2, &rack.first[&ConductorId(2)]);
     options.storage = Storage::Directory(dir.path().join("copy"));
     let twice = start(options, 50).await.err().unwrap();
     assert!(matches!(twice, ClusterError::Twice { .. }), "{twice}");
     assert!(twice.to_string().contains("already running"), "{twice}");
-    // The copy with a different address: the peers keep accepting the first process and refuse the
-    // second.
+    // Start the second process again, now with a different address. The peers keep accepting the
+    // first process and refuse the second.
     let mut options = rack.options(2, &address());
     options.storage = Storage::Directory(dir.path().join("copy"));
     options.request_timeout = Duration::from_millis(300);
@@ -315,8 +319,8 @@ async fn more_than_five_are_learners_and_one_of_them_takes_the_vote_of_a_lost_vo
     stop_all(running).await;
 }
 
-/// The member's last known leader is gone, and the new leader cannot reach it at its old address,
-/// so the member has to find the leader itself.
+/// A member restarts at a new address. The leader that it last knew is gone, and the new leader
+/// knows only the member's old address. So the member has to find the new leader itself.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_comes_back_elsewhere_finds_a_leader_that_it_never_heard_of() {
     let dir = tempfile::tempdir().unwrap();
@@ -349,8 +353,8 @@ async fn a_member_that_comes_back_elsewhere_finds_a_leader_that_it_never_heard_o
     stop_all(running).await;
 }
 
-/// Sets up three members: c3 lacks entries that c1 and c2 acknowledged, and c2 is reverted to a
-/// copy of its data from before these entries. Only c1 is left running.
+/// Sets up three members. c1 and c2 commit log entries while c3 is down. Then c2's data is replaced
+/// by a copy from before those entries. Only c1 is left running.
 async fn one_behind_and_one_reverted(dir: &Path) -> (Rack, BTreeMap<u64, Cluster>) {
     let mut rack = Rack::new(dir, 3);
     let mut running = rack.start_all().await;
@@ -396,7 +400,8 @@ async fn a_member_on_a_restored_disk_image_outvotes_nobody_and_is_rebuilt() {
     let write = running[&3].propose(node(50));
     let alone = tokio::time::timeout(Duration::from_secs(2), write).await;
     assert!(alone.is_err(), "c3 took a write with the vote of old data");
-    // With c1 there is a quorum that has all entries, and c2 is rebuilt from it.
+    // When c1 is back, c1 and c3 form a quorum that has all entries. c2 then rejoins under a new id
+    // and gets the data from them.
     running.insert(1, rack.start(1).await.unwrap());
     let rebuilt = rack.start(2).await.unwrap();
     assert!(rebuilt.conductor().0 > 16, "it came back under its old id");
@@ -415,8 +420,8 @@ async fn a_member_on_a_restored_disk_image_outvotes_nobody_and_is_rebuilt() {
 async fn a_member_whose_applied_changes_are_overruled_says_so_and_keeps_them() {
     let dir = tempfile::tempdir().unwrap();
     let (mut rack, mut running) = one_behind_and_one_reverted(dir.path()).await;
-    // With c1 down, no member can detect the old data: c2 and c3 continue without the entries that
-    // only c1 has.
+    // With c1 down, no member can detect that c2's data is an old copy. So c2 and c3 form a quorum
+    // and continue without the entries that only c1 has.
     running.remove(&1).unwrap().shutdown().await;
     for (id, cluster) in rack.start_some(&[2, 3]).await {
         running.insert(id, cluster);
@@ -432,7 +437,8 @@ async fn a_member_whose_applied_changes_are_overruled_says_so_and_keeps_them() {
     );
     overruled.shutdown().await;
     drop(overruled);
-    // Every further start fails too, until an operator has decided.
+    // Every further start of c1 fails too, and its store is kept, so that an operator can decide
+    // what to do with the data.
     for _ in 0..2 {
         let again = rack.start(1).await.err().unwrap();
         assert!(matches!(again, ClusterError::Overruled { .. }), "{again}");

@@ -1,5 +1,5 @@
-//! Tests that acknowledged changes survive a power cut, however many of the unsynced writes reached
-//! the disk.
+//! Tests that acknowledged changes survive a power cut, no matter how many of the unsynced writes
+//! reached the disk.
 
 use crate::support::*;
 use baton_cluster::kv::mem::MemDisk;
@@ -19,7 +19,7 @@ async fn a_power_cut_loses_nothing_acknowledged() {
             acknowledged += 1;
             cluster.propose(change(acknowledged)).await.unwrap();
         }
-        // Some of the buffered writes reach the disk, in order, and some do not.
+        // The first 0 to 3 unsynced writes reach the disk, and the rest are lost.
         disk.cut_power(usize::try_from(round).unwrap() % 4);
         cluster.shutdown().await;
     }

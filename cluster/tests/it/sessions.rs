@@ -146,7 +146,8 @@ async fn a_member_that_watches_no_sessions_any_more_has_to_exit() {
 async fn after_the_leader_is_gone_its_session_ends_and_renewed_ones_go_on() {
     let mut founders = founders().await;
     let leader = founders.leader().await;
-    // Start renewing at once, because stopping the leader may take longer than the TTL.
+    // Start renewing each follower's session as soon as it begins. Stopping the leader below can
+    // take longer than the TTL, and the sessions would expire meanwhile.
     let (mut survivors, mut renewing) = (Vec::new(), Vec::new());
     for id in (1..=3).filter(|id| *id != leader) {
         let session = begin(founders.get(id)).await;
@@ -174,9 +175,10 @@ async fn after_the_leader_is_gone_its_session_ends_and_renewed_ones_go_on() {
 async fn a_leader_that_transfers_leadership_and_stops_renewing_keeps_its_granted_lease() {
     let founders = founders().await;
     let leader = founders.leader().await;
-    // A voter that has just started reports that it cannot guarantee the leader lease, and so does
-    // a voter in a leadership transfer. Wait until the first reason no longer applies, so that the
-    // test checks the second.
+    // A new leader lets the old leader's session expire early only if the voters kept the leader
+    // lease, that is, waited out the lease before voting. Voters report that they did not in two
+    // cases: just after their start, and in a leadership transfer. This test is about the transfer,
+    // so wait until the start is long enough ago.
     tokio::time::sleep(TTL * 2).await;
     let old_leader = founders.get(leader);
     let session = begin(old_leader).await;

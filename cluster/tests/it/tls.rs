@@ -17,7 +17,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Writes a new authority, and one certificate for `names` that it signs, to files in `dir`.
+/// Creates a new certificate authority and a certificate for `names` signed by that authority.
+/// Writes them to files in `dir`.
 fn certificates(dir: &Path, names: &[&str]) -> TlsFiles {
     let authority_key = KeyPair::generate().unwrap();
     let mut authority = CertificateParams::new(Vec::new()).unwrap();
@@ -116,8 +117,8 @@ async fn a_certificate_of_one_member_is_no_other_member() {
     )
     .await;
     founders.leader().await;
-    // The impostor has the data and the id of conductor 2, but uses a host name that its
-    // certificate covers.
+    // The impostor has the data and the id of conductor 2. But it presents the host name `spy`, for
+    // which its certificate is valid, instead of `c2`.
     let data = dir.path().join("spy");
     copy(&dir.path().join("c2"), &data);
     let member = data.join("member.json");

@@ -15,7 +15,7 @@ pub(crate) struct Line {
     pub(crate) value: String,
 }
 
-/// All options, each once, in the order in which they were set first.
+/// The options of all parsed files. Each option appears once, in the order of its first assignment.
 #[derive(Debug)]
 pub(crate) struct Files {
     names: Vec<String>,
@@ -49,7 +49,7 @@ impl Files {
 
     fn read(&mut self, name: &str, text: &str, problems: &mut Vec<Problem>) {
         let mut section: Option<String> = None;
-        // The index of the option that an indented next line would continue.
+        // The index of the option whose value continues if the next line is indented.
         let mut open: Option<usize> = None;
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         for (number, line) in text.lines().enumerate() {
@@ -160,9 +160,9 @@ impl Files {
                 Some(found) => {
                     out.push_str(&self.expanded(&found.section, &found.value, depth - 1)?)
                 }
-                // `$default_hooks` stands for Ironic's default inspection hooks. Only
-                // `ramdisk-error` needs to be listed, because baton always runs the other default
-                // hooks.
+                // `$default_hooks` stands for Ironic's default inspection hooks. It expands to
+                // `ramdisk-error` alone, because baton always runs the other default hooks, even if
+                // they are not listed.
                 None if name == "default_hooks" => out.push_str("ramdisk-error"),
                 None => return Err(name.to_owned()),
             }
@@ -195,7 +195,7 @@ fn name_len(text: &str) -> usize {
     }
 }
 
-/// The value without the quotes around all of it.
+/// Returns the value without its enclosing pair of quotes, if it has one.
 fn unquoted(value: &str) -> &str {
     let inner = |quote| value.strip_prefix(quote)?.strip_suffix(quote);
     inner('"').or_else(|| inner('\'')).unwrap_or(value)

@@ -132,7 +132,7 @@ proptest! {
         }
     }
 
-    /// A password is unchanged by the conversion, whatever its characters.
+    /// The conversion does not change a password, no matter which characters it contains.
     #[test]
     fn text_stays_text(password in "[ -~]{1,20}") {
         let is_quoted = |quote| password.len() > 1 && password.starts_with(quote) && password.ends_with(quote);

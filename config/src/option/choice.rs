@@ -1,6 +1,7 @@
-//! `choice!`: an option that takes one of a few words becomes an enum.
+//! `choice!`: declares an enum as the type of a configuration option whose value is one of a few
+//! fixed words.
 
-/// Implements `Kind` for an enum, so that the enum can be the type of an option. The first form of
+/// Implements `Kind` (the trait for types of configuration options) for an enum. The first form of
 /// the macro also defines the enum; the second form is for enums that the crate `model` defines.
 macro_rules! choice {
     (
@@ -37,7 +38,7 @@ macro_rules! choice {
 }
 pub(crate) use choice;
 
-/// Formats the values of a choice for messages and documentation.
+/// Formats the allowed values of an option for messages and documentation.
 pub(crate) fn one_of(values: &[&str]) -> String {
     let quoted: Vec<_> = values.iter().map(|word| format!("`{word}`")).collect();
     format!("one of {}", quoted.join(", "))

@@ -1,5 +1,5 @@
-//! The building blocks of an option: a [`Kind`] of value, a [`spec::Rule`] for it, and the
-//! `section!` macro that declares options.
+//! The building blocks of a configuration option: its value type ([`Kind`]), its flags and bounds
+//! ([`spec::Rule`]), and the `section!` macro that declares options.
 
 pub(crate) mod choice;
 pub(crate) mod kinds;
@@ -50,7 +50,7 @@ pub(crate) fn not_a<K: Kind + ?Sized>() -> Misfit {
     Misfit(format!("is not {}", article(&K::describe())))
 }
 
-/// Puts "a" or "an" before a countable description.
+/// Puts "a" or "an" before the description of a kind, unless it starts with "one of" or "true".
 fn article(kind: &str) -> String {
     if kind.starts_with("one of") || kind.starts_with("true") {
         kind.to_owned()

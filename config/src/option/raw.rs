@@ -1,4 +1,5 @@
-//! [`Raw`]: an option's value before it has a type, as TOML and the environment give it.
+//! [`Raw`]: the value of a configuration option as read from TOML or the environment, before it is
+//! converted to the option's type.
 
 use baton_model::secret::Secret;
 use std::collections::BTreeMap;
@@ -29,8 +30,8 @@ impl Raw {
     /// The value as an error message shows it: `***` for a credential, shortened when it is long.
     #[must_use]
     pub fn shown(&self, secret: bool) -> String {
-        /// Longer values would push the rest of the error message, which gives the reason, out of
-        /// an 80-column terminal.
+        /// The limit on the shown length of a value. After a longer value, the reason at the end of
+        /// the error message would not fit on an 80-column terminal.
         const SHOWN_CHARS_MAX: usize = 60;
         if secret && *self != Self::Unset {
             return "***".to_owned();
@@ -102,7 +103,8 @@ impl<const N: usize> From<[&str; N]> for Raw {
     }
 }
 
-/// The default of an optional option or of a table: unset.
+/// Written as the default in an option's declaration to mean "unset". Used for optional values and
+/// for tables.
 pub struct Nothing;
 
 impl From<Nothing> for Raw {

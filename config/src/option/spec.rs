@@ -1,10 +1,11 @@
-//! [`Spec`]: one row of the option table, and [`Section`], the trait of all section structs.
+//! [`Spec`], the declaration of one configuration option, and [`Section`], the trait of all section
+//! structs.
 
 use super::raw::Raw;
 use super::{Kind, Misfit};
 
-/// The flags and bounds after the default in an option's declaration, such as
-/// `, live, range(1, 60)`. Each of them is a method of this type.
+/// The flags and bounds of an option. In the `section!` macro they come after the default, as in
+/// `, live, range(1, 60)`. Each such word is a method of this type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rule {
     live: bool,
@@ -122,7 +123,7 @@ impl Spec {
         format!("{}.{}", self.section, self.key)
     }
 
-    /// The environment variable that overrides it.
+    /// Returns the name of the environment variable that overrides the option.
     #[must_use]
     pub fn variable(&self) -> String {
         let (section, key) = (self.section.to_uppercase(), self.key.to_uppercase());
@@ -135,7 +136,7 @@ impl Spec {
         self.rule.live
     }
 
-    /// Whether it is accepted but has no effect yet.
+    /// Whether the option is accepted but has no effect yet.
     #[must_use]
     pub const fn is_planned(&self) -> bool {
         self.rule.planned
@@ -201,7 +202,8 @@ impl Spec {
     }
 }
 
-/// Converts a bound to a float. Real bounds are small, so one beyond `i32` is treated as unbounded.
+/// Converts an option's minimum or maximum to a float. All declared bounds are small, so a value
+/// outside the range of `i32` is treated as no bound.
 fn bound(bound: i64) -> f64 {
     i32::try_from(bound).map_or(if bound < 0 { f64::MIN } else { f64::MAX }, f64::from)
 }
@@ -212,8 +214,8 @@ pub trait Section {
     fn name(&self) -> &'static str;
     /// Returns the section's description.
     fn about(&self) -> &'static str;
-    /// Returns the reason why a change of this section's options needs a restart. It does not apply
-    /// to options that are marked `live`.
+    /// Returns the reason why a change of this section's options needs a restart. The reason does
+    /// not apply to options that are marked `live` (changeable with SIGHUP).
     fn fixed_because(&self) -> &'static str;
     /// Returns the options, in the order in which they are documented.
     fn specs(&self) -> &'static [Spec];

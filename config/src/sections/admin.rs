@@ -15,10 +15,11 @@ section! {
     /// Address and port to listen on. Port 0 selects a free port.
     listen: SocketAddr = "127.0.0.1:6386", ours;
     /// Password that every request must contain, as `Authorization: Bearer` or as the HTTP Basic
-    /// password of any user. Required if `listen` is not a loopback address. `baton cluster` reads
-    /// it from here too; set `BATON__ADMIN__TOKEN` to keep it out of the file. Unset: only backups
-    /// need a token, and with Keystone, changes need a login. The conductor then generates a token
-    /// and stores it in its data directory, where `baton` on the same machine finds it.
+    /// password with any user name. Required if `listen` is not a loopback address. `baton cluster`
+    /// also reads this option; set `BATON__ADMIN__TOKEN` to keep the password out of the file.
+    /// Unset: requests need no token, except for backups; with Keystone, requests that change
+    /// something need a login. For backups, the conductor then generates a token and stores it in
+    /// its data directory, where `baton` commands on the same machine find it.
     token: Option<Secret<String>> = Nothing, ours;
     /// Certificate chain of the listener, PEM. Together with `key_file` it enables TLS. baton loads
     /// a renewed file within seconds. The certificate of `[cluster]` can be used here too.

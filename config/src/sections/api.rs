@@ -11,8 +11,9 @@ section! {
     pub struct ApiSection in "api";
     fixed because "the listener is opened when the conductor starts";
 
-    /// Address to listen on; in Ironic the default is 0.0.0.0. An address other than loopback
-    /// requires `http_basic` or `keystone` as `DEFAULT.auth_strategy`, or `authenticating_proxy`.
+    /// Address to listen on; in Ironic the default is 0.0.0.0. For an address other than loopback,
+    /// either set `DEFAULT.auth_strategy` to `http_basic` or `keystone`, or enable
+    /// `authenticating_proxy`.
     host_ip: IpAddr = "127.0.0.1";
     /// Port to listen on. 0 selects a free port.
     port: u16 = 6385;
@@ -36,12 +37,14 @@ section! {
     max_limit: u32 = 1000, live, range(1, 10_000);
     /// Maximum time between two heartbeats of the ramdisk.
     ramdisk_heartbeat_timeout: Seconds = 300, live, min(1);
-    /// Accept lookups of a ramdisk only for nodes in a state in which a ramdisk is expected.
+    /// Accept the deploy agent's lookup request only if the node is in a provision state in which
+    /// the agent is expected to run.
     restrict_lookup: bool = true, live;
     /// Deploy steps that requests and their deploy templates must not contain, as `interface.step`.
     disallow_deploy_steps: Vec<String> = ["vendor.send_raw"], live;
-    /// Clean steps that requests and their runbooks must not contain. Unlike in Ironic, automated
-    /// cleaning still runs them; see `conductor.clean_step_priority_override`.
+    /// Clean steps that requests and their runbooks must not contain. Unlike in Ironic, this option
+    /// does not keep automated cleaning from running these steps; for that, see
+    /// `conductor.clean_step_priority_override`.
     disallow_clean_steps: Vec<String> = ["vendor.send_raw"], live;
     /// Service steps that requests and their runbooks must not contain.
     disallow_service_steps: Vec<String> = ["vendor.send_raw"], live;

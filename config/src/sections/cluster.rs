@@ -23,33 +23,35 @@ section! {
     listen: SocketAddr = "127.0.0.1:6387", ours;
     /// Address under which the other conductors reach this one. Unset: `listen`.
     advertise: Option<HostPort> = Nothing, ours;
-    /// First members of a new cluster, including this conductor, each as `id@host:port`. The list
-    /// must be the same on all of them. They create the cluster as soon as all of them are running.
-    /// An existing member ignores this option.
+    /// Initial members of a new cluster, including this conductor, each as `id@host:port`. The list
+    /// must be the same on all listed conductors. They create the cluster as soon as all of them
+    /// are running. A conductor that is already a member ignores this option.
     peers: Vec<Peer> = [], ours;
     /// Addresses of members through which this conductor joins the cluster if its `data_dir` is
-    /// empty or was lost. Without `join` and `peers`, an empty `data_dir` requires
-    /// `baton cluster init` or `baton cluster join` first.
+    /// empty or was lost. If neither `join` nor `peers` is set and `data_dir` is empty, run
+    /// `baton cluster init` or `baton cluster join` before starting the conductor.
     join: Vec<HostPort> = [], ours;
     /// Time without contact after which a voting member counts as lost. A non-voting member
-    /// (learner) then replaces it as a voter. Up to five conductors vote; further ones are
-    /// learners, which manage nodes as well.
+    /// (learner) then replaces it as a voter. Up to five conductors vote. Further conductors are
+    /// learners; they manage nodes like the voters do.
     voter_lost_after_ms: Millis = 30_000, ours, range(1000, 86_400_000);
     /// Interval between two heartbeats of the leader.
     heartbeat_interval_ms: Millis = 80, ours, range(10, 10_000);
-    /// Minimum time without a heartbeat, counted from the end of the leader's lease, after which a
-    /// member starts an election. With heartbeats of 80 ms and election timeouts of 250 to 500 ms,
-    /// the cluster replaces a lost leader in about 0.9 s. If the conductors are in different sites,
-    /// use heartbeats of 250 ms and election timeouts of 1000 to 2000 ms.
+    /// Minimum election timeout. After a heartbeat from the leader, a member first waits for the
+    /// leader's lease to end, and then for at least this time, before it starts an election. With
+    /// heartbeats of 80 ms and election timeouts of 250 to 500 ms, the cluster replaces a lost
+    /// leader in about 0.9 s. If the conductors are in different sites, use heartbeats of 250 ms
+    /// and election timeouts of 1000 to 2000 ms.
     election_timeout_min_ms: Millis = 250, ours, range(50, 60_000);
-    /// Maximum time without a heartbeat after which a member starts an election; see
-    /// `election_timeout_min_ms`. It is also the duration of the leader's lease.
+    /// Maximum election timeout; see `election_timeout_min_ms`. It is also the duration of the
+    /// leader's lease: for this long after a heartbeat, a member votes for no other candidate.
     election_timeout_max_ms: Millis = 500, ours, range(100, 60_000);
     /// Duration of a conductor's session, which is its right to manage nodes. The conductor renews
-    /// the session continually. If it cannot, it stops working after 80 % of this duration, and the
-    /// other conductors take its nodes over after 120 %. With 500 ms and the default election
-    /// timeouts, the takeover happens after about 0.6 s, or after about 1 s if the lost conductor
-    /// was the Raft leader. If the conductors are in different sites, use 2500.
+    /// the session continually. If renewals fail, the conductor stops managing its nodes after 80 %
+    /// of this duration, and the other conductors take the nodes over after 120 % of this duration.
+    /// With 500 ms and the default election timeouts, the takeover happens after about 0.6 s, or
+    /// after about 1 s if the lost conductor was the Raft leader. If the conductors are in
+    /// different sites, use 2500 ms.
     session_ttl_ms: Millis = 500, ours, range(200, 60_000);
     /// Number of Raft log entries between two snapshots. A larger number makes snapshots rarer, but
     /// writes pause for longer while old entries are deleted.
@@ -57,10 +59,10 @@ section! {
     /// Number of Raft log entries that are kept after a snapshot, for members that are behind.
     snapshot_logs_kept: u64 = 1000, ours, range(0, 20_000);
     /// File with the keys that encrypt the data directory and backups, which contain the passwords
-    /// of BMCs. `baton cluster key` prints a new key. The file has one key in each line: the first
-    /// one encrypts, all of them decrypt. A credential that systemd loads with
-    /// `LoadCredential=keys:…` is in `/run/credentials/baton.service/keys`. Unset: nothing is
-    /// encrypted.
+    /// of BMCs. `baton cluster key` prints a new key. The file has one key per line. baton encrypts
+    /// with the first key, and can decrypt with any of them. If systemd provides the file with
+    /// `LoadCredential=keys:…`, use the path `/run/credentials/baton.service/keys`. Unset: nothing
+    /// is encrypted.
     encryption_key_file: Option<PathBuf> = Nothing, ours;
     /// CA certificate of the cluster, PEM. With `ca_file`, `cert_file` and `key_file`, conductors
     /// authenticate each other with TLS. Without them, `listen` must be a loopback address.

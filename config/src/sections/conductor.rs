@@ -38,7 +38,7 @@ section! {
     pub struct ConductorSection in "conductor";
     fixed because "conductors read this option only when they start";
 
-    // --- Placement and locks ---
+    // --- Placement and locks ---------------------------------------------------------------------
     /// Conductor group that this conductor serves.
     conductor_group: Group = "", live;
     /// Rack in which this conductor is. It is a label for operators, and has no effect on which
@@ -47,11 +47,11 @@ section! {
     /// How long a request waits for the lock of a node before the API returns 409. With 0 it does
     /// not wait.
     node_lock_wait: Seconds = 10, ours, live, range(0, 300);
-    /// After SIGTERM, how long running operations may take to finish or to be handed over to
-    /// another conductor.
+    /// After SIGTERM, how long the conductor waits for running operations to finish or to be handed
+    /// over to another conductor.
     graceful_shutdown_timeout: Seconds = 60, live, range(1, 86_400);
 
-    // --- Power ---
+    // --- Power -----------------------------------------------------------------------------------
     /// Interval at which baton reads the power state of each node from its BMC. The reads are
     /// spread evenly over the interval.
     sync_power_state_interval: Interval = 120, live;
@@ -65,37 +65,40 @@ section! {
     /// What to do if the machine's power state differs from the recorded one. true: restore the
     /// recorded power state. false: record the state of the machine.
     force_power_state_during_sync: bool = true, live;
-    /// Enable the safeguards of power sync. Power sync then stops correcting when many machines
-    /// differ from their recorded power state, powers machines on at intervals, leaves machines
-    /// with a hardware fault off, and remembers which machines ran before an outage. false: correct
-    /// each machine at once, as Ironic does.
+    /// Enable the safeguards of power sync. Power sync then stops correcting power states when many
+    /// machines differ from their recorded state. It also pauses between powering on one machine
+    /// and the next, leaves machines with a hardware fault off, and remembers which machines were
+    /// on before a power outage. false: correct each machine at once, as Ironic does.
     power_sync_brake: bool = true, live, ours;
-    /// Maximum number of machines whose power is corrected by power sync within
-    /// `power_corrections_window`, in the whole cluster. Further corrections wait for an operator.
+    /// Maximum number of machines that power sync powers on or off to restore their recorded state,
+    /// within `power_corrections_window` and in the whole cluster. Further corrections wait for an
+    /// operator.
     power_corrections_max: u32 = 5, live, ours, max(1000);
-    /// The time within which corrections count for `power_corrections_max`. It should be several
-    /// times `sync_power_state_interval`, because power sync needs a whole interval to find all
-    /// machines that one incident has affected.
+    /// The time window for `power_corrections_max`. It should be several times
+    /// `sync_power_state_interval`, because power sync needs a whole interval to find all machines
+    /// that one incident has affected.
     power_corrections_window: Seconds = 600, live, ours;
     /// Time between powering on two machines in one rack, across all conductors. It applies to
     /// power sync and to bulk actions. Power-off is never delayed.
     power_on_interval_ms: Millis = 500, live, ours, range(10, 60_000);
-    /// Whether single API requests to power on or reboot wait for `power_on_interval_ms` too.
+    /// Whether API requests to power on or reboot a single node also wait for
+    /// `power_on_interval_ms`.
     pace_api_power_on: bool = false, live, ours;
-    /// Whether baton powers machines on again after an outage, without an operator and regardless
-    /// of their number. This applies to machines that were on before their BMCs stopped responding,
-    /// and are found off afterwards.
+    /// Whether baton powers machines on again after a power outage, without asking an operator and
+    /// no matter how many machines are affected. This applies to machines that were on before their
+    /// BMCs stopped responding, and are found off afterwards.
     power_on_after_outage: bool = false, live, ours;
-    /// Interval at which baton tries to read a node with the fault `power failure` again.
+    /// Interval at which baton retries reading the power state of a node with the fault
+    /// `power failure`.
     power_failure_recovery_interval: Interval = 300, live;
-    /// Age of the last successful power state read after which the node counts as stale and baton
-    /// raises an alarm. 0: three times `sync_power_state_interval`.
+    /// If a node's power state has not been read successfully for this long, the node counts as
+    /// stale and baton raises an alarm. 0: three times `sync_power_state_interval`.
     power_state_stale_after: Seconds = 0, ours, live, max(86_400);
-    /// How long a machine may take to reach the requested power state. The same limit applies
-    /// separately to the time before that, while a busy or unresponsive BMC has not accepted the
-    /// command yet.
+    /// How long baton waits for a machine to reach the requested power state after the BMC has
+    /// accepted the command. Before that, baton waits up to the same time for a busy or
+    /// unresponsive BMC to accept the command.
     power_state_change_timeout: Seconds = 60, live, min(2);
-    /// How long a machine may take for a soft power off or a soft reboot.
+    /// How long baton waits for a soft power off or a soft reboot to complete.
     soft_power_off_timeout: Seconds = 600, live, min(1);
     /// Power off a node when cleaning fails.
     poweroff_in_cleanfail: bool = false, live, planned;
@@ -105,7 +108,7 @@ section! {
     /// power state, so this needs no additional request.
     enable_health_monitoring: bool = true, live;
 
-    // --- Timeouts of waiting states ---
+    // --- Timeouts of waiting states --------------------------------------------------------------
     /// Maximum time between two heartbeats of the ramdisk in `wait call-back`.
     deploy_callback_timeout: Interval = 1800, live;
     /// Maximum time between two heartbeats of the ramdisk in `clean wait`.
@@ -119,7 +122,7 @@ section! {
     /// Maximum duration that a `wait` step may have.
     max_conductor_wait_step_seconds: Seconds = 30, live, range(0, 1800);
 
-    // --- Limits and policy ---
+    // --- Limits and policy -----------------------------------------------------------------------
     /// Maximum number of nodes that are deploying or in `wait call-back` at the same time.
     max_concurrent_deploy: u32 = 250, live, min(1);
     /// Maximum number of nodes that are deleting, cleaning or in `clean wait` at the same time.
@@ -137,9 +140,9 @@ section! {
     /// Source of a node's lessee when the node is deployed.
     automatic_lessee_source: LesseeSource = "instance", live;
 
-    // --- Cleaning and verifying ---
-    /// Clean a node when it is provided and after its instance is deleted. With the default, all
-    /// disks are overwritten; see `deploy.erase_devices_priority`.
+    // --- Cleaning and verifying ------------------------------------------------------------------
+    /// Clean a node on the provision action `provide`, and after its instance is deleted. By
+    /// default, cleaning overwrites all disks; see `deploy.erase_devices_priority`.
     automated_clean: bool = true, live;
     /// Source of the steps of automated cleaning.
     automated_cleaning_step_source: CleaningStepSource = "autogenerated", live;
@@ -150,27 +153,28 @@ section! {
     /// Whether `driver_info.cleaning_runbook` of a node overrides the configured runbooks for
     /// automated cleaning.
     automated_cleaning_runbook_from_node: bool = false, live;
-    /// Whether a node must have the name of the runbook as a trait.
+    /// Whether a node must have a trait with the runbook's name for that runbook to be used in
+    /// automated cleaning.
     automated_cleaning_runbook_validate_traits: bool = true, live;
     /// Priorities of clean steps, as `"interface.step" = priority`. 0 disables a step.
     clean_step_priority_override: BTreeMap<String, u32> = Nothing, live;
     /// Priorities of verify steps, as `"interface.step" = priority`. 0 disables a step.
     verify_step_priority_override: BTreeMap<String, u32> = Nothing, live, planned;
 
-    // --- Config drives ---
+    // --- Config drives ---------------------------------------------------------------------------
     /// Container in Swift, or folder in the S3 bucket, for `deploy.configdrive_use_object_store`.
     configdrive_swift_container: String = "ironic_configdrive_container";
     /// How long a config drive in the object store can be read, in seconds. Swift then deletes it.
     /// In Ironic the default is two minutes more than `deploy_callback_timeout`.
     configdrive_swift_temp_url_duration: Seconds = 86_400, range(60, 604_800);
 
-    // --- Images ---
+    // --- Images ----------------------------------------------------------------------------------
     /// Directories whose files can be used as images, kernels and ramdisks, with `file://` URLs.
     file_url_allowed_paths: Vec<String> = ["/var/lib/ironic"];
     /// Formats that images may have.
     permitted_image_formats: Vec<String> = ["raw", "gpt", "qcow2", "iso"];
-    /// Kernel that machines boot for deployment, cleaning, inspection and rescue, if their nodes
-    /// have no `deploy_kernel` in `driver_info`.
+    /// Kernel that a machine boots for deployment, cleaning, inspection and rescue, if its node has
+    /// no `deploy_kernel` in `driver_info`.
     deploy_kernel: Option<String> = Nothing;
     /// Ramdisk that goes with `deploy_kernel`.
     deploy_ramdisk: Option<String> = Nothing;
@@ -178,17 +182,17 @@ section! {
     /// one from the GRUB of this host.
     bootloader: Option<std::path::PathBuf> = Nothing;
 
-    // --- History ---
+    // --- History ---------------------------------------------------------------------------------
     /// Keep a history of errors for each node.
     node_history: bool = true, live;
-    /// Number of history entries to keep for each node. This version keeps up to 64, and at most 32
-    /// KiB.
+    /// Number of history entries to keep for each node. This version ignores the option: it keeps
+    /// up to 64 entries and at most 32 KiB per node.
     node_history_max_entries: u32 = 300, live, max(10_000), planned;
     /// Number of days for which history entries are kept, regardless of their number.
     node_history_minimum_days: u32 = 0, live, max(36_500), planned;
     /// Interval at which old history entries are removed.
     node_history_cleanup_interval: Interval = 86_400, planned;
-    /// Number of history entries that are removed in one step.
+    /// Number of old history entries that are removed in one batch.
     node_history_cleanup_batch_count: u32 = 1000, max(100_000), planned;
     /// Write a history entry when a sequence of steps starts and when it ends.
     record_step_flows_in_history: bool = true, planned;

@@ -22,8 +22,8 @@ section! {
     /// no timeout.
     terminal_timeout: Seconds = 600;
     /// Maximum number of enabled consoles that this conductor serves. Each console uses up to three
-    /// open files. Its recent output (`history_kib`) takes memory on this conductor and on one
-    /// other.
+    /// file descriptors. Its recent output (`history_kib`) is kept in the memory of this conductor
+    /// and of one other conductor.
     consoles_max: u16 = 1000, ours, min(1);
     /// Output that is kept in memory for each enabled console, in KiB.
     history_kib: u16 = 256, ours, min(16), max(1024);

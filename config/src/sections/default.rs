@@ -14,7 +14,7 @@ choice! {
         /// Not at all: every caller is an administrator.
         NoAuth = "noauth",
         /// By user name and password, from a file of bcrypt hashes. A user is an administrator
-        /// unless the entry names a less privileged role.
+        /// unless the user's line in the file names a less privileged role.
         HttpBasic = "http_basic",
         /// By tokens of Keystone, with the roles and projects that they have there.
         Keystone = "keystone",
@@ -50,12 +50,13 @@ section! {
     enabled_firmware_interfaces: Vec<String> = ["no-firmware"];
     /// Inspect interfaces that nodes can have.
     enabled_inspect_interfaces: Vec<String> = ["no-inspect", "redfish"];
-    /// Management interfaces that nodes can have. Unset: the first one that each hardware type
-    /// supports.
+    /// Management interfaces that nodes can have. Unset: for each enabled hardware type, the first
+    /// management interface that it supports.
     enabled_management_interfaces: Option<Vec<String>> = Nothing;
     /// Network interfaces that nodes can have.
     enabled_network_interfaces: Vec<String> = ["flat", "noop"];
-    /// Power interfaces that nodes can have. Unset: the first one that each hardware type supports.
+    /// Power interfaces that nodes can have. Unset: for each enabled hardware type, the first power
+    /// interface that it supports.
     enabled_power_interfaces: Option<Vec<String>> = Nothing;
     /// RAID interfaces that nodes can have.
     enabled_raid_interfaces: Vec<String> = ["agent", "no-raid", "redfish"];
@@ -114,8 +115,8 @@ section! {
     default_conductor_group: Group = "", live;
     /// Resource class of a new node, unless the request sets one.
     default_resource_class: Option<String> = Nothing, live;
-    /// Lowest level of the notifications that baton sends to RabbitMQ. Failures have `error`, all
-    /// others `info`. Unset: none are sent.
+    /// Lowest level of the notifications that baton sends to RabbitMQ. Notifications about failures
+    /// have the level `error`, and all others have `info`. Unset: none are sent.
     notification_level: Option<NotificationLevel> = Nothing;
     /// Topics that get each notification.
     versioned_notifications_topics: Vec<String> = ["ironic_versioned_notifications"], min(1);

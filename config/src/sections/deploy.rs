@@ -32,7 +32,8 @@ choice! {
 }
 
 section! {
-    /// Deployment and cleaning of machines: what they fetch from this conductor.
+    /// Deployment and cleaning of machines, and the listener from which machines fetch boot files
+    /// and images.
     pub struct DeploySection in "deploy";
     fixed because "the listener is opened when the conductor starts";
 
@@ -40,16 +41,17 @@ section! {
     /// the deploy agents send their lookups and heartbeats. It serves nothing else. Unset: this
     /// conductor cannot deploy, clean or service machines.
     listen: Option<SocketAddr> = Nothing, ours;
-    /// URL under which machines and their BMCs reach `listen`. Unset: `http://` and `listen`.
+    /// URL under which machines and their BMCs reach `listen`. Unset: `http://` followed by the
+    /// value of `listen`.
     http_url: Option<String> = Nothing;
-    /// The networks in which machines run the deploy agent. Only callers from these networks get an
-    /// agent's token or can send inspection data, both at `listen` and at the port of the API.
-    /// Empty: all callers are accepted, except that with Keystone none are accepted at the port of
-    /// the API.
+    /// The networks in which machines run the deploy agent. Only callers from these networks can
+    /// get an agent's token or send inspection data. This applies both at `listen` and at the port
+    /// of the API. Empty: callers from any network are accepted; but with Keystone authentication,
+    /// they are accepted only at `listen`.
     agent_networks: Vec<Subnet> = [], ours, live;
-    /// Follow redirects of image servers to other hosts with private addresses. Only set this if
-    /// you trust all servers that users take images from: such a server could make baton request
-    /// any address of your network.
+    /// Follow HTTP redirects from an image server to other hosts with private addresses. Only set
+    /// this if you trust all servers that users take images from: a malicious server could make
+    /// baton send requests to any address in your network.
     allow_private_redirects: bool = false, ours;
     /// Keep config drives in an object store instead of in the node records: in S3 if `[s3]` is
     /// set, otherwise in Swift. Config drives of about 1 MiB and more need this option.
@@ -102,12 +104,12 @@ section! {
     enable_bios_bootloader_install: bool = false, live;
     /// When to collect the logs of the deploy agent.
     deploy_logs_collect: CollectLogs = "on_failure";
-    /// Directory for these logs. baton keeps the newest 1,000 files.
+    /// Directory for the logs of deploy agents. baton keeps the newest 1,000 files.
     deploy_logs_local_path: PathBuf = "/var/log/ironic/deploy";
-    /// Where to keep these logs. If the upload to an object store fails, they go to
-    /// `deploy_logs_local_path`.
+    /// Where to keep the logs of deploy agents. If the upload to an object store fails, the logs go
+    /// to `deploy_logs_local_path`.
     deploy_logs_storage_backend: LogsBackend = "local";
-    /// Container in Swift, or folder in the S3 bucket, for these logs.
+    /// Container in Swift, or folder in the S3 bucket, for the logs of deploy agents.
     deploy_logs_swift_container: String = "ironic_deploy_logs_container";
     /// Days after which Swift deletes the logs of deploy agents; 0 for never. In S3, a lifecycle
     /// rule of the bucket has to delete them.
@@ -115,14 +117,15 @@ section! {
 }
 
 section! {
-    /// Discovery of machines that have no node.
+    /// Discovery of machines that are not enrolled as nodes yet.
     pub struct AutoDiscoverySection in "auto_discovery";
     fixed because "what machines boot is decided when the conductor starts";
 
-    /// Let machines without a node boot the deploy agent over iPXE, and create a node in `enroll`
-    /// for each. Anyone who can reach `deploy.listen` or the API can then create nodes.
+    /// Let machines that are not enrolled boot the deploy agent over iPXE, and create a node in the
+    /// state `enroll` for each. Anyone who can reach `deploy.listen` or the API can then create
+    /// nodes.
     enabled: bool = false;
-    /// Hardware type of these nodes, for example `redfish`. Required if `enabled` is set.
+    /// Hardware type of discovered nodes, for example `redfish`. Required if `enabled` is set.
     driver: Option<String> = Nothing;
 }
 
@@ -134,20 +137,21 @@ section! {
     /// Kernel parameters for the ramdisk, over the network and with virtual media.
     /// `kernel_append_params` in the `driver_info` of a node overrides them.
     kernel_append_params: String = "nofb vga=normal";
-    /// Address of the TFTP server that has iPXE, which Neutron's DHCP announces to machines. Unset:
-    /// the host in `deploy.http_url`.
+    /// Address of the TFTP server from which machines load iPXE. Neutron's DHCP announces this
+    /// address to the machines. Unset: the host in `deploy.http_url`.
     tftp_server: Option<String> = Nothing;
-    /// Boot file on that server for machines that boot in BIOS mode.
+    /// Boot file on `tftp_server` for machines that boot in BIOS mode.
     ipxe_bootfile_name: String = "undionly.kpxe";
-    /// Boot file on that server for machines that boot in UEFI mode.
+    /// Boot file on `tftp_server` for machines that boot in UEFI mode.
     uefi_ipxe_bootfile_name: String = "snponly.efi";
     /// Directory on the conductor that contains the file `uefi_ipxe_bootfile_name`. The conductor
     /// serves that file to machines with the boot interface `http-ipxe`.
     ipxe_directory: PathBuf = "/usr/lib/ipxe";
     /// Directory for images, kernels and ramdisks. Unset: `images` in `cluster.data_dir`.
     instance_master_path: Option<PathBuf> = Nothing;
-    /// Maximum size of this directory in MiB. baton leaves 2 GiB of the disk free in any case.
+    /// Maximum size of the directory `instance_master_path` in MiB. baton leaves 2 GiB of the disk
+    /// free in any case.
     image_cache_size: u64 = 20_480, min(100);
-    /// How long an unused file is kept, in minutes.
+    /// How long an unused file is kept in `instance_master_path`, in minutes.
     image_cache_ttl: u64 = 10_080, min(1);
 }

@@ -7,8 +7,8 @@ use baton_model::secret::Secret;
 use std::path::PathBuf;
 
 login_section! {
-    /// The image service (Glance). Nova names images by their id there. Without credentials in this
-    /// section, baton uses those of `[nova]`, and finds Glance in the same Keystone catalog.
+    /// The image service (Glance). Nova refers to images by their Glance id. Without credentials in
+    /// this section, baton uses those of `[nova]`, and finds Glance in the same Keystone catalog.
     pub struct GlanceSection in "glance";
     fixed because "the client of Glance is created when the conductor starts";
     service "image";

@@ -58,14 +58,16 @@ section! {
     pub struct InspectorSection in "inspector";
     fixed because "how machines are inspected is decided when the conductor starts";
 
-    /// What an inspection does besides setting properties and ports. `validate-interfaces` and the
-    /// hooks after it in the list of allowed values always run, even if they are not named here.
+    /// Optional hooks that process the results of an inspection. The hooks `validate-interfaces`,
+    /// `ports`, `architecture`, `cpus`, `memory`, `boot-mode` and `root-device` always run, even if
+    /// they are not listed here.
     hooks: Vec<Hook> = [];
-    /// Which network cards get a port: those with a link, all, those with an IP address, the one
-    /// that the machine has booted from, or none. Ironic's default is `pxe`.
+    /// The NICs for which inspection creates a port: those with a link (`connected`), all (`all`),
+    /// those with an IP address (`active`), the one that the machine has booted from (`pxe`), or
+    /// none (`disabled`). Ironic's default is `pxe`.
     add_ports: AddPorts = "connected";
-    /// Which ports a node keeps: all, those whose card is in the machine, or those that `add_ports`
-    /// chooses.
+    /// Which existing ports a node keeps after inspection: all, those whose NIC was found in the
+    /// machine, or those whose NIC `add_ports` selects.
     keep_ports: KeepPorts = "all";
     /// Leave `pxe_enabled` set only on the port that the machine has booted from, if that is known.
     /// Ironic's default is true.
@@ -75,10 +77,11 @@ section! {
     /// For the hook `pci-devices`: the PCI devices to count. Each count is stored in the node
     /// capability that the entry's `name` specifies.
     pci_device_alias: Devices<true> = [];
-    /// For the hook `accelerators`: devices besides NVIDIA's T4, GV100GL, A10, A40, L20 and L40S.
+    /// For the hook `accelerators`: further devices to recognise as accelerators. NVIDIA's T4,
+    /// GV100GL, A10, A40, L20 and L40S are built in.
     accelerators: Devices<false> = [], ours;
-    /// For the hook `physical-network`: the physical network of cards with an address in each IP
-    /// network. The first match wins.
+    /// For the hook `physical-network`: maps IP subnets to physical networks. The port of a NIC
+    /// gets the physical network of the first listed subnet that contains an address of the NIC.
     physical_network_cidr_map: Vec<NamedSubnet> = [];
     /// For the hook `extra-hardware`: discard all of the agent's extra hardware data if one of its
     /// rows does not have four items.

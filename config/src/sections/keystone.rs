@@ -1,5 +1,5 @@
-//! `[keystone_authtoken]` and `[oslo_policy]`: the validation of API users' tokens, and their
-//! permissions.
+//! `[keystone_authtoken]` and `[oslo_policy]`: how the tokens of API users are validated, and what
+//! those users are allowed to do.
 
 use crate::option::kinds::Seconds;
 use crate::option::raw::Nothing;
@@ -14,8 +14,8 @@ section! {
 
     /// URL of Keystone.
     auth_url: Option<String> = Nothing;
-    /// URL of Keystone as API users reach it, for the response to a request without a valid token.
-    /// Unset: `auth_url`.
+    /// Public URL of Keystone. baton gives it to API users in the response to a request without a
+    /// valid token. Unset: `auth_url`.
     www_authenticate_uri: Option<String> = Nothing;
     /// How long baton caches a validated token. A revoked token stays valid for at most this time.
     token_cache_time: Seconds = 300, max(3600);
@@ -30,7 +30,7 @@ section! {
     pub struct PolicySection in "oslo_policy";
     fixed because "the rules are read when the conductor starts";
 
-    /// YAML file with rules that replace Ironic's default ones, as for Ironic. Unset: the default
-    /// rules.
+    /// YAML file with policy rules that override Ironic's default rules, in the same format as for
+    /// Ironic. Unset: the default rules.
     policy_file: Option<PathBuf> = Nothing;
 }

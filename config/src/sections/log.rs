@@ -26,11 +26,11 @@ section! {
     /// Format of a log line.
     format: LogFormat = "text", ours;
     /// Audit log, in which baton records each API call that changes something: who, from where,
-    /// what, and the result. Every line has the hash of the line before it; `baton audit FILE`
-    /// checks them. baton keeps up to nine files of 64 MiB. Unset: no such file.
+    /// what, and the result. Every line contains the hash of the previous line; `baton audit FILE`
+    /// verifies these hashes. baton keeps up to nine files of 64 MiB. Unset: no audit log.
     audit_file: Option<PathBuf> = Nothing, ours;
-    /// OpenTelemetry collector that baton sends traces to, such as `http://127.0.0.1:4318`: one for
-    /// each deployment, cleaning, power change and other operation on a node, with its steps.
-    /// Unset: no traces.
+    /// OpenTelemetry collector that baton sends traces to, such as `http://127.0.0.1:4318`. baton
+    /// sends one trace for each deployment, cleaning, power change and other operation on a node.
+    /// The trace includes the operation's steps. Unset: no traces.
     otlp_endpoint: Option<String> = Nothing, ours;
 }

@@ -1,5 +1,6 @@
-//! [`Login`]: how baton logs in at Keystone to use another service, and where that service is. The
-//! options have the names of keystoneauth, and are the same for each service.
+//! [`Login`]: how baton logs in at Keystone to use another OpenStack service, and where that
+//! service is. The options have the same names as in the keystoneauth library, and are the same for
+//! each service.
 
 use baton_model::secret::Secret;
 use std::path::PathBuf;
@@ -31,7 +32,8 @@ macro_rules! login_section {
             user_id: Option<String> = Nothing;
             /// Id of the application credential.
             application_credential_id: Option<String> = Nothing;
-            /// Name of the application credential. Requires the user too.
+            /// Name of the application credential. With a name instead of an id, the user must be
+            /// set too.
             application_credential_name: Option<String> = Nothing;
             /// Secret of the application credential.
             application_credential_secret: Option<Secret<String>> = Nothing;
@@ -49,9 +51,11 @@ macro_rules! login_section {
             project_domain_name: Option<String> = Nothing;
             /// Domain id of the project.
             project_domain_id: Option<String> = Nothing;
-            /// Domain name of user and project, where they have none of their own.
+            /// Domain name for the user and the project, if `user_domain_*` or `project_domain_*`
+            /// is not set.
             default_domain_name: Option<String> = Nothing;
-            /// Domain id of user and project, where they have none of their own.
+            /// Domain id for the user and the project, if `user_domain_*` or `project_domain_*` is
+            /// not set.
             default_domain_id: Option<String> = Nothing;
             /// Domain name, for a token that is scoped to a domain instead of a project.
             domain_name: Option<String> = Nothing;
@@ -163,8 +167,8 @@ pub struct Login {
 }
 
 impl Login {
-    /// Whether `auth_type` or `auth_url` is set, so that the section has a login of its own or
-    /// explicitly needs none.
+    /// Whether the section configures its own authentication, by setting `auth_type` or `auth_url`.
+    /// This includes `auth_type = "none"`, which says that the service needs no login.
     #[must_use]
     pub const fn is_set(&self) -> bool {
         self.auth_type.is_some() || self.auth_url.is_some()

@@ -11,13 +11,13 @@ choice! {
     /// The lowest level of the notifications that are sent.
     #[derive(PartialOrd, Ord)]
     pub enum NotificationLevel {
-        /// All.
+        /// All notifications are sent.
         Debug = "debug",
-        /// All.
+        /// All notifications are sent.
         Info = "info",
-        /// Failures.
+        /// Only notifications about failures are sent.
         Warning = "warning",
-        /// Failures.
+        /// Only notifications about failures are sent.
         Error = "error",
         /// Nothing is sent, because no notification has this level.
         Critical = "critical",
@@ -62,13 +62,13 @@ section! {
     ssl_ca_file: Option<PathBuf> = Nothing;
     /// Client certificate, in PEM.
     ssl_cert_file: Option<PathBuf> = Nothing;
-    /// Its private key. Unset: it is in `ssl_cert_file`.
+    /// Private key of the client certificate. Unset: the key is in `ssl_cert_file`.
     ssl_key_file: Option<PathBuf> = Nothing;
     /// The exchange and the queues survive a restart of RabbitMQ.
     amqp_durable_queues: bool = false;
-    /// The queues are quorum queues. They and the exchange are then always durable.
+    /// Create the queues as quorum queues. The queues and the exchange are then always durable.
     rabbit_quorum_queue: bool = false;
-    /// How often a quorum queue delivers a message again before it drops it. 0: the default of
-    /// RabbitMQ.
+    /// How many times a quorum queue redelivers a message before dropping the message. 0: the
+    /// default of RabbitMQ.
     rabbit_quorum_delivery_limit: u32 = 0;
 }

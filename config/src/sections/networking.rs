@@ -6,14 +6,15 @@ use crate::option::section::section;
 use std::path::PathBuf;
 
 section! {
-    /// Networks without Neutron: baton sets the switch ports of nodes with the network interface
-    /// `ironic-networking`.
+    /// Networks without Neutron: baton configures the switch ports of those nodes that have the
+    /// network interface `ironic-networking`.
     pub struct NetworkingSection in "ironic_networking";
     fixed because "the clients of the switches are created when the conductor starts";
 
     /// File with the addresses and logins of the switches. Unset: baton changes no switch.
     switch_config_file: Option<PathBuf> = Nothing;
-    /// VLANs that baton may put machines into. A switch can override this list.
+    /// VLANs into which baton is allowed to put machines. A switch's entry in `switch_config_file`
+    /// can override this list.
     allowed_vlans: Vlans = "1-4094";
     /// Network of machines that run neither an instance nor the deploy agent. Unset: `native_vlan`
     /// of the switch.

@@ -1,5 +1,5 @@
-//! `[neutron]`: the network service, which puts machines into the networks of their users and of
-//! the deploy agent.
+//! `[neutron]`: the network service, which connects machines to tenant networks and to the networks
+//! in which the deploy agent runs.
 
 use super::login::login_section;
 use crate::option::kinds::Seconds;
@@ -21,25 +21,26 @@ login_section! {
     /// Name or id of the network in which machines are deployed. It is also the default for the
     /// other networks.
     provisioning_network: Option<String> = Nothing;
-    /// IDs of the security groups for ports in that network.
+    /// IDs of the security groups for ports in `provisioning_network`.
     provisioning_network_security_groups: Vec<String> = [];
     /// Name or id of the network in which machines are cleaned.
     cleaning_network: Option<String> = Nothing;
-    /// IDs of the security groups for ports in that network.
+    /// IDs of the security groups for ports in `cleaning_network`.
     cleaning_network_security_groups: Vec<String> = [];
     /// Name or id of the network in which machines are inspected.
     inspection_network: Option<String> = Nothing;
-    /// IDs of the security groups for ports in that network.
+    /// IDs of the security groups for ports in `inspection_network`.
     inspection_network_security_groups: Vec<String> = [];
     /// Name or id of the network in which machines are rescued.
     rescuing_network: Option<String> = Nothing;
-    /// IDs of the security groups for ports in that network.
+    /// IDs of the security groups for ports in `rescuing_network`.
     rescuing_network_security_groups: Vec<String> = [];
     /// Name or id of the network in which machines are serviced.
     servicing_network: Option<String> = Nothing;
-    /// IDs of the security groups for ports in that network.
+    /// IDs of the security groups for ports in `servicing_network`.
     servicing_network_security_groups: Vec<String> = [];
-    /// Connect all ports of a node for the deploy agent, not only those with `pxe_enabled`.
+    /// Connect all ports of a node to the network in which the deploy agent runs, not only the
+    /// ports with `pxe_enabled`.
     add_all_ports: bool = false;
     /// Number of addresses that a port of the ramdisk gets in a subnet with stateful DHCPv6.
     /// Firmware, iPXE and the ramdisk each take one.

@@ -5,9 +5,10 @@ use crate::option::raw::Nothing;
 use crate::option::section::section;
 
 section! {
-    /// Delivery of power events, which tell Nova that the machine of an instance was switched on or
-    /// off. baton stores an event together with the power change and sends events in batches. Only
-    /// `backlog_mib` concerns notifications to RabbitMQ instead.
+    /// Delivery of power events, which tell Nova that the machine of an instance was powered on or
+    /// off. baton stores an event together with the power change and sends events in batches. The
+    /// option `backlog_mib` is the exception in this section: it is about notifications to
+    /// RabbitMQ.
     pub struct NotifierSection in "notifier";
     fixed because "the notifier is created when the conductor starts";
 
@@ -16,19 +17,19 @@ section! {
     batch_max: u32 = 200, ours, live, range(1, 1000);
     /// How long the first event of a batch waits for further events.
     batch_wait_ms: Millis = 50, ours, live, range(0, 10_000);
-    /// Maximum number of concurrent requests to Nova. An instance is never in two concurrent
-    /// requests.
+    /// Maximum number of concurrent requests to Nova. Events for the same instance are never sent
+    /// in two concurrent requests.
     requests_max: u32 = 4, ours, live, range(1, 64);
-    /// Time after sending an event at which baton reads the power state of the server from Nova, to
-    /// check that Nova has applied the event. Nova ignores power events while a task is running on
-    /// the server; baton then sends the event again. 0: do not check.
+    /// How long after sending an event baton reads the instance's power state from Nova, to check
+    /// that Nova has applied the event. Nova ignores power events while a task is running on the
+    /// instance; baton then sends the event again. 0: do not check.
     read_back_after: Seconds = 0, ours, live, range(0, 600);
     /// How many times baton sends an event again if Nova has not applied it.
     read_back_repeats: u32 = 3, ours, live, range(0, 100);
-    /// User name of the Nova service: its HTTP Basic user, or the name that a proxy in front of
-    /// baton sends in `X-User-Name`. Until Nova has been notified of a power change, baton shows
-    /// this user the previous power state, and returns 409 to a power request that would undo the
-    /// change. Unset: baton never does this.
+    /// User name under which Nova calls baton's API: its HTTP Basic user, or the name that a proxy
+    /// in front of baton sends in `X-User-Name`. Until Nova has been notified of a power change,
+    /// baton shows this user the previous power state, and returns 409 if this user sends a power
+    /// request that would undo the change. Unset: no user is treated in this way.
     compute_user: Option<String> = Nothing, ours;
     /// How long after a power change baton refuses power requests of `compute_user` that would undo
     /// the change. Nova's own periodic power sync runs every 600 s by default.

@@ -16,13 +16,13 @@ section! {
     fixed because "the Redfish client is created when the conductor starts";
 
     /// Authentication method for nodes without `redfish_auth_type` in `driver_info`. `auto` uses a
-    /// session, and HTTP Basic if the BMC has no free session.
+    /// Redfish session, and falls back to HTTP Basic if the BMC cannot open another session.
     auth_type: RedfishAuth = "auto";
     /// Timeout for opening a connection.
     connect_timeout: Seconds = 30, live, range(1, 600);
     /// Maximum number of open connections to BMCs. With Ironic's default of 1000, a fleet of more
-    /// than 1000 machines needs a new login for every read. baton uses at most half of its open
-    /// file limit (`LimitNOFILE`, `ulimit -n`).
+    /// than 1000 machines needs a new login for every read. Regardless of this option, baton uses
+    /// at most half of its open file limit (`LimitNOFILE`, `ulimit -n`) for these connections.
     connection_cache_size: u32 = 100_000, range(1, 1_000_000);
     /// CA certificates (PEM file or directory) for nodes whose `redfish_verify_ca` is true or
     /// unset. Unset: the public CAs.
@@ -33,8 +33,9 @@ section! {
     /// How many times baton tries to set the boot device while the BMC is busy, for example during
     /// the power-on self-test.
     post_boot_retry_attempts: u32 = 6, live, range(1, 100);
-    /// Delay before the first retry. The delay grows up to six times this value.
+    /// Delay before the first retry of setting the boot device. Later retries wait longer, up to
+    /// six times this value.
     post_boot_retry_delay: Seconds = 5, live, range(1, 300);
-    /// How long a change of the boot mode may take.
+    /// How long to wait for a change of the boot mode.
     boot_mode_config_timeout: Seconds = 900, live, max(86_400), planned;
 }

@@ -26,8 +26,9 @@ section! {
     pub struct S3Section in "s3";
     fixed because "the client of the store is created when the conductor starts";
 
-    /// URL of an existing bucket: `https://host/bucket` or `https://bucket.host`. Swift container
-    /// names are used as key prefixes in it.
+    /// URL of an existing bucket: `https://host/bucket` or `https://bucket.host`. The options that
+    /// name a Swift container, such as `agent.deploy_logs_swift_container`, then name a folder (key
+    /// prefix) in this bucket.
     bucket_url: Option<String> = Nothing, ours;
     /// Region of the bucket.
     region_name: String = "us-east-1", ours;

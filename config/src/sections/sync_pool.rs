@@ -9,16 +9,16 @@ section! {
     pub struct SyncPoolSection in "sync_pool";
     fixed because "the sync pool is created when the conductor starts";
 
-    /// Maximum number of concurrent BMC calls. baton adapts the actual number to the network,
-    /// starting with 16 times `conductor.sync_power_state_workers`.
+    /// Maximum number of concurrent BMC calls. baton adapts the actual limit to the network. The
+    /// initial limit is 16 times `conductor.sync_power_state_workers`.
     in_flight_max: u32 = 2048, ours, live, range(1, 100_000);
     /// Number of concurrent BMC calls that baton always allows, even if the network loses packets.
     in_flight_min: u32 = 8, ours, live, range(1, 10_000);
     /// Number of additional concurrent BMC calls that are reserved for requests of API users when
     /// the limit of concurrent calls is reached.
     user_reserve: u32 = 16, ours, live, max(10_000);
-    /// Maximum number of concurrent BMC calls in one address block, which is usually one rack. One
-    /// BMC never gets more than one call at a time.
+    /// Maximum number of concurrent BMC calls in one address block: the BMC addresses with a common
+    /// prefix, usually those of one rack. One BMC never gets more than one call at a time.
     in_flight_per_block: u32 = 64, ours, live, range(1, 100_000);
     /// Maximum number of concurrent calls to BMCs that did not respond to the last call. These
     /// calls do not count towards `in_flight_max`.
@@ -43,8 +43,8 @@ section! {
     /// Maximum of the read timeout that baton derives from a BMC's measured speed; twice as long if
     /// baton has to log in first. A BMC that needs longer counts as not responding.
     read_timeout_max: Seconds = 15, ours, live, range(1, 300);
-    /// Number of calls without response after which the circuit breaker of a BMC opens, so that
-    /// baton only probes it.
+    /// Number of calls without response after which the circuit breaker of a BMC opens. baton then
+    /// sends that BMC only an occasional call (a probe) to find out whether it responds again.
     breaker_failures: u32 = 3, ours, live, range(1, 100);
     /// Delay before the first probe. It doubles after each probe without response.
     breaker_open: Seconds = 10, ours, live, range(1, 3600);
@@ -53,9 +53,10 @@ section! {
     breaker_open_max: Seconds = 120, ours, live, range(1, 3600);
     /// How long baton does not call a BMC that has refused a login. The reason is that many BMCs
     /// lock the account for some minutes after failed logins, and each new attempt extends that
-    /// lockout. New credentials, the end of a maintenance, and requests of API users allow an
-    /// earlier login. Even then, baton causes at most three refused logins per BMC within this
-    /// time, and at most two within a twelfth of this time (75 s by default).
+    /// lockout. baton tries to log in earlier if the credentials change, if the node leaves
+    /// maintenance, or if an API user makes a request. Even then, baton causes at most three
+    /// refused logins per BMC within this time, and at most two within a twelfth of this time (75 s
+    /// by default).
     auth_breaker_open: Seconds = 900, ours, live, range(1, 86_400);
     /// Maximum number of BMC calls that wait in the queue.
     queue_max: u32 = 131_072, ours, live, range(100, 10_000_000);

@@ -31,12 +31,12 @@ pub(crate) fn read(path: &Path) -> Result<String, Problem> {
     Ok(text)
 }
 
-/// Returns the assignments in `text`, in order, and the errors. `file` is the name for error
-/// locations.
+/// Returns the assignments in `text`, in file order, and the errors. `file` is the file name that
+/// the errors show.
 ///
 /// # Errors
-/// All syntax errors, or else the values that are outside of a section or of an unsupported type
-/// (dates).
+/// If `text` has syntax errors, only those are reported. Otherwise there is an error for each value
+/// that is outside of a section or has an unsupported type, such as a date.
 pub(crate) fn parse(file: &str, text: &str) -> (Vec<OptionAssignment>, Vec<Problem>) {
     let lines = Lines { file, text };
     let (document, errors) = DeTable::parse_recoverable(text);
@@ -97,7 +97,8 @@ pub(crate) fn parse(file: &str, text: &str) -> (Vec<OptionAssignment>, Vec<Probl
     )
 }
 
-/// The value without its spans; `None` for dates and numbers beyond 64 bits.
+/// Converts a parsed TOML value to `Raw`, dropping its position in the file. Returns `None` for
+/// dates and for numbers beyond 64 bits.
 fn raw(value: &Spanned<DeValue<'_>>) -> Option<Raw> {
     Some(match value.get_ref() {
         DeValue::String(text) => Raw::Text(text.as_ref().to_owned()),

@@ -15,7 +15,8 @@ pub(crate) struct OptionAssignment {
     pub(crate) place: ConfigLocation,
 }
 
-/// A value with a TOML type, or a text that is parsed according to the option's kind.
+/// The assigned value: either a value that already has a TOML type, or plain text that is parsed
+/// later, when the option's type is known.
 pub(crate) enum Value {
     Typed(Raw),
     Text(String),

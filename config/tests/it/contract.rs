@@ -8,8 +8,8 @@ use crate::parse;
 use baton_config::{Config, Problem, Spec, renamed};
 use std::collections::BTreeSet;
 
-/// Whether an assignment such as `api.port = 8080` is accepted in a file. Contradictions with other
-/// options are ignored.
+/// Whether an assignment such as `api.port = 8080` is accepted in a file. An assignment also counts
+/// as accepted if its only error is that it contradicts another option.
 fn is_accepted(line: &str) -> bool {
     let Some((section, assignment)) = line.split_once('.') else {
         return false;
@@ -24,8 +24,8 @@ fn is_accepted(line: &str) -> bool {
 }
 
 /// Returns the lines that the contract file `options.txt` must have for an option. The first line
-/// gives the option's kind (value type). Each further line assigns a value that the option's
-/// description names: a value of a choice, or an end of a range.
+/// gives the option's value type. Each further line assigns one value to the option: there is a
+/// line for each value of an enumeration, and for each end of a numeric range.
 fn lines(name: &str, spec: &Spec) -> Vec<String> {
     let kind = spec
         .kind

@@ -101,7 +101,8 @@ fn no_option_of_the_table_is_also_refused_as_one_of_ironics() {
     for (instead, mut names) in baton_config::ironic::refused() {
         let known = names.find(|name| config.specs().any(|spec| spec.name() == *name));
         assert_eq!(known, None, "in both tables");
-        // An option that the text recommends instead must exist.
+        // `instead` is the advice for an operator who sets a refused Ironic option. Each baton
+        // option that the advice names must exist.
         for named in instead.split('`').skip(1).step_by(2) {
             if let Some((section, key)) = named.split_once('.')
                 && config

@@ -1,4 +1,5 @@
-//! Tests that any content of a file or variable gives a result, never a panic.
+//! Tests that loading the configuration never panics, regardless of what the file or an environment
+//! variable contains.
 
 use crate::{env, parse};
 use baton_config::{Config, Environment, Raw, Spec};
@@ -17,7 +18,7 @@ fn value() -> impl Strategy<Value = String> {
     ]
 }
 
-/// Generates a random option of the table.
+/// Picks one of all configuration options at random.
 fn option() -> impl Strategy<Value = Spec> {
     prop::sample::select(Config::default().specs().cloned().collect::<Vec<_>>())
 }
@@ -47,8 +48,9 @@ fn check_value(spec: &Spec, value: &str) -> bool {
     true
 }
 
-/// Loops over every option. The property tests below sample options at random and miss most of
-/// them, so they could reveal a bug in a new option only much later, with another seed.
+/// Runs `check_value` on every option. The property tests below pick options at random and miss
+/// most of them in one run. With only those tests, a bug in a new option could stay unnoticed until
+/// a much later run picks that option.
 #[test]
 fn every_option_shows_a_text_again_or_hides_it_or_refuses_it() {
     let text = r#""rabbit://user:s3cret@broker""#;

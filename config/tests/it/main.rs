@@ -1,5 +1,5 @@
-//! Tests of the behaviour that operators and other crates rely on: error messages, precedence, and
-//! documents that match the option table.
+//! Tests of the behaviour that operators and other crates rely on: error messages, the precedence
+//! of defaults, file and environment, and that the documentation matches the declared options.
 
 mod contract;
 mod documents;

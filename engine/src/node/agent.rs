@@ -38,9 +38,9 @@ impl NodeCore {
         let node = &self.record;
         let accepts = |work: &Work| node.has_provision_lock() && work.accepts_agent(node);
         let Some(work) = self.phase.take_work_if(accepts) else {
-            // No work can take the heartbeat now. A heartbeat with new data is refused, and the
-            // agent sends it again in a few seconds. A heartbeat without new data can be
-            // accepted and ignored.
+            // No running operation can process the heartbeat now. If the heartbeat carries new
+            // data, refuse it, so that the agent sends it again in a few seconds. Otherwise accept
+            // and ignore it.
             return if has_new_data {
                 Err(Refused::locked(node.id, context.host))
             } else {

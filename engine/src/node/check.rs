@@ -34,8 +34,8 @@ pub fn check_request(
         | NodeRequest::Seen(_) => return Ok(()),
         NodeRequest::Ask(call) => return query::check(node, call),
         NodeRequest::Provision { verb, .. } => check_verb(node, *verb)?,
-        // A child node must not power on a parent in maintenance: a technician may be working on
-        // it.
+        // A request on behalf of a child node must not power on a parent that is in maintenance: a
+        // technician might be working on the parent.
         NodeRequest::Power {
             request: PowerRequest::On,
             caller: Caller::Relative,

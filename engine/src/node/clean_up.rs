@@ -22,12 +22,13 @@ use std::time::Duration;
 /// for 30 s.
 const CLEAN_UP_PAUSE: Duration = Duration::from_secs(120);
 
-/// The delay before the first repair. The delay doubles for each further repair. So a request that
-/// arrives N seconds after the takeover is undone within about N more seconds.
+/// The delay before the first repair. The delay doubles for each further repair. So a late request
+/// that reaches the service N seconds after the takeover is undone within about N more seconds.
 const REPAIR_FIRST: Duration = Duration::from_secs(10);
 
-/// The number of repairs after one takeover. The last repair runs 2.8 hours after the takeover. A
-/// conductor that is paused for longer has lost its connections to the services.
+/// The number of repairs after one takeover. The last repair runs 2.8 hours after the takeover. No
+/// later repair is needed: a conductor that is paused for longer has lost its connections to the
+/// services, so its late request cannot arrive.
 const REPAIRS_MAX: u32 = 10;
 
 /// The schedule of the clean-up. It is not replicated, so a conductor that takes the node over
@@ -96,9 +97,10 @@ impl NodeCore {
         if self.clean_up_due(context).is_none_or(|due| now < due) {
             return false;
         }
-        // The pause between attempts applies only after an attempt for networks and volumes. An
-        // attempt that first has commands for the BMC keeps `retry_at`, so that networks and
-        // volumes are cleaned up without a pause if those commands fail.
+        // Clearing `retry_at` causes a pause before the next attempt. The pause is wanted only
+        // after an attempt to clean up networks and volumes. If this attempt first has to send
+        // commands to the BMC, keep `retry_at`. Then, if those commands fail, networks and volumes
+        // are still cleaned up without a pause.
         if !self.record.unfinished.needs_bmc() || context.relative_flashes {
             self.clean_up.retry_at = None;
         }
@@ -133,9 +135,10 @@ impl NodeCore {
         [mark].into_iter().chain(last).collect()
     }
 
-    /// If the running work is waiting for the machine's networks, makes it poll them at once.
-    /// Called for each progress message about the machine (`NodeRequest::Seen`), because such a
-    /// message can mean that the switch port has been configured.
+    /// If the running operation is waiting for the machine's networks to be connected, makes the
+    /// operation poll their status at once. Called for each progress message about the machine
+    /// (`NodeRequest::Seen`), because such a message can mean that the switch port has been
+    /// configured.
     pub(super) fn poll_networks(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         if let Some(work) = self.phase.take_work_if(Work::is_connecting) {
             self.drive_work(context, work, WorkEvent::PollNow, out);

@@ -1,9 +1,9 @@
 //! The changes that power sync proposes for a machine whose power state differs from its record, or
 //! that may have lost power.
 //!
-//! A *correction* switches the machine back to the recorded power state. A *hold* is a correction
-//! that is held back until an operator decides. An *outage* is a time in which the BMC did not
-//! respond.
+//! A *correction* powers the machine on or off so that it is in the recorded power state again. A
+//! *hold* is a correction that is held back until an operator decides. An *outage* is a time in
+//! which the BMC did not respond.
 
 use super::NodeCore;
 use crate::interface::{Context, Effect};
@@ -15,7 +15,7 @@ use baton_model::node::queued::Queued;
 
 impl NodeCore {
     /// Proposes a correction after two reads have both differed from `expected`. The Raft state
-    /// machine decides whether the machine is switched or the correction is held.
+    /// machine decides whether the correction is carried out or becomes a hold.
     pub(super) fn correct(
         &mut self,
         context: Context<'_>,
@@ -39,8 +39,9 @@ impl NodeCore {
         self.propose_if_unchanged(vec![change], out);
     }
 
-    /// Applies `power_on_after_outage`: returns the start of a machine that an outage has switched
-    /// off. The brake does not limit such starts.
+    /// Returns the correction that powers a machine on again after an outage; `None` unless
+    /// `is_outage` and the option `power_on_after_outage` are set. The limit on the number of
+    /// corrections (`power_sync_brake`) does not apply to this one.
     fn start_after_outage(&self, context: Context<'_>, is_outage: bool) -> Option<NodeChange> {
         let starts = is_outage && context.settings.safeguards.starts_after_outage;
         starts.then(|| self.correction(context, PowerState::On, None))
@@ -70,8 +71,9 @@ impl NodeCore {
         applies.then(|| self.start_fault(context)).flatten()
     }
 
-    /// If the node has a hold, returns the change that updates the hardware fault noted in the hold
-    /// to match the last read.
+    /// A hold notes the hardware fault, if any, that forbids powering the machine on. If the node
+    /// has a hold and the last read shows a different fault or none, returns the change that
+    /// updates this note.
     pub(super) fn update_fault(&self, context: Context<'_>) -> Option<NodeChange> {
         let held = self.record.held.as_deref()?;
         let fault = self.blocking_fault(context, held.expected);
@@ -98,8 +100,9 @@ impl NodeCore {
         applies.then(|| NodeChange::Hold(Box::new(held)))
     }
 
-    /// Returns the changes for a machine that is found off after failed reads, and that power sync
-    /// does not correct.
+    /// Returns the changes for a machine that is found off after failed reads, in the case that
+    /// power sync records the new state instead of correcting it: a hold, and a power-on if
+    /// `power_on_after_outage` is set.
     pub(super) fn after_short_outage(&mut self, context: Context<'_>) -> Vec<NodeChange> {
         let was_unreachable = std::mem::take(&mut self.was_unreachable);
         let hold = self.remember_running(context).filter(|_| was_unreachable);
@@ -107,7 +110,8 @@ impl NodeCore {
         hold.into_iter().chain(start).collect()
     }
 
-    /// Returns the change that follows from the first successful read after a power fault.
+    /// Returns the change to propose after the first successful read of a node that has the fault
+    /// `power failure`.
     pub(super) fn after_outage(
         &self,
         context: Context<'_>,

@@ -1,4 +1,7 @@
-//! Runs the rounds that read the sensors and the event log, and derives the node's `health`.
+//! Reads the BMC's sensors and event log, and derives the node's `health`.
+//!
+//! A *round* is a series of BMC calls that reads all sensors and then the event log. Rounds run
+//! periodically, or on demand when a user views the machine's sensors.
 
 use super::{NodeCore, millis};
 use crate::event_log::EventLog;
@@ -20,8 +23,8 @@ use std::time::Duration;
 
 /// The minimum time between two rounds of on-demand reads, however many users view the machine.
 const ON_DEMAND_INTERVAL: Duration = Duration::from_secs(30);
-/// Readings that are not refreshed are dropped after this time, so that viewing each machine once
-/// does not use memory forever.
+/// Readings that are not refreshed are dropped after this time. Otherwise a single view of a
+/// machine would keep its readings in memory forever.
 const KEEP_FOR: Duration = Duration::from_secs(3600);
 /// The minimum time between two searches for new sensors, such as that of a hot-plugged disk.
 /// Jitter makes the time up to twice as long: a search takes many requests, so the searches of all
@@ -128,7 +131,8 @@ impl NodeCore {
             Some(due) => {
                 sensing.begin(context);
                 sensing.is_periodic = true;
-                // A late timer does not make the interval longer.
+                // Count the interval from the due time, so that a timer that fires late does not
+                // delay the following rounds.
                 if due + interval > now {
                     due + interval
                 } else {
@@ -141,7 +145,8 @@ impl NodeCore {
         may_call.then(|| sensing.call())?
     }
 
-    /// Keeps the health from a successful power state read, which also shows that the login works.
+    /// Stores the health that came with a successful power state read. That read also shows that
+    /// the login works, so sensor reads are allowed again.
     pub(super) fn set_health(&mut self, health: Option<Health>) {
         self.health = health;
         if let Some(sensing) = &mut self.side_reads.sensors {
@@ -155,8 +160,9 @@ impl NodeCore {
         periodic.is_some_and(|one| one.last_response_at.is_none() || one.is_reading())
     }
 
-    /// Returns the known hardware fault that forbids power sync to switch the machine on. Critical
-    /// overall health counts as such a fault too, because it does not show which part has failed.
+    /// Returns the known hardware fault that forbids power sync to power the machine on. A critical
+    /// overall health also counts as such a fault, because the failed part is then unknown and
+    /// could be one for cooling or power.
     pub(super) fn start_fault(&self, context: Context<'_>) -> Option<Box<str>> {
         /// Substrings of the messages with which BMCs log cooling and power faults.
         const KEYWORDS: [&str; 7] = ["temp", "therm", "fan", "cool", "leak", "power", "volt"];
@@ -229,8 +235,9 @@ impl SensorState {
         sensors.or_else(|| Some(Call::ReadLog(Box::new(self.log.source()?.clone()))))
     }
 
-    /// Begins a round, even if no user views the machine. The round runs after the work and finds
-    /// the log empty, which ends the log alarm.
+    /// Begins a round after the BMC's event log was cleared, even if no user views the machine. The
+    /// round runs when the clear command has released the node's lock. It finds the log empty,
+    /// which closes the node's alarm for a critical log entry.
     pub(super) fn on_log_cleared(&mut self) {
         self.log = EventLog::new_reading();
         self.readings.begin(Mono(0), Mono(0));

@@ -9,16 +9,16 @@ use baton_model::node::record::NodeRecord;
 use baton_model::port::node::NodeRequest;
 use std::time::Duration;
 
-/// Returns the purpose for which the request needs the node's lock; `None` if the request needs no
-/// lock, or is carried out by a single Raft log entry.
+/// Returns the purpose for which the request needs the node's lock. Returns `None` if the request
+/// needs no lock, for example because a single Raft log entry carries it out.
 pub(super) fn purpose_of(node: &NodeRecord, request: &NodeRequest) -> Option<&'static str> {
     let (kind, _) = work::of_request(node, request)?;
     Some(kind.purpose())
 }
 
 impl NodeCore {
-    /// Returns the log event for a request that timed out waiting for the lock, or found the queue
-    /// full.
+    /// Returns the log event for a request that did not get the lock: the request timed out while
+    /// waiting, or the queue of waiting requests was full.
     pub(super) fn lock_refused(&self, request: &NodeRequest) -> Effect {
         let holder = self.record.intent.as_ref();
         Effect::Log(LogEvent::LockRefused {
@@ -66,8 +66,9 @@ impl NodeCore {
         }
     }
 
-    /// Logs each transition from `from` to the current provision state: those that this core has
-    /// proposed, or else a single direct transition.
+    /// Logs each transition from `from` to the current provision state. If this `NodeCore` has
+    /// proposed the transitions to Raft, it knows them and logs each one. Otherwise it logs one
+    /// direct transition.
     pub(super) fn log_transitions(&self, from: ProvisionState, out: &mut Vec<Effect>) {
         let to = self.record.provision_state;
         let ours = match &self.phase {

@@ -5,10 +5,11 @@
 //! each further attempt. So the first refusal is stored. The next conductor that manages the node
 //! passes the refusal to its scheduler of BMC calls (the sync pool) before it makes any call.
 //!
-//! Each sign that the login may work again removes the refusal from the record, which allows one
-//! real attempt on any conductor. The Raft state machine removes it when `driver_info` changes and
-//! at the end of maintenance. This module removes it when a user requests an operation. All
-//! attempts share the BMC's budget of refused logins ([`crate::login`]).
+//! Some events suggest that the login might work again. Each of them removes the refusal from the
+//! record, so that the node's conductor sends one new login to the BMC. The Raft state machine
+//! removes the refusal when `driver_info` changes and at the end of maintenance. This module
+//! removes the refusal when a user requests an operation. All these logins count towards the limit
+//! on refused logins per BMC ([`crate::login`]).
 
 use super::{AfterCommit, NodeCore};
 use crate::interface::{CallError, Effect};
@@ -16,7 +17,7 @@ use baton_model::command::NodeChange;
 use baton_model::machine::CallResponse;
 use baton_model::node::record::RefusedLogin;
 
-/// The result of the last login that this core has observed.
+/// The result of the last BMC login that this `NodeCore` has observed.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) enum LoginStatus {
     /// No result yet, so the record stays as it is.
@@ -27,7 +28,7 @@ pub(super) enum LoginStatus {
     /// The BMC has refused the credentials.
     Refused(RefusedLogin),
     /// The credentials were refused, but are worth another attempt: for example, a user has
-    /// requested work, perhaps after repairing the BMC.
+    /// requested an operation, perhaps after repairing the BMC.
     RetryAllowed,
 }
 
@@ -41,14 +42,14 @@ impl NodeCore {
                     self.login_was_refused();
                 }
             }
-            // Other responses may come from the deploy agent, and an open circuit breaker only
-            // repeats a known error.
+            // Other results say nothing new about the login: a success can come from the deploy
+            // agent instead of the BMC, and an open circuit breaker only repeats a known error.
             Ok(_) | Err(_) => {}
         }
     }
 
-    /// Proposes the last login result if no other proposal has included it yet, so that other
-    /// conductors do not retry a refused login. Returns whether anything was proposed.
+    /// Proposes the last login result to Raft if the node record does not have it yet, so that
+    /// other conductors do not retry a refused login. Returns whether anything was proposed.
     pub(super) fn store_login_status(&mut self, out: &mut Vec<Effect>) -> bool {
         let has_changed = self.login_refusal_change().is_some() || self.logins_change().is_some();
         if has_changed {

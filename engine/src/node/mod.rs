@@ -1,16 +1,16 @@
 //! The node core: makes all decisions about one node. It runs on the node's *owner*, the conductor
 //! that manages the node.
 //!
-//! The core is a synchronous state machine: `step(context, input)` returns effects, and the node's
-//! actor performs them and feeds the results back. The core is always in one [`Phase`]: it is idle,
-//! reads the power state, waits for a Raft commit, or runs *work*. Work is anything that needs the
-//! node's lock. An *intent* is that lock as it is stored in the node record, with a description of
-//! the work.
+//! The core is a synchronous state machine. `step(context, input)` returns *effects*, which are
+//! descriptions of I/O. The node's actor performs the effects and feeds the results back. The core
+//! is always in one [`Phase`]: it is idle, reads the power state, waits for a Raft commit, or runs
+//! *work*. Work is any operation that needs the node's lock. An *intent* is that lock as it is
+//! stored in the node record, with a description of the work.
 //!
-//! Each call and proposal carries a *ticket*, a number that its response repeats. A response whose
-//! ticket is no longer awaited is dropped. State that must survive a crash is proposed to the Raft
-//! log, and used only after it has been applied, so a core can be rebuilt from its record at any
-//! time.
+//! Each BMC call and each Raft proposal carries a *ticket*, a number that its response repeats. A
+//! response whose ticket is no longer awaited is dropped. State that must survive a crash is
+//! proposed to the Raft log, and used only after it has been applied, so a core can be rebuilt from
+//! its record at any time.
 
 mod agent;
 mod check;
@@ -62,20 +62,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The maximum number of requests that wait for one node's lock; further requests get Ironic's 409
-/// at once. When many clients iterate over the same machines, their requests pile up at the slowest
-/// machine: fifty waiting requests have been observed. A Redfish machine that switches instantly
-/// serves a full queue in a third of `node_lock_wait`. An IPMI machine accepts a command only every
-/// few seconds, so most requests in its full queue time out.
+/// at once.
+///
+/// When many clients iterate over the same machines, their requests pile up at the slowest machine:
+/// fifty waiting requests have been observed. Each request waits for at most `node_lock_wait`. A
+/// Redfish machine that changes its power state instantly serves a full queue in a third of that
+/// time. An IPMI machine accepts a command only every few seconds, so most requests in its full
+/// queue time out.
 pub const QUEUE_MAX: usize = REQUESTS_REMEMBERED;
 
-/// The delay between a read that differs from the record and the read that confirms it. Two equal
-/// reads this far apart are trusted even from an unreliable BMC; with a shorter delay both could
-/// hit the same glitch.
+/// The delay between a power state read that differs from the record and the second read that
+/// confirms the difference. Two equal reads this far apart are trusted even from an unreliable BMC;
+/// with a shorter delay both could hit the same glitch.
 pub const CONFIRM_AFTER: Duration = Duration::from_millis(500);
 
-/// After this time, the response to a scheduled read is considered lost between actors. The sync
-/// pool, which schedules all calls to BMCs, responds to every call within the call's deadline, and
-/// that deadline is at most half of this time.
+/// If a scheduled read has no response after this time, the core assumes that a message between
+/// actors was lost. A slow BMC cannot be the cause: the sync pool, which schedules all calls to
+/// BMCs, responds to every call within the call's deadline, and that deadline is at most half of
+/// this time.
 const READ_LOST_AFTER: Duration = Duration::from_secs(120);
 
 /// The current activity of the core.
@@ -84,13 +88,14 @@ enum Phase {
     /// Nothing is in progress; the schedule decides what comes next.
     #[default]
     Idle,
-    /// Reading for power sync or recovery.
+    /// Reading the power state, for power sync or to find out whether a power fault is over.
     Reading {
         ticket: Ticket,
         purpose: ReadPurpose,
         sent_at: Mono,
     },
-    /// Reading the power state before the lock is taken for this request, at most until `deadline`.
+    /// Reading the power state before the lock is taken for `request`. The core waits for the
+    /// reading until `deadline` at most.
     InitialRead {
         waiting: QueuedRequest,
         deadline: Mono,
@@ -105,7 +110,7 @@ enum Phase {
         /// The provision state transitions in the proposal.
         transitions: Vec<Verb>,
     },
-    /// Running the work of the open intent.
+    /// Running the work for which the node is locked.
     Working(Box<Work>),
 }
 
@@ -138,7 +143,7 @@ enum ReadPurpose {
 enum AfterCommit {
     /// Return to the schedule.
     Idle,
-    /// Begin the work of the intent that was just opened.
+    /// Begin the work for which the proposal has taken the lock.
     Start {
         caller: Option<CallerId>,
         /// Whether the caller gets its response when the work ends, instead of when it begins.
@@ -146,12 +151,12 @@ enum AfterCommit {
     },
     /// Respond to the caller. The proposal was all that the request needed.
     Respond { caller: CallerId },
-    /// Resume the work of the intent that a previous owner left open.
+    /// Resume the work for which a previous owner had locked the node.
     Resume,
     /// Continue the work, whose progress is now saved.
     ContinueWork(Box<Work>),
-    /// The work has ended, and the proposal closes its intent. The proposal is retried until the
-    /// intent is closed.
+    /// The work has ended, and the proposal releases its lock. The proposal is retried until the
+    /// lock is released.
     FinishWork(Box<Work>),
 }
 
@@ -168,7 +173,8 @@ pub struct NodeCore {
     /// A random time that sets the offset of this node's schedule: periodic reads are due at whole
     /// intervals from this time.
     anchor: Mono,
-    /// Since when the node's queued power-on is first in the queue of its rack.
+    /// Power-ons wait in one queue per rack. This is the time at which the node's power-on became
+    /// first in its queue.
     first_since: Option<Mono>,
     /// Whether the BMC did not respond to the last read of power sync.
     was_unreachable: bool,
@@ -197,8 +203,9 @@ pub struct NodeCore {
     rotation: Rotation,
     /// Set while the BMC does not respond to this conductor.
     outage: Option<Box<Outage>>,
-    /// Set while the node avoids conductors that could not reach its BMC. Holds the state of the
-    /// probes that check whether they can reach it again.
+    /// Set while the node record lists conductors that could not reach the BMC, and that therefore
+    /// should not own the node. Holds the state of the periodic checks of whether those conductors
+    /// can reach the BMC again.
     failback: Option<Box<Failback>>,
     side_reads: SideReads,
     /// The health that came with the last read of the power state.
@@ -213,14 +220,14 @@ pub enum FirstRead {
     /// Within one interval, so that a fleet's reads spread out: the conductor has just started, or
     /// the node has just been created.
     WithinInterval,
-    /// At once: another conductor has owned the node until now, the time of its last read is
-    /// unknown, and operators want to know that this conductor reaches the machine. The sync pool
-    /// limits the rate of the resulting burst.
+    /// At once, for a node that another conductor has owned until now. The time of the previous
+    /// owner's last read is unknown, and operators want to know that this conductor reaches the
+    /// machine. The sync pool limits the rate of the resulting burst.
     Soon,
 }
 
-/// The time over which [`FirstRead::Soon`] spreads the reads. It is much less than the time that is
-/// allowed for a takeover, and long enough that ten thousand actors do not call in the same
+/// The time over which [`FirstRead::Soon`] spreads the reads. It is short enough to add little to
+/// the duration of a takeover, and long enough that ten thousand actors do not call in the same
 /// millisecond.
 const SOON: Duration = Duration::from_millis(100);
 

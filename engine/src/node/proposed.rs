@@ -1,4 +1,5 @@
-//! Makes a proposal, and handles its result: applied, refused by `apply`, or failed.
+//! Proposes changes of the node record to Raft, and handles the result: the changes were applied,
+//! the Raft state machine refused them, or the proposal itself failed.
 
 use super::{AfterCommit, NodeCore, Phase};
 use crate::interface::{CallerId, Context, Effect, LogEvent};
@@ -10,7 +11,7 @@ use baton_model::port::cluster::ProposeError;
 use baton_model::port::node::NodeError;
 
 impl AfterCommit {
-    /// Returns the caller whose request fails if the proposal does.
+    /// Returns the caller that must get an error if the proposal fails.
     const fn caller(&self) -> Option<CallerId> {
         match *self {
             Self::Start { caller, .. } => caller,
@@ -91,8 +92,9 @@ impl NodeCore {
             AfterCommit::Start { caller, .. } => {
                 match caller {
                     Some(caller) => out.push(Effect::accept(caller)),
-                    // Work without a caller is a correction of the power state by power sync. Count
-                    // each correction as a failure, until a read matches the record.
+                    // An operation without a caller is a correction of the power state by power
+                    // sync. Count each correction as a failure. The count is reset when a read
+                    // matches the record.
                     None => self.failures = self.failures.saturating_add(1),
                 }
                 self.begin_work(context, false, None, out);
@@ -122,8 +124,9 @@ impl NodeCore {
         if let (AfterCommit::Start { caller: None, .. }, Refusal::Rule(refused)) = (&then, &refusal)
             && self.record.queued.is_some()
         {
-            // A rule has refused the node's queued power change, so cancel the change. Retries
-            // would block the rack's power-on queue for as long as the rule applies.
+            // The Raft state machine has refused the node's queued power change because it breaks a
+            // rule, so cancel the change. Retries would block the rack's power-on queue for as long
+            // as the rule applies.
             return self.cancel_turn(&refused.text, out);
         }
         if let AfterCommit::FinishWork(work) = &then {
@@ -143,8 +146,8 @@ impl NodeCore {
             };
             out.push(Effect::refuse(caller, error));
         }
-        // The record that caused the refusal is delivered separately, if it has not been already.
-        // Retry soon.
+        // The refusal means that the node record has changed. The core gets the new record as a
+        // separate input, or has it already. So retry soon.
         self.back_off(context);
     }
 
@@ -160,8 +163,8 @@ impl NodeCore {
             out.push(Effect::refuse(caller, error));
         }
         match then {
-            // The work's proposal is retried: nothing else is allowed to happen to the node until
-            // it is committed.
+            // Retry the proposal of the running operation: nothing else is allowed to happen to the
+            // node until that proposal is committed.
             AfterCommit::ContinueWork(mut work) | AfterCommit::FinishWork(mut work) => {
                 work.try_again_at(context.now + RETRY_AFTER);
                 self.phase = Phase::Working(work);

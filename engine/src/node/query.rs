@@ -1,4 +1,5 @@
-//! Queries: side reads that serve a user's request, or update the boot state and firmware data.
+//! Queries: read-only BMC calls that do not take the node's lock. They serve a user's request, or
+//! update the stored boot state and firmware data.
 
 use super::NodeCore;
 use crate::interface::{CallError, CallerId, Context, Effect};
@@ -54,7 +55,8 @@ pub(super) fn response(result: Result<CallResponse, CallError>) -> Result<NodeRe
 }
 
 impl NodeCore {
-    /// Makes a read-only call for a user, regardless of the current phase and of the lock.
+    /// Makes a read-only call for a user, even if the node is locked or `NodeCore` is busy with
+    /// something else.
     pub(super) fn query_for_caller(
         &mut self,
         context: Context<'_>,

@@ -49,14 +49,16 @@ impl NodeCore {
             self.contact.forget();
             self.bmc_error = None;
         }
-        // A refused login was cleared after a repair, so check at once whether the login works now.
+        // The stored refusal of a BMC login was removed, because someone might have repaired the
+        // login. So check at once whether it works now.
         let may_log_in = old.login_refused.is_some() && self.record.login_refused.is_none();
         let is_free = matches!(
             self.phase,
             Phase::Idle | Phase::Reading { .. } | Phase::Confirming { .. }
         );
         if let (Phase::Reading { ticket, .. }, Some(_)) = (&self.phase, &self.record.queued) {
-            // A read must not hold up the queue of the rack.
+            // The node has a queued power change. Stop waiting for the power state read in flight,
+            // so that a slow read does not delay the other power-ons in the rack's queue.
             self.contact.detach_read(*ticket);
         }
         if is_free && (reconfigured || may_log_in || self.record.queued.is_some()) {

@@ -26,9 +26,9 @@ use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// How long a power request waits for its initial read before the intent is opened without the
-/// result. On a management network a BMC responds within a few milliseconds; a slower one must not
-/// keep the caller waiting.
+/// A power request begins with a read of the power state, the *initial read*. This is how long the
+/// request waits for that read before it takes the lock without the result. On a management network
+/// a BMC responds within a few milliseconds; a slower BMC must not keep the caller waiting.
 const INITIAL_READ_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A conductor that has forwarded a request and gets no response retries the request. It does so
@@ -45,8 +45,8 @@ pub(super) struct QueuedRequest {
     since: Mono,
     /// When the request times out with 409.
     pub(super) deadline: Mono,
-    /// Whether the request justifies retrying a refused BMC login. It does if the BMC has refused
-    /// no login after the request arrived.
+    /// Whether this request is a reason to retry a refused BMC login. Becomes `false` if the BMC
+    /// refuses a login while the request waits.
     retries_login: bool,
 }
 
@@ -74,8 +74,8 @@ impl NodeCore {
             NodeRequest::Console(_) => {
                 out.push(Effect::refuse(caller, Refused::no_console(self.record.id)));
             }
-            // A probe asks another conductor whether it reaches the BMC. It is meant for conductors
-            // that have no actor for the node.
+            // A probe asks a conductor other than the owner whether it reaches the BMC. Such a
+            // conductor normally has no actor for the node, so the core does not serve probes.
             NodeRequest::Probe(_) => out.push(Effect::refuse(caller, NodeError::NotOwner(None))),
             NodeRequest::Ask(call) => self.query_for_caller(context, caller, call, out),
             NodeRequest::Heartbeat(heartbeat) => {
@@ -95,10 +95,11 @@ impl NodeCore {
                     // This is a retry after a lost response. The work has already been started.
                     out.push(Effect::accept(caller));
                 } else if !context.is_owner {
-                    // The new owner can handle the request only when the lock is free, so suspend
-                    // any waiting work to release the lock. The exception is an abort that is
-                    // deferred because the running step cannot be aborted: a new owner that runs
-                    // the previous release of baton would not resume that step.
+                    // The new owner can handle the request only when the lock is free. So if this
+                    // conductor's work is in a waiting state such as `clean wait`, suspend the
+                    // work, which releases the lock. There is one exception: an abort that has to
+                    // wait for the end of the running step. During an upgrade, the new owner can be
+                    // running the previous version of baton, which would not resume that step.
                     let is_abort = matches!(request, NodeRequest::Provision { verb, .. } if verb == Verb::Abort);
                     let is_resumed = context.level >= unfinished::LEVEL
                         || !is_abort
@@ -130,8 +131,8 @@ impl NodeCore {
                         deadline: context.now + context.settings.lock_wait,
                         retries_login: true,
                     });
-                    // A scheduled read yields to a user request. Its response then only refreshes
-                    // the cached reading.
+                    // Stop waiting for a scheduled power state read, because a user's request has
+                    // priority. The response to that read then only refreshes the cached reading.
                     match self.phase {
                         Phase::Reading { ticket, .. } => {
                             self.contact.detach_read(ticket);
@@ -157,8 +158,8 @@ impl NodeCore {
         }
     }
 
-    /// Whether there is a queued request for which work in a waiting provision state, such as
-    /// `clean wait`, has to release the lock.
+    /// Whether a queued request needs the running work to release the lock. This applies to work in
+    /// a waiting provision state, such as `clean wait`.
     pub(super) fn is_lock_wanted(&self, context: Context<'_>) -> bool {
         let mut queued = self.queue.iter();
         queued.any(|waiting| suspends(&waiting.request, context.level))
@@ -213,7 +214,7 @@ impl NodeCore {
         false
     }
 
-    /// Opens the intent after the initial read has returned or timed out.
+    /// Takes the lock after the initial read has returned or timed out.
     pub(super) fn end_initial_read(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let Phase::InitialRead { waiting, .. } = std::mem::take(&mut self.phase) else {
             return;
@@ -238,7 +239,8 @@ impl NodeCore {
             waiting.request,
             NodeRequest::Power { .. } | NodeRequest::PacedPower(_) | NodeRequest::Command(_)
         ) && self.paced(context, &waiting.request).is_none();
-        // A refused login is retried only after the intent has been committed.
+        // If the BMC has refused a login, skip the read: such a login is retried only after the
+        // Raft log entry that takes the lock has been committed.
         needs_session
             && PowerDriver::of(&self.record).has_bmc()
             && self.record.login_refused.is_none()

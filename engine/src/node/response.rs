@@ -26,9 +26,10 @@ impl NodeCore {
         if let Some(read) = self.side_reads.take(ticket) {
             return self.on_side_read(context, read, result, out);
         }
-        // A detached read is a power state read that no phase waits for by its ticket. It was made
-        // before an intent was opened, or it was a scheduled read that gave way to a request. Its
-        // response still provides the power state and the BMC session.
+        // A *detached* read is a power state read whose response no `Phase` waits for. There are
+        // two kinds: the read that is sent before a request takes the node's lock, and a scheduled
+        // read that was abandoned in favour of a request. The response still provides the power
+        // state and the BMC session.
         let is_detached = self.contact.finish_detached_read(ticket);
         let purpose = match self.phase {
             Phase::Reading {

@@ -25,18 +25,20 @@ const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// each login.
 const CHECK_OFTEN_FOR: Duration = Duration::from_secs(600);
 
-/// For this long after a switch between the two passwords, a call that an open circuit breaker
-/// rejects is taken to be rejected because of the password that was used before the switch.
+/// After the core has switched between the two passwords, the BMC's circuit breaker can still be
+/// open because the other password was refused. If the breaker rejects a call within this time
+/// after the switch, that earlier refusal is assumed to be the cause.
 const SWITCH_TAKES: Duration = Duration::from_secs(2);
 
 /// The in-memory state of a password rotation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rotation {
-    /// The login state that is not stored in the record yet. Running work already uses it.
+    /// The login state that is not stored in the record yet. The running operation already uses
+    /// this state.
     report: Option<Box<LoginReport>>,
     uses_previous: bool,
-    /// When the core switched to the other password; `None` once the BMC has accepted or refused
-    /// it.
+    /// When the core switched to the other password; `None` after the BMC has accepted or refused
+    /// that password.
     switched_at: Option<Mono>,
     /// Calls with this ticket (sequence number) or a lower one were made with other credentials
     /// than the current ones.
@@ -79,8 +81,8 @@ impl NodeCore {
         let uses_previous = match report.stage {
             None | Some(Stage::Untried) => false,
             Some(Stage::InUse) => true,
-            // After the backoff that follows a refusal, both passwords are tried again: some BMCs
-            // refuse a correct password.
+            // Both passwords were refused. After the backoff, both are tried again, because some
+            // BMCs occasionally refuse a correct password.
             Some(Stage::Refused) => {
                 self.record.login_refused.is_some() && self.rotation.switched_at.is_none()
             }
@@ -119,8 +121,9 @@ impl NodeCore {
         self.set_logins(report);
     }
 
-    /// Updates the rotation state from the result of a call, before the result is dispatched.
-    /// Returns the result to dispatch; `None` if it was consumed here.
+    /// Updates the rotation state from the result of a call. Runs before the result goes to the
+    /// code that waits for it. Returns the result to pass on to that code; `None` if it was
+    /// consumed here.
     pub(super) fn track_password_result(
         &mut self,
         context: Context<'_>,

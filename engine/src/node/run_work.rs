@@ -1,4 +1,5 @@
-//! Begins the work of an intent, passes events to it, and proposes its changes.
+//! Runs the *work* of a node: the operation, such as a power change or a deployment, for which the
+//! node is locked. Begins the work, passes events to it, and proposes its changes to Raft.
 
 use super::{AfterCommit, NodeCore, Phase};
 use crate::interface::{CallerId, Context, Effect, LogEvent};
@@ -8,7 +9,8 @@ use baton_model::ids::Ticket;
 use baton_model::port::node::NodeError;
 
 impl NodeCore {
-    /// Begins the work of the record's open intent, which this conductor holds.
+    /// Begins the work that is described in the node's lock (`intent` in the record). This
+    /// conductor must already hold that lock.
     pub(super) fn begin_work(
         &mut self,
         context: Context<'_>,
@@ -70,8 +72,8 @@ impl NodeCore {
         }
     }
 
-    /// Abandons work whose lock was broken or taken over. Responses that are still in flight for it
-    /// will be dropped as late.
+    /// Abandons work whose lock was forcibly released, or taken over by another conductor.
+    /// Responses that arrive later for this work are dropped.
     pub(super) fn drop_work(&mut self, work: &Work, out: &mut Vec<Effect>) {
         if let Some(caller) = work.caller {
             let error = NodeError::unavailable("the lock was taken away before the work had ended");

@@ -1,4 +1,5 @@
-//! Decides what an idle core does next, handles the timers of the phases, and sets the wake time.
+//! Scheduling in `NodeCore`, the state machine of one node: decides what it does next when it is
+//! idle, handles the timeout of each `Phase`, and calculates when it must be woken.
 
 use super::{NodeCore, Phase, READ_LOST_AFTER, ReadPurpose, millis, sync};
 use crate::interface::{Context, Effect};
@@ -29,10 +30,10 @@ impl NodeCore {
         wanted.unwrap_or(IDLE)
     }
 
-    /// Returns the next time that lies a whole number of intervals from `anchor`, which is at most
-    /// one interval from now. Each node has its own random anchor, so the reads stay spread over
-    /// the interval even after an event that affects many nodes at once, such as a takeover or a
-    /// bulk action.
+    /// Returns the next time that is a whole number of intervals away from `anchor`. The result is
+    /// at most one interval from now. Each node has its own random anchor, so the reads stay spread
+    /// over the interval even after an event that affects many nodes at once, such as a takeover or
+    /// a bulk action.
     pub(super) fn next_due(&self, context: Context<'_>) -> Mono {
         let interval = millis(Self::interval_of(&self.record, context.settings)).max(1);
         let past = (context.now.0 % interval + interval - self.anchor.0 % interval) % interval;
@@ -114,10 +115,11 @@ impl NodeCore {
     pub(super) fn next_wake(&self, context: Context<'_>) -> Mono {
         let phase = match &self.phase {
             Phase::Idle if self.is_backing_off(context.now) => self.backoff_until,
-            // This conductor is not the owner. Either the actor stops soon, or this conductor
-            // becomes the owner again. Poll for the second case: a conductor learns of its new
-            // cluster session shortly after the cluster does, and no change of the record wakes the
-            // core at that moment.
+            // This conductor does not manage the node at the moment. Either the node's actor stops
+            // soon, or this conductor gets the node back. Poll for the second case, because nothing
+            // else would wake the core: the conductor learns that it has a new session (its lease
+            // on nodes) shortly after the cluster does, and the node record does not change at that
+            // moment.
             Phase::Idle if !context.is_owner => context.now + RETRY_AFTER,
             Phase::Idle if self.record.intent.is_some() => context.now + IDLE,
             Phase::Idle if self.record.queued.is_some() => {

@@ -20,16 +20,17 @@ use baton_model::node::detour::{self, Detour};
 use baton_model::port::node::ProbeResult;
 use std::time::Duration;
 
-/// The number of conductors that probe after the first failure. One is not enough, because two
-/// conductors may share a broken route.
+/// The number of conductors that probe after the first failed call. These probes are the *first
+/// round*. One conductor is not enough, because it might use the same broken route as the node's
+/// conductor.
 const FIRST_ROUND_PROBES: usize = 2;
 
 /// If a conductor could not make its probe, the next failed call causes another probe. This happens
 /// at most this many times.
 const REPEATS_MAX: u8 = 2;
 
-/// After the first round of probes, there is one probe per this many failed calls. So the probes
-/// add 25 % to the calls that the BMCs of a dead rack get.
+/// After the first round of probes, there is one probe for every four failed calls. So if a whole
+/// rack is dead, the probes add only 25 % to the calls to its BMCs.
 const FAILURES_PER_PROBE: u32 = 4;
 
 /// The number of consecutive probes that an avoided conductor must pass. A single one proves little
@@ -48,7 +49,7 @@ pub(super) struct Outage {
     failures: u32,
     /// The number of probes so far, which selects the next conductor.
     probes: usize,
-    /// Whether the first round has been made.
+    /// Whether the first round of probes has been made.
     has_round: bool,
     /// Whether a probe is to be repeated.
     needs_repeat: bool,
@@ -102,8 +103,8 @@ pub(super) struct Failback {
 }
 
 impl NodeCore {
-    /// Updates the outage state from the result of a call. Returns whether the call was this
-    /// module's confirmation, which nothing else waits for.
+    /// Updates the outage state from the result of a call. Returns whether the call was the one
+    /// sent in `OutageState::Confirming`. No code outside this module waits for that call.
     pub(super) fn track_reachability(
         &mut self,
         context: Context<'_>,
@@ -130,7 +131,7 @@ impl NodeCore {
                 let outage = self.outage.get_or_insert_default();
                 outage.failed(is_own, context.now - rtt);
             }
-            // A refusal also proves that the route works.
+            // A refused login or a "busy" response also proves that the route to the BMC works.
             Ok(CallResponse::Power(_))
             | Err(CallError::Bmc(BmcError::Refused { .. } | BmcError::Busy { .. })) => {
                 self.outage = None;
@@ -140,7 +141,8 @@ impl NodeCore {
         is_own
     }
 
-    /// Schedules a probe now, because power sync will set a fault after its next failure.
+    /// Schedules a probe now. Called when the next failure of power sync would put the node into
+    /// the fault `power failure`.
     pub(super) fn probe_before_fault(&mut self) {
         if let Some(outage) = &mut self.outage
             && matches!(outage.state, OutageState::Waiting)
@@ -210,8 +212,8 @@ impl NodeCore {
                     OutageState::Waiting
                 }
             }
-            // This conductor is alone in its group, so another round at the next failure costs
-            // nothing.
+            // No other conductor in the conductor group could probe. Let the next failed call start
+            // the first round again; without other conductors, that costs nothing.
             None => {
                 outage.has_round = false;
                 OutageState::Waiting
@@ -230,8 +232,9 @@ impl NodeCore {
         };
         let now = context.now;
         match &mut outage.state {
-            // An operator has pinned the node to this conductor, so it cannot move, and the record
-            // already lists this conductor as avoided. A probe would add nothing.
+            // An operator has assigned (pinned) the node to this conductor, so the node cannot
+            // move. The record also lists this conductor as avoided already. So a probe could
+            // change nothing.
             OutageState::Due(_)
                 if self.is_pinned_here(context) && self.record.avoids(context.host) =>
             {
@@ -300,8 +303,9 @@ impl NodeCore {
             && !self.is_backing_off(context.now)
     }
 
-    /// Proposes to move the node away. Running work moves with it if the next conductor can resume
-    /// the work; otherwise the move waits.
+    /// Proposes to move the node to another conductor. If an operation is running and the next
+    /// conductor can resume it, the operation moves too. Otherwise the move waits until the
+    /// operation has ended.
     fn move_away(&mut self, context: Context<'_>, to: &str, out: &mut Vec<Effect>) {
         let mut changes = Vec::new();
         let may_move = can_be_handed_over(&self.record) && !self.is_pinned_here(context);
@@ -361,8 +365,8 @@ impl NodeCore {
             if node.maintenance && !sync::needs_recovery(&node) || node.is_locked() {
                 failback.probe = CallState::At(next);
             } else if &**host == context.host {
-                // This conductor owns the node although it is avoided, so its own reads serve as
-                // the probe.
+                // This conductor is on the avoided list but manages the node anyway, so its own
+                // reads serve as the probe.
                 failback.record_probe(self.confirmed.is_some(), next);
             } else {
                 let ticket = self.contact.ticket();
@@ -382,9 +386,9 @@ impl Outage {
     fn failed(&mut self, is_confirmation: bool, started: Mono) {
         self.failures = self.failures.saturating_add(1);
         match &self.state {
-            // While the BMC's circuit breaker is open, it allows only an occasional attempt, and
-            // other calls might take every such attempt before the confirming call gets one. So the
-            // failure of another call that began after the probe counts as confirmation too.
+            // While the BMC's circuit breaker is open, it allows only an occasional attempt. Other
+            // calls might use up all these attempts, so that the confirming call is never sent. So
+            // the failure of any call that began after the probe counts as confirmation too.
             OutageState::Confirming { host, since, read }
                 if is_confirmation || matches!(read, CallState::At(_)) && started >= *since =>
             {

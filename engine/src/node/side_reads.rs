@@ -26,14 +26,14 @@ use baton_model::node::{bios, boot};
 use baton_model::object::Kind;
 use std::time::Duration;
 
-/// How long a new owner delays the vendor lookup: right after a takeover, every BMC has more urgent
-/// calls to handle.
+/// How long a conductor that has just got the node delays the vendor lookup: right after a
+/// takeover, every BMC has more urgent calls to handle.
 const VENDOR_DELAY: Duration = Duration::from_secs(30);
 /// The delay before a lookup that returned no vendor is retried. A firmware update may have added
 /// the information.
 const VENDOR_RETRY: Duration = Duration::from_secs(3600);
-/// The minimum delay before a retry when this conductor has no capacity to read the registry. There
-/// is no timer for it: power sync wakes the core often enough.
+/// The minimum delay before a read of the BIOS attribute registry is retried, if this conductor was
+/// too busy for it. The retry needs no timer, because power sync wakes the core often enough.
 const REGISTRY_RETRY: Duration = Duration::from_secs(10);
 /// The due time of a read that is not scheduled. An `Option` would enlarge every node's core.
 const NEVER: Mono = Mono(u64::MAX);
@@ -63,9 +63,10 @@ pub(super) struct SideRead {
 #[derive(Clone, Debug, Default)]
 pub(super) struct SideReads {
     in_flight: Vec<SideRead>,
-    /// The earliest time of the next sensor call. A call in flight counts as lost from then on.
+    /// The earliest time of the next sensor call. If a sensor call is still in flight at this time,
+    /// its response counts as lost.
     sensors_due: Mono,
-    /// The same for the vendor lookup.
+    /// Like `sensors_due`, but for the vendor lookup.
     vendor_due: Mono,
     registry_due: Mono,
     /// Set if the sensors are read periodically or were viewed recently.
@@ -89,7 +90,8 @@ impl SideReads {
         self.sensors.as_ref()?.next_round
     }
 
-    /// Whether `QUEUE_MAX` queries are in flight. Sensors and vendor have one call each on top.
+    /// Whether `QUEUE_MAX` side reads are in flight, not counting the one sensor call and the one
+    /// vendor lookup.
     pub(super) fn is_full(&self) -> bool {
         let is_query = |read: &&SideRead| !matches!(read.topic, Topic::Sensors | Topic::Vendor);
         self.in_flight.iter().filter(is_query).count() >= QUEUE_MAX
@@ -106,7 +108,8 @@ impl SideReads {
         Some(self.in_flight.swap_remove(at))
     }
 
-    /// Schedules a read of the registry if `changes` store the values of BIOS settings.
+    /// Schedules a read of the BIOS attribute registry if `changes` store the values of BIOS
+    /// settings.
     pub(super) fn schedule_registry(&mut self, node: &NodeRecord, changes: &[NodeChange]) {
         let is_bios = |change: &NodeChange| matches!(change, NodeChange::Findings { kind, .. } if *kind == Kind::Bios);
         if node.interfaces.bios == BiosInterface::Redfish && changes.iter().any(is_bios) {
@@ -133,7 +136,8 @@ impl SideReads {
 }
 
 impl NodeCore {
-    /// Makes a call. A query is dropped if too many are in flight.
+    /// Starts a side read. If too many are in flight, the read is dropped, unless it is for the
+    /// sensors, the event log or the vendor.
     pub(super) fn start_side_read(
         &mut self,
         caller: Option<CallerId>,
@@ -157,7 +161,8 @@ impl NodeCore {
         });
     }
 
-    /// Makes the next sensor call if it is due. Runs at the end of every step, in any phase.
+    /// Makes the next sensor call if it is due. Runs at the end of every `NodeCore::step`, in any
+    /// phase.
     pub(super) fn advance_side_reads(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         if let Some(call) = self.next_sensor_call(context)
             && self.side_reads.sensors_due <= context.now
@@ -212,7 +217,8 @@ impl NodeCore {
         let is_current = read.is_current && context.is_owner;
         let is_idle = matches!(self.phase, Phase::Idle) && self.record.intent.is_none();
         let reads = &mut self.side_reads;
-        // A registry that is due again, or not stored yet, takes precedence.
+        // Ignore a response with the BIOS registry if a newer read of the registry is already
+        // scheduled, or if an earlier result is still waiting to be stored.
         let wants_registry = reads.registry_due == NEVER && reads.registry.is_none();
         match (read.topic, &result) {
             (Topic::Sensors, _) => {
@@ -223,7 +229,8 @@ impl NodeCore {
             (Topic::Vendor, _) => {
                 match vendor::change(&self.record, result.ok()) {
                     None => reads.vendor_due = context.now + VENDOR_RETRY,
-                    // Something more important has started meanwhile.
+                    // The core has become busy, or this conductor no longer manages the node. Drop
+                    // the result and repeat the lookup later.
                     Some(_) if !is_idle || !context.is_owner => reads.vendor_due = Mono(0),
                     Some(change) => self.propose_if_unchanged(vec![change], out),
                 }
@@ -274,7 +281,8 @@ impl NodeCore {
         if let Some(sensing) = &mut reads.sensors {
             sensing.on_record(old, node);
         }
-        // A read that was sent before the command must not overwrite the new value.
+        // A command that sets the boot mode or secure boot has just ended. A read of the boot state
+        // that was sent before the command must not overwrite the new value.
         if node.intent.is_none()
             && let Some(IntentKind::Command(command)) = old.intent.as_ref().map(|one| &one.kind)
             && let BmcCommand::SetBootMode(_) | BmcCommand::SetSecureBoot(_) = command
@@ -306,7 +314,7 @@ impl NodeCore {
 
 #[cfg(test)]
 mod tests {
-    /// A conductor holds this for each of up to 100,000 nodes.
+    /// A conductor has one `SideReads` for each of up to 100,000 nodes.
     #[test]
     fn the_state_of_an_idle_node_is_small() {
         assert!(size_of::<super::SideReads>() <= 80);

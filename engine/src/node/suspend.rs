@@ -1,6 +1,6 @@
-//! Suspends *waiting work*: an operation that holds the node's lock while it waits for its machine,
-//! in a provision state such as `clean wait`. The work releases the lock for a user's request, and
-//! takes the lock again afterwards.
+//! Suspends *waiting work*. That is an operation in a provision state such as `clean wait`: it
+//! waits for the machine, and holds the node's lock meanwhile. Suspending it releases the lock for
+//! a user's request. The operation takes the lock again afterwards.
 //!
 //! Ironic holds no lock in a waiting state, so its operators can reboot a machine whose boot hangs.
 //! Suspension allows the same in baton (ADR 25).
@@ -21,13 +21,14 @@ use baton_model::port::node::NodeRequest;
 
 /// Whether waiting work releases its lock for this request.
 pub(super) const fn suspends(request: &NodeRequest, level: u32) -> bool {
-    // Storing a suspension in the record needs a minimum feature level of the cluster. But every
-    // provision verb that a waiting state allows ends the work, so such a request stores no
-    // suspension and is possible at any level.
+    // The record can store a suspension only from a certain feature level (the version of the
+    // cluster's data format) on. Provision requests work at any level: every verb that a waiting
+    // state allows ends the work, so there is no suspension to store.
     level >= unfinished::LEVEL || matches!(request, NodeRequest::Provision { .. })
 }
 
-/// Returns the verb whose work waits in this state. The verb names the purpose of the lock.
+/// Returns the provision verb that starts the operation to which this waiting state belongs. The
+/// verb names the purpose of the lock.
 const fn verb_of(state: ProvisionState) -> Option<Verb> {
     Some(match state {
         ProvisionState::WaitCallBack => Verb::Deploy,
@@ -40,8 +41,7 @@ const fn verb_of(state: ProvisionState) -> Option<Verb> {
 }
 
 impl NodeCore {
-    /// Releases the lock of work that waits for its machine. Returns `false` if there is no such
-    /// work.
+    /// Releases the lock of waiting work. Returns `false` if the node has no waiting work.
     pub(super) fn suspend(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let node = &self.record;
         let intent = match &self.phase {
@@ -59,8 +59,9 @@ impl NodeCore {
         true
     }
 
-    /// Continues suspended work, or fails it. A machine that was switched off stays off, and its
-    /// node waits until the machine is switched on or the provision state times out.
+    /// Continues suspended work, or fails it. If the machine was powered off meanwhile, it stays
+    /// off, and the work remains suspended until the machine is powered on or the provision state
+    /// times out.
     pub(super) fn resume(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let node = &self.record;
         let Some(verb) = verb_of(node.provision_state) else {
@@ -73,7 +74,8 @@ impl NodeCore {
             Flow::of(node.provision_state).is_some_and(|flow| steps::is_abort_pending(node, flow))
         };
         let is_off = node.power_state == Some(PowerState::Off);
-        // A power-off may have been executed even though its lock was broken (forcibly released).
+        // A power request has ended without reaching its target, for example because its lock was
+        // forcibly released. The machine might have been powered off nevertheless.
         let is_unmet = node
             .power_source
             .is_some_and(|source| source.cause == PowerCause::Unmet);

@@ -33,8 +33,8 @@ pub(super) fn needs_recovery(node: &NodeRecord) -> bool {
 }
 
 impl NodeCore {
-    /// Returns which mechanism reads the power state, and when the state was last confirmed. These
-    /// are the inputs of the staleness SLO.
+    /// Returns which mechanism (power sync, recovery or none) reads the power state, and when the
+    /// state was last confirmed. These are the inputs of the SLO on the age of power states.
     #[must_use]
     pub fn freshness(&self, context: Context<'_>) -> (Watch, Option<Mono>) {
         let watch = if needs_recovery(&self.record) {
@@ -139,8 +139,8 @@ impl NodeCore {
         }
     }
 
-    /// Whether the purpose of a read still applies. For example, power sync must not switch a node
-    /// that was put into maintenance meanwhile.
+    /// Whether the purpose of a read still applies. For example, power sync must not change the
+    /// power state of a node that was put into maintenance meanwhile.
     pub(super) fn purpose_applies(&self, context: Context<'_>, purpose: ReadPurpose) -> bool {
         match purpose {
             ReadPurpose::Sync | ReadPurpose::Confirm(_) => context.is_synced(&self.record),
@@ -242,8 +242,9 @@ impl NodeCore {
             && !self.record.disable_power_off
             && recorded != PowerState::Error
             && !self.may_be_late(context)
-            // `held` means that a correction waits for an operator. If such a machine changes its
-            // power state, it has returned to the expected state, so it must not be switched back.
+            // `held` is set if the machine was in an unexpected power state, and the correction
+            // waits for an operator. If such a machine changes its power state again, it has
+            // returned to the expected state by itself. That change must not be undone.
             && self.record.held.is_none();
         if can_force {
             self.correct(context, recorded, out);

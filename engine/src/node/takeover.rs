@@ -1,11 +1,12 @@
-//! Takeover of an intent (a node's lock, with a description of the work that it is for) that a
-//! previous holder has left open.
+//! Takes over an operation that another conductor has left unfinished. The node record still has
+//! that operation's *intent*: the node's lock, with a description of the operation.
 //!
-//! The node's new conductor claims the intent. The claim increases the node's epoch, so the cluster
-//! refuses further writes of the previous holder. The conductor then ends the BMC session of the
-//! last command that the intent records, so that the BMC cannot receive that command late. Only
-//! then is the work resumed, completed by reading the machine's state, or failed with a message
-//! that states what is known.
+//! The node's new conductor claims the intent. The claim increases the node's epoch (a fencing
+//! token), so the cluster refuses further writes of the previous lock holder. The intent also
+//! records the last BMC command, and the BMC session in which it was sent. The new conductor ends
+//! that BMC session, so that the BMC cannot receive the command late. Only then is the operation
+//! resumed, completed by reading the machine's state, or failed with a message that states what is
+//! known.
 
 use super::{AfterCommit, NodeCore};
 use crate::interface::{Context, Effect, LogEvent};
@@ -14,8 +15,8 @@ use baton_model::node::cleanup;
 use baton_model::node::intent::IntentKind;
 
 impl NodeCore {
-    /// Claims an open intent that this core is not running: another conductor, or a previous
-    /// incarnation of this conductor, has left it. After the claim, the cluster refuses the
+    /// Claims an intent whose operation this core is not running. The intent was left by another
+    /// conductor, or by this conductor before a restart. After the claim, the cluster refuses the
     /// proposals of the previous holder.
     pub(super) fn take_over(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let Some(intent) = &self.record.intent else {

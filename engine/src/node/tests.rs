@@ -81,26 +81,28 @@ struct World {
     vendor: Option<Box<str>>,
     identified: u32,
     hardware: health::Hardware,
-    /// The task that the BMC reports for each job.
+    /// The Redfish task that the BMC reports for each long-running job, such as a firmware update.
     task: Option<Task>,
     storage: Vec<Controller>,
-    /// Whether the machine executes power commands. `pending` is the resulting state, and when it
-    /// is reached.
+    /// Whether the machine executes power commands. `pending` holds the power state that the last
+    /// command leads to, and the time at which the machine reaches that state.
     obeys: bool,
     pending: Option<(Mono, PowerReading)>,
     commands: Vec<BmcCommand>,
     reads: u32,
     responses: Vec<(CallerId, Result<NodeResponse, NodeError>)>,
     log_down: bool,
-    /// The current BMC session. It is replaced when it is ended.
+    /// The current BMC session. When the core ends this session, the scripted BMC creates a new
+    /// one.
     session: BmcSession,
-    /// The BMC sessions that were ended. `end_session_result` is the result of further attempts.
+    /// The BMC sessions that the core has ended. `end_session_result` is what the BMC responds to a
+    /// request to end a session.
     ended: Vec<BmcSession>,
     end_session_result: Result<(), CallError>,
     /// The results of the next commands; `Ok` when the queue is empty.
     command_results: VecDeque<Result<(), CallError>>,
-    /// If set, the error of reads such as those of boot state, firmware and tasks, and of agent
-    /// calls.
+    /// If set, agent calls and BMC reads other than that of the power state (boot state, firmware,
+    /// tasks and so on) fail with this error.
     read_error: Option<CallError>,
     /// Until this time, every call to the BMC fails with this error.
     outage: (Mono, CallError),
@@ -120,15 +122,16 @@ struct World {
     /// in `unanswered`.
     delays_reads: bool,
     unanswered: Vec<Ticket>,
-    /// Whether the node has children. `switched` collects the requests to related nodes, and
-    /// `relatives` is their result.
+    /// Whether the node has children. `switched` collects the power requests that the core sends to
+    /// the parent or the children, and `relatives` is the result of those requests.
     has_children: bool,
     switched: Vec<(RequestId, PowerRequest)>,
     relatives: Option<Result<(), Box<str>>>,
     /// The deploy agent in the machine.
     agent: deployment::Agent,
     usual_boot: Option<Duration>,
-    /// The result of a probe by either of two other conductors. `probes` counts the probes.
+    /// The result when the core asks one of two other conductors to test whether it reaches the BMC
+    /// (a probe). `probes` counts the probes.
     peer: Option<ProbeResult>,
     probes: u32,
 }
@@ -158,7 +161,7 @@ fn dead() -> Result<PowerReading, CallError> {
 }
 
 impl World {
-    /// Adds or replaces a record without a log entry.
+    /// Adds or replaces a record in the cluster state directly, without a Raft log entry.
     fn store(&mut self, record: Stored) {
         self.state = ClusterState::restore(self.state.all_stored().chain([record]));
     }
@@ -407,7 +410,7 @@ impl World {
         );
     }
 
-    /// Returns the response to a read other than of the power state, or to an agent call.
+    /// Returns the response to an agent call, or to any BMC read except that of the power state.
     fn query_response(&mut self, call: &Call) -> Result<CallResponse, CallError> {
         if let Some(error) = &self.read_error {
             return Err(error.clone());
@@ -826,7 +829,8 @@ fn transitional_readings_end_no_wait_and_a_machine_that_does_not_obey_fails_the_
     assert_eq!(world.record().target_power_state, None);
 }
 
-/// Some operating systems take longer to shut down than any timeout.
+/// A machine can power off after the request has timed out, because some operating systems take
+/// longer to shut down than any timeout. Power sync must not power it on again.
 #[test]
 fn a_machine_that_follows_a_request_after_its_end_is_not_switched_back() {
     for breaks in [false, true] {
@@ -853,7 +857,8 @@ fn a_machine_that_follows_a_request_after_its_end_is_not_switched_back() {
     }
 }
 
-/// A later successful request defines the wanted state again.
+/// After a failed power request, power sync accepts any change of the power state. A later
+/// successful request makes power sync enforce the recorded state again.
 #[test]
 fn after_a_request_that_worked_the_recorded_state_is_kept_again() {
     let mut world = World::new(|_| {});
@@ -1060,7 +1065,8 @@ fn undeploy_switches_off_and_forgets_the_instance() {
         verb: Verb::Delete,
         arguments: baton_model::json::Json::EMPTY,
     };
-    // Without a BMC address, the instance would be removed while the machine keeps running.
+    // The node has no BMC address, so the undeploy is refused. Otherwise the instance would be
+    // removed while the machine keeps running.
     world.request(1, delete.clone());
     assert!(
         matches!(&world.responses[..], [(1, Err(NodeError::Refused(refused)))] if refused.text.contains("ipmi_address"))
@@ -1193,7 +1199,7 @@ fn the_node_stabilizes_after_a_request_without_lease_and_log() {
 const INSTANCE: Uuid = Uuid::from_u128(9);
 
 impl World {
-    /// Takes the pending power event from the outbox, and marks it as delivered.
+    /// Takes the pending power event for Nova from the outbox, and marks the event as delivered.
     fn take_power_event(&mut self) -> Option<(PowerState, PowerCause)> {
         let event = self.state.outbox_of(INSTANCE)?.clone();
         self.commit(Command::EventsDone(vec![EventDone {
@@ -1206,8 +1212,8 @@ impl World {
     }
 }
 
-/// Each path that changes the recorded power state of a node with an instance causes exactly one
-/// power event.
+/// For a node with an instance, each way of changing the recorded power state causes exactly one
+/// power event for Nova.
 #[test]
 fn each_change_of_the_power_state_causes_exactly_one_event() {
     type Path = fn(&mut World);

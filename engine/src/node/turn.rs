@@ -1,5 +1,6 @@
-//! Paces *starts* (power-ons) within a rack: queues a start, waits for its turn, and begins it.
-//! Starts in one rack are one *start interval* apart. See [`baton_model::node::queued`].
+//! Spreads the *starts* (power-ons) in a rack over time. A start waits in the rack's queue, and
+//! begins one *start interval* after it has become first in that queue. See
+//! [`baton_model::node::queued`].
 
 use super::{AfterCommit, NodeCore};
 use crate::interface::{Context, Effect, LogEvent};
@@ -13,7 +14,8 @@ use baton_model::node::queued::{QueueStatus, Queued};
 use baton_model::port::node::NodeRequest;
 
 /// How often per start interval the second node in a queue checks whether it has become first. On
-/// average it notices that half a check period late, which slows the queue by 5 %.
+/// average the node notices that half a check period late. With ten checks, that is a twentieth of
+/// the interval, so the queue is 5 % slower.
 const CHECKS_PER_INTERVAL: u32 = 10;
 
 impl NodeCore {
@@ -32,7 +34,8 @@ impl NodeCore {
         let is_paced = context.level >= corrections::LEVEL
             && request.target() == PowerState::On
             && PowerDriver::of(node).has_bmc()
-            // The child node that sends this request has already waited for its turn.
+            // A request from a child node to its parent is not queued: the child has already waited
+            // for its own turn.
             && caller != Caller::Relative
             // Do not queue in a waiting provision state such as `clean wait`: the waiting operation
             // takes the node's lock again as soon as the request has been served.
@@ -65,8 +68,9 @@ impl NodeCore {
         })
     }
 
-    /// Begins the queued power change if it is due. Returns `false` only if no change is queued. So
-    /// power sync pauses while a change waits, and a read from a slow BMC cannot delay the queue.
+    /// Begins the queued power change if it is due. Returns whether a change is queued, even if
+    /// that change is not due yet. The caller then skips power sync, so a read from a slow BMC
+    /// cannot delay the queue.
     pub(super) fn take_turn(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let Some(queued) = self.record.queued.as_deref() else {
             return false;
@@ -85,7 +89,7 @@ impl NodeCore {
         }
         let waits_for_parent = context.parent.is_some_and(|parent| parent.is_starting);
         if is_correction && waits_for_parent && queued.rack.is_some() {
-            // Power sync does not start a child until its parent is on.
+            // Power sync does not start a child until its parent is on, so queue the start again.
             let requeue = vec![NodeChange::Queue(Some(queued))];
             self.first_since = None;
             self.propose_if_unchanged(requeue, out);
@@ -113,7 +117,7 @@ impl NodeCore {
         self.propose_if_unchanged(changes, out);
     }
 
-    /// Takes the lock for a power change whose caller does not wait.
+    /// Takes the node's lock and begins a power change for which no caller awaits a response.
     pub(super) fn switch(&mut self, context: Context<'_>, change: &Queued, out: &mut Vec<Effect>) {
         let is_correction = change.caller.is_none();
         if is_correction {

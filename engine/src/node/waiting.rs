@@ -1,10 +1,10 @@
 //! Timeouts of the waiting provision states, such as `clean wait`. The conductor that manages the
 //! node enforces them.
 //!
-//! A timeout counts from the last sign of life that this conductor saw, or from when it began to
-//! manage the node. So the wall clock is not involved, and a takeover restarts the timeout. Source
-//! of limits and messages: Ironic `conductor/manager.py:_check_deploy_timeouts` and similar
-//! functions.
+//! A timeout counts from the last sign of progress that this conductor saw (`is_sign_of_life`), or
+//! from when the conductor began to manage the node. So the wall clock is not involved, and a
+//! takeover restarts the timeout. Source of limits and messages: Ironic
+//! `conductor/manager.py:_check_deploy_timeouts` and similar functions.
 
 use super::NodeCore;
 use crate::interface::{Context, Effect};

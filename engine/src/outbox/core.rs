@@ -1,10 +1,10 @@
 //! The state machine that sends power events to Nova: takes events, responses and time, and returns
 //! HTTP requests and Raft proposals.
 //!
-//! The replicated state names one conductor session as the *sender* of each event. When a node
-//! moves to another conductor, the old sender *releases* the event (hands it over). If it does not,
-//! the new conductor *claims* the event. A *read-back* asks Nova for a server's power state, to
-//! check that an accepted event took effect.
+//! The replicated state names one conductor as the *sender* of each event. When a node moves to
+//! another conductor, the old sender *releases* the event (hands it over). If it does not, the new
+//! conductor *claims* the event: it proposes itself as the sender. A *read-back* asks Nova for a
+//! server's power state, to check that an accepted event took effect.
 
 use super::stage::{Pending, Stage, Stages};
 use super::{EventDuty, EventView};
@@ -19,13 +19,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Attempts for an event whose server Nova does not find (404) or has on no host (422). Both are
-/// temporary while a server is being built or moved; five attempts take 15 s.
+/// The number of attempts for an event that Nova answers with 404 (server not found) or 422 (server
+/// is on no host). Both errors are temporary while a server is being built or moved. Five attempts
+/// take 15 s.
 const UNKNOWN_TRIES_MAX: u32 = 5;
-/// The number of strikes after which an event is given up that makes whole requests fail with 404
-/// or 500. A *strike* is a failure of a request with only this event, when other events have
-/// succeeded after its previous failure. Twenty strikes take more than 15 minutes at the longest
-/// backoff.
+/// One event can make a whole request fail with 404 or 500. Such an event is given up after this
+/// many *strikes*. An event gets a strike if a request with only that event fails, although other
+/// events have succeeded since its previous failure. Twenty strikes take more than 15 minutes at
+/// the longest backoff.
 const STRIKES_MAX: u32 = 20;
 /// The number of inconclusive read-backs after which baton trusts the 200 with which Nova accepted
 /// the event. A read-back is inconclusive if Nova is running a task on the server, or does not
@@ -36,11 +37,11 @@ const CHECK_MAX: usize = 20;
 /// Longest `Retry-After` that is obeyed, so that a wrong value cannot block a conductor's events
 /// for ever.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
-/// The `seq` that stands for no event.
+/// The sequence number (`seq`) that means "no event".
 const NO_EVENT: u64 = 0;
-/// The delay before a withheld batch is checked again. A batch is withheld if this conductor may no
-/// longer be the sender of its events. After the delay, the Raft log shows which conductor has to
-/// send them.
+/// The delay before a withheld batch is checked again. A batch is withheld (not sent) if it is
+/// uncertain whether this conductor is still the sender of its events. After the delay, the Raft
+/// log shows which conductor has to send them.
 const WITHHELD_PAUSE: Duration = Duration::from_millis(250);
 
 /// One request to the compute service.
@@ -68,10 +69,10 @@ struct Request {
     suspect: bool,
 }
 
-/// The power states in requests whose responses were lost, and which Nova might still process. An
-/// event with a different state for such an instance has to wait, or Nova could process the older
-/// state after the newer one. The collection holds only the events of requests that failed within
-/// the last `handover_wait`.
+/// The power states in requests whose responses were lost. Nova might still process these requests.
+/// So a new event with a different state for the same instance has to wait; otherwise Nova could
+/// process the older state after the newer one. Each power state is kept for `handover_wait` after
+/// its request has failed.
 #[derive(Clone, Debug, Default)]
 struct InDoubtUpdates {
     until: BTreeMap<Uuid, (PowerState, Mono)>,
@@ -108,7 +109,8 @@ impl InDoubtUpdates {
     }
 }
 
-/// The events of the nodes that this conductor owns, and the requests in flight for them.
+/// The events of the nodes that this conductor manages, and the requests in flight for those
+/// events.
 #[derive(Clone, Debug)]
 pub struct Outbox {
     settings: OutboxSettings,
@@ -117,11 +119,11 @@ pub struct Outbox {
     requests: BTreeMap<u64, Request>,
     in_doubt: InDoubtUpdates,
     checking: Option<Vec<(Uuid, u64)>>,
-    /// When a claim was last proposed for each instance. A claimed event has to wait for
-    /// `handover_wait`, because a request of the previous sender may still be in flight. A claim
-    /// that is older than `handover_wait` has failed.
+    /// When a claim was last proposed for each instance. After the claim, the event has to wait for
+    /// the duration `handover_wait`, because a request of the previous sender might still be in
+    /// flight. A claim that has not been applied within `handover_wait` counts as failed.
     claimed: BTreeMap<Uuid, Mono>,
-    /// Events whose release was proposed, so that another conductor may already be their sender.
+    /// Events whose release was proposed. Another conductor might already be their sender.
     releasing: BTreeSet<(Uuid, u64)>,
     next_id: u64,
     batch_cap: usize,
@@ -167,9 +169,10 @@ impl Outbox {
         self.batch_cap = self.settings.batch_max;
     }
 
-    // --- Changes of the replicated state ---
+    // --- Changes of the replicated state ---------------------------------------------------------
 
-    /// Updates the event of `instance` from the replicated state; `None` if no event is waiting.
+    /// Updates the event of `instance` from the replicated state. `seen` is `None` if that state
+    /// has no waiting event for the instance.
     pub fn update(&mut self, now: Mono, instance: Uuid, seen: Option<EventView<'_>>) {
         let known = self.stages.get(instance).copied();
         let Some(EventView { event, duty: part }) = seen else {
@@ -179,7 +182,8 @@ impl Outbox {
                     seq: NO_EVENT,
                     ..known
                 };
-                // A newer event has to wait until the request in flight has ended.
+                // If a request for the removed event is still in flight, keep tracking the
+                // instance, so that a newer event waits until that request has ended.
                 self.stages.put(if known.is_busy() {
                     settled
                 } else {
@@ -278,8 +282,9 @@ impl Outbox {
     }
 
     /// Returns the events to hand over to another conductor. An event qualifies if it has no
-    /// request in flight, and no request with a lost response that Nova might still process. Retry
-    /// the proposal until [`Outbox::released`] is called.
+    /// request in flight, and no request with a lost response that Nova might still process. The
+    /// caller must propose their release, and retry that proposal until it calls
+    /// [`Outbox::released`].
     #[must_use]
     pub fn releases(&mut self, now: Mono) -> Vec<(Uuid, u64)> {
         self.in_doubt.prune(now);
@@ -311,7 +316,8 @@ impl Outbox {
             && self.stages.finished.is_empty()
     }
 
-    /// Returns the finished events. Retry their proposal until [`Outbox::update`] removes them.
+    /// Returns the finished events. The caller must propose to mark them as done, and retry that
+    /// proposal until [`Outbox::update`] removes them.
     #[must_use]
     pub fn done(&self) -> Vec<EventDone> {
         let finished = self.stages.finished.iter().take(NAMED_MAX);
@@ -330,7 +336,7 @@ impl Outbox {
         finished.filter_map(done).collect()
     }
 
-    // --- Requests ---
+    // --- Requests --------------------------------------------------------------------------------
 
     /// Returns the next request, if one is due. Pass its result to [`Outbox::handle_response`].
     pub fn next_batch(&mut self, now: Mono) -> Option<Batch> {
@@ -365,8 +371,8 @@ impl Outbox {
         Some(self.send(now, &batch, false))
     }
 
-    /// Returns the limit of concurrent requests. After a failure it is one, a probe of whether Nova
-    /// is back.
+    /// Returns the limit of concurrent requests. After a failure the limit is one, and that single
+    /// request tests whether Nova works again.
     const fn max_in_flight(&self) -> usize {
         if self.failures > 0 {
             1
@@ -379,7 +385,7 @@ impl Outbox {
         self.requests.values().any(|request| request.suspect)
     }
 
-    /// Makes delayed events ready whose time has come.
+    /// Marks each delayed event as ready to send if its delay has ended.
     fn promote(&mut self, now: Mono) {
         while let Some((at, instance)) = self.stages.later.first().copied()
             && at <= now
@@ -550,9 +556,9 @@ impl Outbox {
         }
     }
 
-    /// Bisects a request that failed as a whole, perhaps because of one event, down to single
-    /// events. An event that fails even when it is sent alone is given up only if other events
-    /// succeed between its attempts.
+    /// Handles a request that failed as a whole, perhaps because of one event. To find that event,
+    /// the request is split in half repeatedly, down to single events. An event that fails even
+    /// when it is sent alone is given up only if other events succeed between its attempts.
     fn split(&mut self, now: Mono, code: u16, request: Request, jitter: u64) {
         let size = request.sent.len();
         if code == 413 && size > 1 {
@@ -658,7 +664,7 @@ impl Outbox {
         self.stages.put(pending.or_leave(now));
     }
 
-    // --- Read-back ---
+    // --- Read-back -------------------------------------------------------------------------------
 
     /// Returns the next read-back, if one is due and none is running. Pass its result to
     /// [`Outbox::checked`].
@@ -756,7 +762,7 @@ impl Outbox {
 
     // --- Time and statistics ---------------------------------------------------------------------
 
-    /// Returns the exponential backoff, with jitter between half and all of it.
+    /// Returns a random delay between 50 % and 100 % of the exponential backoff.
     fn backoff(&self, failures: u32, jitter: u64) -> Duration {
         let doubled = self
             .settings

@@ -1,11 +1,13 @@
 //! Delivers the power events of one conductor's nodes to Nova, reliably and in order.
 //!
-//! [`Outbox`] batches and schedules the events and tracks their outcome. It holds no state that a
-//! takeover would need: the events themselves are replicated (`baton_model::outbox`).
+//! [`Outbox`] batches and schedules the events and tracks their outcome. A conductor that takes a
+//! node over needs none of this state: the events themselves are replicated
+//! (`baton_model::outbox`).
 //!
-//! Invariants: an event ends only after Nova has accepted it or permanently rejected it; an
-//! instance never has two requests in flight, even after a takeover; one failing instance never
-//! delays the others for long.
+//! Invariants:
+//! - An event is finished only after Nova has accepted it or permanently rejected it.
+//! - An instance never has two requests in flight, even after a takeover.
+//! - One failing instance never delays the others for long.
 
 mod core;
 mod stage;

@@ -14,7 +14,8 @@ use uuid::Uuid;
 /// The delivery stage of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// Has to be claimed from a previous sender that is gone, but may have a request in flight.
+    /// This conductor has to claim the event. The previous sender is gone, but its request might
+    /// still be in flight.
     Foreign,
     /// The sender is alive and should hand the event over. This conductor claims the event if that
     /// has not happened by this time.
@@ -55,14 +56,16 @@ pub(super) struct Pending {
     /// The number of failed attempts to deliver this event, not counting failures of Nova as a
     /// whole.
     pub(super) attempts: u32,
-    /// The number of failed requests that contained only this event, counting only those before
-    /// which other events had succeeded. Such failures show that the event is at fault, not Nova.
+    /// The number of requests with only this event that have failed, although other events had
+    /// succeeded since the previous such failure. These failures show that the event is at fault,
+    /// not Nova.
     pub(super) strikes: u32,
-    /// The outbox's count of successes when this event last failed alone.
+    /// The outbox's count of successes at the time when a request with only this event last failed.
     pub(super) seen_successes: Option<u64>,
-    /// How often the event was resent because the read-back differed.
+    /// How often the event was resent because the power state that was read back from Nova
+    /// differed.
     pub(super) repeats: u32,
-    /// The number of inconclusive read-backs.
+    /// How often reading the power state back from Nova gave no usable result.
     pub(super) inconclusive_checks: u32,
     pub(super) stage: Stage,
 }
@@ -126,7 +129,7 @@ impl Stages {
 }
 
 impl Pending {
-    /// Returns the event in the waiting stage that follows from `duty`.
+    /// Returns the event with its stage reset to the first stage for its `duty`.
     pub(super) fn requeued(mut self, now: Mono) -> Self {
         self.stage = match self.duty {
             EventDuty::Claim => Stage::Foreign,
@@ -139,7 +142,8 @@ impl Pending {
         self
     }
 
-    /// Returns the event unchanged, unless it is unfinished and no longer this conductor's to send.
+    /// If the event is unfinished and this conductor must no longer send it, returns `requeued`.
+    /// Otherwise returns the event unchanged.
     pub(super) fn or_leave(self, now: Mono) -> Self {
         if self.duty == EventDuty::Send || matches!(self.stage, Stage::Finished(_)) {
             self

@@ -1,5 +1,5 @@
-//! Tests of the outbox, which delivers power events to Nova: order, coalescing, what is sent again,
-//! what is given up.
+//! Tests of the outbox, which delivers power events to Nova: the order of events, how a newer event
+//! replaces an older one, and which events are retried or given up.
 
 mod guard;
 mod handover;
@@ -358,7 +358,8 @@ fn what_another_life_may_have_sent_is_claimed_first_and_waits() {
     };
     show(&mut outbox, after(60_000), &claimed);
     assert!(outbox.claims(START).is_empty());
-    // A newer event has to wait just as long.
+    // After the claim, the event waits in case a request of the previous sender is still in flight.
+    // A newer event for the same instance has to wait just as long.
     show(&mut outbox, after(61_000), &event(1, 8, PowerState::Off));
     assert_eq!(outbox.next_batch(after(92_499)), None);
     let batch = outbox.next_batch(after(92_500)).expect("the wait is over");

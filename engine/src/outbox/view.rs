@@ -1,5 +1,6 @@
 //! One conductor's view of the replicated outbox, which holds the power events that Nova has not
-//! received yet: which events the conductor has to send, claim or hand over.
+//! received yet. The view says which events the conductor has to send, take over (*claim*) or hand
+//! over.
 //!
 //! A *session* is one period of a conductor's right to manage nodes. Each event records one session
 //! as its *sender*. A conductor *owns* the nodes that it manages.
@@ -26,12 +27,13 @@ pub enum EventDuty {
     Send,
     /// Hand it over: this session is the recorded sender, but another conductor owns the node.
     HandOver,
-    /// Wait until its live sender hands it over.
+    /// Wait: this conductor owns the node, but the recorded sender is still alive and will hand the
+    /// event over.
     Await,
     /// Claim it: the sender's session has ended.
     Claim,
-    /// The event is not this conductor's to send. If Nova has already accepted it from this
-    /// conductor, only that outcome is still recorded.
+    /// This conductor must not send the event. If it has already sent the event and Nova has
+    /// accepted it, the conductor still records that outcome.
     Elsewhere,
 }
 

@@ -1,13 +1,12 @@
 //! The state that the sync pool (the scheduler of BMC calls) keeps for one BMC: its round-trip
-//! time, its breakers, and its waiting jobs.
+//! time, its breakers, and its waiting *jobs* (calls).
 //!
 //! The *circuit breaker* blocks calls to a BMC that does not respond. The *auth breaker* blocks
 //! calls to a BMC that has refused the credentials. A *probe* is a single call that an open circuit
 //! breaker lets through.
 //!
-//! There can be 100,000 of these states, so that of a healthy idle BMC is a flat struct without
-//! allocations; only a failing BMC has a box. Invariant: `in_flight` is the only running call to
-//! this BMC.
+//! There can be 100,000 BMCs, so the state of a healthy idle BMC needs no heap allocation; only a
+//! failing BMC has a `Box`. Invariant: `in_flight` is the only running call to this BMC.
 
 use super::concurrency_limit::QUICK;
 use super::job::{Class, Job, JobId, Lane, PoolRefusal, Priority};
@@ -38,10 +37,12 @@ pub(super) struct BmcState {
     write_at: Mono,
     pub(super) touched_at: Mono,
     pub(super) in_flight: Option<JobId>,
-    /// The job that this BMC offers to start next, and the job's class (kind of slot, and
-    /// priority). The job is also listed among the ready jobs of the BMC's address block.
+    /// The waiting job that is to start next at this BMC, and the job's `Class` (its priority, and
+    /// the concurrency limit that it counts against). The pool also lists this job in its index of
+    /// startable jobs for the BMC's address block.
     pub(super) offer: Option<(Class, JobId)>,
-    /// When the waiting jobs are checked again; also listed in the pool's `holds`.
+    /// If the waiting jobs cannot start yet, the time at which they are checked again. The pool
+    /// also lists this time in its `holds`.
     pub(super) hold: Option<Mono>,
     /// Waiting jobs, most urgent first, in order of arrival.
     pub(super) queue: Vec<(Priority, JobId)>,
@@ -61,15 +62,16 @@ pub(super) struct BmcFailure {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BmcFailureKind {
-    /// The BMC did not respond `failures` times in a row. The probe times apply once the breaker is
-    /// open.
+    /// The BMC did not respond `failures` times in a row. While the circuit breaker is open, the
+    /// next probe is allowed at `probe_at`, or at `user_at` for a user's request.
     Silent {
         failures: u32,
         probe_at: Mono,
         user_at: Mono,
     },
-    /// The BMC refused the credentials. `reason` is the `login_reason` of the refused job: the Raft
-    /// log index of the node's last reason to try a login, such as new credentials.
+    /// The BMC refused the credentials. `reason` is the `login_reason` of the refused job. That is
+    /// the Raft log index of the last event that justified a new login attempt for the node, such
+    /// as a change of credentials.
     Auth { until: Mono, reason: LogIndex },
     /// The BMC asked for a pause.
     Busy { until: Mono },
@@ -92,8 +94,8 @@ const PASSED_OVER_MAX: u8 = 7;
 const LATE_MIN: Duration = Duration::from_millis(100);
 /// The time after which a call is late, for a BMC that has never responded.
 const LATE_UNKNOWN: Duration = Duration::from_millis(500);
-/// The timeout of one sensor call, and so the longest that another call waits behind it. It allows
-/// for an IPMI login.
+/// The timeout of one call that reads sensors. It is also the longest time that another call has to
+/// wait behind such a call. It is long enough to include an IPMI login.
 const SENSORS_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl BmcState {
@@ -190,7 +192,8 @@ impl BmcState {
                     } else {
                         probe_at
                     };
-                    // For sensors, a single timeout opens the breaker.
+                    // A sensor call is already refused after a single timeout of this BMC; other
+                    // calls only after `open_after` timeouts.
                     let is_open =
                         failures >= settings.open_after || job.priority == Priority::Sensors;
                     if is_open && now < opens {
@@ -268,7 +271,7 @@ impl BmcState {
         }
     }
 
-    // --- Learning ---
+    // --- Learning --------------------------------------------------------------------------------
 
     /// Records the end of a call, whatever its outcome.
     pub(super) fn end_call(&mut self, write: bool, now: Mono) {
@@ -281,8 +284,8 @@ impl BmcState {
         }
     }
 
-    /// Records that the BMC has responded, so its BMC session is open. The rate limit then does not
-    /// count the packets of a login for the next call.
+    /// Records that the BMC has responded, so its BMC session is open. The next call then needs no
+    /// login, and counts as fewer packets against the packet rate limit.
     pub(super) const fn used_session(&mut self, now: Mono) {
         self.answered_at = stamp(now);
     }
@@ -374,9 +377,10 @@ impl BmcState {
         }));
     }
 
-    /// Opens the auth breaker for a refused login that another conductor, or this conductor in an
-    /// earlier cluster session, has recorded. Does nothing if the BMC has responded to this pool,
-    /// or the refusal is already known. Returns whether the breaker was opened.
+    /// Opens the auth breaker for a refused login that is stored in the node record. The refusal
+    /// was seen by another conductor, or by this conductor under an earlier lease. Does nothing if
+    /// the BMC has responded to this pool, or the refusal is already known. Returns whether the
+    /// breaker was opened.
     pub(super) fn bar(
         &mut self,
         last: BmcError,
@@ -429,8 +433,9 @@ impl BmcState {
         if job.priority == Priority::Sensors {
             return SENSORS_TIMEOUT;
         }
-        // Other conductors make the same login to test whether they reach the BMC, and the results
-        // are compared. So all use the same fixed timeout.
+        // Other conductors also use `Call::LogIn`, to test whether they reach the BMC, and their
+        // results are compared with this conductor's. So all conductors use the same fixed timeout
+        // for it.
         if job.call == Call::LogIn {
             return settings.write_timeout_min;
         }
@@ -478,7 +483,7 @@ impl BmcState {
         }
     }
 
-    /// Returns the duration after which a call counts as late.
+    /// Returns the duration after which a running call counts as late (see `LATE_MIN`).
     pub(super) fn late_after(&self) -> Duration {
         if self.srtt_us == 0 {
             return LATE_UNKNOWN;
@@ -504,7 +509,8 @@ impl BmcState {
     }
 }
 
-/// Returns half to all of `pause`, so that BMCs that failed together are not probed together.
+/// Returns a random duration between 50 % and 100 % of `pause`, so that BMCs that failed together
+/// are not probed together.
 fn jittered(pause: Duration, jitter: u64) -> Duration {
     let half = millis(pause) / 2;
     Duration::from_millis(half + jitter % half.max(1))

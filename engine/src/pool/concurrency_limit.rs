@@ -1,21 +1,24 @@
-//! Adapts the limit of concurrent calls to what the management network can carry. The limit grows
-//! while throughput rises, and is cut by a fraction on timeouts or growing round-trip times.
+//! Adapts the limit of concurrent BMC calls to what the management network can carry. The limit
+//! grows while throughput rises, and is cut by a fraction on timeouts or growing round-trip times.
 //!
 //! Measurements are collected and judged in time *windows*. *Loss* is the share of calls that time
 //! out. *Inflation* is the ratio of a call's round-trip time to the shortest one of its BMC. A
 //! *slot* is the room for one call under the limit.
 //!
 //! Timeouts alone are a bad signal: a rack without power times out at any load, and lowering the
-//! limit for it would slow down the healthy rest. So each decrease is a *trial*. If throughput
-//! falls with the limit, our load was not the cause. Then the limit is restored, and the loss that
-//! was observed is tolerated for a while. Increases are checked too: whenever the limit has grown
-//! by a quarter, throughput must have risen since the last such *milestone*. If it has not,
-//! throughput has reached a *plateau*, and the limit returns to the milestone.
+//! limit for that rack would slow down calls to all healthy BMCs. So each decrease is a *trial*. If
+//! the lower limit also lowers throughput, our load did not cause the timeouts. Then the limit is
+//! restored, and the observed loss is tolerated for a while.
+//!
+//! Increases are checked too. A *milestone* is the last limit at which throughput was seen to rise.
+//! When the limit has grown a quarter beyond the milestone, throughput must have risen again. If it
+//! has not, throughput has reached a *plateau*, and the limit returns to the milestone.
 //!
 //! Throughput is calculated as the response rate of one occupied slot times the limit (Little's
-//! law). Responses per second of wall time would not do: power sync sends its reads in a few bursts
-//! and is then idle, so that rate would only measure the demand. No limit changes the demand, so
-//! the limit would only ever go down.
+//! law). Counting responses per second of wall time would not work. Power sync sends its reads in a
+//! few bursts and is then idle, so that count would only measure how many reads are requested. That
+//! number is the same at any limit, so every decrease would look harmless, and the limit would only
+//! ever go down.
 //!
 //! Invariant: `limit_min <= limit <= limit_max`, and a limit that is not reached is never raised.
 
@@ -24,10 +27,10 @@ use baton_model::env::Mono;
 use baton_model::settings::PoolSettings;
 use std::time::Duration;
 
-/// All round-trip times up to this value count as equal. A queue of a few milliseconds in the
-/// network delays nobody, and a limit low enough to avoid that queue would split each burst of
-/// reads into many. With a higher value, a small network switch would lose datagrams before its
-/// queue was noticed.
+/// All round-trip times up to this value count as equal. The value is not lower, because a few
+/// milliseconds of queueing in the network do no harm, and avoiding them would need a limit so low
+/// that each burst of reads is split into many. It is not higher, because a small network switch
+/// would then drop datagrams before the growing round-trip times revealed its queue.
 pub(super) const QUICK: Duration = Duration::from_millis(5);
 /// The minimum time that a call counts as occupying a slot. Shorter times mostly reflect this
 /// process and the resolution of its clock, not the network.
@@ -37,10 +40,11 @@ const WINDOW_MIN: Duration = Duration::from_millis(500);
 /// A window with fewer outcomes (responses and timeouts) than this is extended. The relative noise
 /// of a rate that is measured from N outcomes is 1/√N, so 100 outcomes give 10 %.
 const WINDOW_OUTCOMES: u64 = 100;
-/// After a change of the limit, the next window begins when the earlier calls have returned: about
-/// one round trip later, and at most this long.
+/// After a change of the limit, the next window begins when the calls from before the change have
+/// returned. The wait for those calls is about one round trip, and at most this long.
 const SETTLE_MAX: Duration = Duration::from_secs(1);
-/// Longest window, so that a slow fleet is judged as well.
+/// The longest window. It ensures that the limit is adapted even if too few calls end to reach
+/// `WINDOW_OUTCOMES`.
 const WINDOW_MAX: Duration = Duration::from_secs(2);
 /// A window of maximum length with fewer outcomes than this is ignored.
 const OUTCOMES_MIN: u64 = 8;
@@ -62,12 +66,12 @@ const SAMPLE_PERMILLE_MAX: u64 = 8000;
 /// After an increase has brought too little throughput (a plateau), the limit is not raised for
 /// this long.
 const PLATEAU_REST: Duration = Duration::from_secs(5);
-/// A limit can be lowered while no job is waiting for a slot. Such a limit was not measured under
-/// load. If no job has had to wait for this long, and then jobs do wait, as in a takeover, the
-/// limit grows quickly again (slow start).
+/// The limit can be lowered while no job is waiting for a slot. Such a limit was not measured under
+/// load, so it might be too low. It is distrusted after no job has had to wait for this long. When
+/// jobs then have to wait again, as in a takeover, the limit grows quickly (slow start).
 const STALE_AFTER: Duration = Duration::from_secs(30);
-/// How long loss that is not caused by our load is tolerated at first. The time doubles after each
-/// further trial that fails, up to `TOLERATE_MAX`.
+/// If a trial shows that our load does not cause the loss, the loss is tolerated for this long. The
+/// time doubles after each further trial with that result, up to `TOLERATE_MAX`.
 const TOLERATE_MIN: Duration = Duration::from_secs(30);
 /// The longest time for which loss that is not caused by our load is tolerated before the next
 /// trial. A trial runs one window of 500 ms at 70 % of the limit. Losing 30 % of 500 ms every 4
@@ -82,13 +86,12 @@ pub(super) struct AdaptiveLimit {
     initial: usize,
     min: usize,
     max: usize,
-    /// Whether the limit grows by half per window instead of an eighth, because no overload was
-    /// seen yet.
+    /// Whether no overload was seen yet. The limit then grows by 50 % per window instead of 12.5 %.
     slow_start: bool,
     window: Window,
     trial: Option<Trial>,
-    /// The last limit at which growth increased throughput, and the rate there (0: not measured
-    /// yet).
+    /// The last limit at which throughput was seen to rise, and the throughput at that limit (0:
+    /// not measured yet).
     milestone: (usize, u64),
     rest_until: Mono,
     /// When the limit last delayed a job.
@@ -99,8 +102,8 @@ pub(super) struct AdaptiveLimit {
     /// are ignored.
     lowered_at: Mono,
     tolerated: Tolerated,
-    /// The mean inflation of round-trip times without overload. It is the lowest mean that a window
-    /// has had, and drifts up slowly.
+    /// The inflation that is normal without overload. It is the lowest mean inflation that any
+    /// window has had, and drifts up slowly.
     baseline_permille: u64,
     /// The number of calls in flight, and when that number was last recorded.
     flying: (usize, Mono),
@@ -121,7 +124,8 @@ struct Window {
 }
 
 impl Window {
-    /// Returns the responses per thousand seconds that `limit` fully occupied slots would give.
+    /// Returns the throughput, in responses per thousand seconds, if `limit` slots were always
+    /// occupied.
     fn rate(&self, limit: usize) -> u64 {
         let limit = u64::try_from(limit).unwrap_or(u64::MAX);
         let least_ms = self.answers.saturating_mul(millis(SLOT_TIME_MIN));
@@ -203,9 +207,9 @@ impl AdaptiveLimit {
         }
     }
 
-    /// Records the timeout of a call to a previously responsive BMC. Calls from before the last
-    /// decrease are ignored: timeouts take seconds, so one overload would otherwise lower the limit
-    /// in many windows.
+    /// Records the timeout of a call to a previously responsive BMC. Calls that started before the
+    /// last decrease of the limit are ignored. A timeout takes seconds, so the timeouts from one
+    /// overload would otherwise fall into many windows, and lower the limit in each.
     pub(super) fn silent(&mut self, started: Mono) {
         if started >= self.lowered_at {
             self.window.silences = self.window.silences.saturating_add(1);
@@ -227,7 +231,8 @@ impl AdaptiveLimit {
         self.flying = (count, now);
     }
 
-    /// When the current window may be judged, if there is anything to judge.
+    /// Returns when the current window ends at the latest; `None` unless the limit has delayed a
+    /// job and a call has ended in this window.
     pub(super) fn due(&self) -> Option<Mono> {
         let window = &self.window;
         (window.bound && window.answers + window.silences > 0).then(|| window.since + WINDOW_MAX)
@@ -322,7 +327,8 @@ impl AdaptiveLimit {
         }
     }
 
-    /// Handles a window without any response: restarts the search from at most the initial limit.
+    /// Handles a window without any response: lowers the limit to its initial value if it is
+    /// higher, and starts again with slow start.
     fn blackout(&mut self, now: Mono) {
         self.limit = self.initial.min(self.limit);
         self.slow_start = true;
@@ -332,7 +338,8 @@ impl AdaptiveLimit {
         self.tolerated.until = now;
     }
 
-    /// Cancels a trial and restores the limit, because demand was too low to test the lower one.
+    /// Cancels a trial and restores the previous limit, because there were too few calls to test
+    /// the lower limit.
     fn void_trial(&mut self) {
         if let Some(trial) = self.trial.take() {
             self.limit = trial.limit;
@@ -367,8 +374,9 @@ impl AdaptiveLimit {
         if measured == 0 || self.limit < limit {
             self.milestone = (self.limit, rate);
         } else if self.limit * 4 >= limit * 5 {
-            // On an idle network, throughput grows in proportion to the limit. Require at least 30
-            // % of that gain since the last milestone.
+            // On an idle network, throughput grows in proportion to the limit. Require at least
+            // three tenths of that growth. For example, if the limit is 50 % above the milestone,
+            // throughput must have risen by 15 %.
             let gain = (self.limit - limit) * 300 / limit;
             let wanted = 1000 + u64::try_from(gain).unwrap_or(1000);
             if rate < measured * wanted / 1000 {

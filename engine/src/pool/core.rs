@@ -7,15 +7,16 @@
 //! and sends almost nothing. Such a call runs in the *suspect* lane, so that dead BMCs do not take
 //! the slots of the *healthy* lane. The *class* of a job is its lane and its priority.
 //!
-//! The next job is found in three levels:
+//! The next job is found through three levels of indexes:
 //!
 //! - Each BMC has a queue of waiting jobs.
-//! - Each *block* (range of BMC addresses) has one *ready set* per class. The ready sets hold the
-//!   best job of each BMC that has no call in flight, in order of arrival.
+//! - Each *block* (range of BMC addresses) has one *ready set* per class. Each BMC without a call
+//!   in flight puts its next job into the ready set of that job's class. A ready set is sorted by
+//!   arrival.
 //! - `eligible` holds the first job of each ready set whose block has a free slot.
 //!
-//! A start therefore costs a few searches in ordered sets, however many jobs wait, and full blocks
-//! and paused BMCs are never scanned.
+//! Starting a job therefore costs a few searches in ordered sets, regardless of how many jobs wait.
+//! Full blocks and paused BMCs are never scanned.
 
 mod dispatch;
 #[cfg(test)]
@@ -38,8 +39,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-/// The usual order in which the classes are served. The two orders after it are used for an
-/// occasional start, so that the lower priorities do not starve.
+/// The usual order in which the classes are served. Occasionally a job is chosen by `SYNC_FIRST` or
+/// `RECOVERY_FIRST` instead, so that the lower priorities do not starve.
 const STRICT: [Class; CLASSES] = Class::all([Priority::User, Priority::Recovery, Priority::Sync]);
 const SYNC_FIRST: [Class; CLASSES] =
     Class::all([Priority::Sync, Priority::Recovery, Priority::User]);
@@ -61,7 +62,7 @@ pub enum Effect<T> {
     Reject {
         /// The job as it was submitted.
         job: Job,
-        /// What was submitted with it.
+        /// The payload that was submitted with the job.
         payload: T,
         /// The reason for the rejection.
         refusal: PoolRefusal,
@@ -99,7 +100,7 @@ impl<'a> Outcome<'a> {
 pub struct Ended<T> {
     /// The job.
     pub job: Job,
-    /// What was submitted with it.
+    /// The payload that was submitted with the job.
     pub payload: T,
     /// When the call started.
     pub started: Mono,
@@ -117,7 +118,8 @@ struct Flight {
     started: Mono,
     lane: Lane,
     late_at: Mono,
-    /// Whether the budget was long enough for a timeout to count against the BMC.
+    /// Whether a timeout of this call counts as a failure of the BMC. It does not if the call's
+    /// time limit (`budget`) was too short.
     timeout_counts: bool,
     /// Whether the credentials have changed after the call started. If so, a refused login is
     /// ignored.
@@ -139,8 +141,8 @@ const SUSPECT_QUOTA_INITIAL: usize = 64;
 pub struct SyncPool<T> {
     pub(super) settings: PoolSettings,
     pub(super) concurrency: AdaptiveLimit,
-    /// A separate limit for sensor calls. Their outcomes adapt only this limit and not the main
-    /// one, because sensor calls never use all slots of the main limit.
+    /// A separate limit for calls that read sensors. Their outcomes adapt only this limit. They are
+    /// not used to adapt the main limit, because sensor calls never fill all its slots.
     sensor_concurrency: AdaptiveLimit,
     sensors_in_flight: usize,
     bucket: TokenBucket,
@@ -223,13 +225,13 @@ impl<T> SyncPool<T> {
         self.tick(now, out);
     }
 
-    /// A job that waits or is in flight, and what was submitted with it.
+    /// Returns a job that waits or is in flight, and its payload.
     #[must_use]
     pub fn job(&self, id: JobId) -> Option<(&Job, &T)> {
         self.jobs.get(&id).map(|entry| (&entry.job, &entry.payload))
     }
 
-    // --- Inputs ---
+    // --- Inputs ----------------------------------------------------------------------------------
 
     /// Accepts a job. The effect that starts or rejects the job can already be in `out` when this
     /// returns.
@@ -272,7 +274,8 @@ impl<T> SyncPool<T> {
         id
     }
 
-    /// Handles the end of a started call after `rtt`. Returns `None` for an unknown call.
+    /// Handles the end of a call, which took `rtt`. Returns `None` if no call with this id is
+    /// running.
     pub fn finished(
         &mut self,
         now: Mono,
@@ -309,8 +312,8 @@ impl<T> SyncPool<T> {
         })
     }
 
-    /// Removes `node` from this BMC: rejects its waiting jobs, and drops the BMC's state unless
-    /// other jobs use it.
+    /// Call this when `node` no longer uses this BMC. Rejects the node's waiting jobs, and drops
+    /// the BMC's state unless other jobs use it.
     pub fn forget(&mut self, now: Mono, bmc: BmcKey, node: NodeId, out: &mut Vec<Effect<T>>) {
         let Some(state) = self.bmcs.get(&bmc) else {
             return;
@@ -362,10 +365,10 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// Opens the auth breaker, which blocks calls to a BMC that has refused the credentials. The
-    /// refusal is one that another conductor, or this conductor in an earlier cluster session, has
-    /// recorded. It has the same effect as if the BMC had refused a job of this pool whose
-    /// `login_reason` is `reason`.
+    /// Opens the auth breaker, which blocks calls to a BMC that has refused the credentials. Use
+    /// this for a refusal that is stored in the node record: another conductor has seen it, or this
+    /// conductor under an earlier lease. The effect is the same as if the BMC had just refused a
+    /// job of this pool whose `login_reason` is `reason`.
     pub fn bar(
         &mut self,
         now: Mono,
@@ -409,7 +412,7 @@ impl<T> SyncPool<T> {
             .min()
     }
 
-    // --- Admission ---
+    // --- Admission -------------------------------------------------------------------------------
 
     fn admit(&self, now: Mono, job: &Job) -> Result<(), PoolRefusal> {
         let full = |waiting, scope| PoolRefusal::PoolFull {
@@ -417,7 +420,8 @@ impl<T> SyncPool<T> {
             waiting,
             scope,
         };
-        // Waiting sensor reads count against the queue limits only for other sensor reads.
+        // When a job is checked against the queue limits, waiting sensor reads are counted only if
+        // the job is a sensor read too.
         let last = job.priority.max(Priority::Sync);
         let queued = |state: &BmcState| state.queue.partition_point(|(one, _)| *one <= last);
         let waiting: usize = self.waiting[..=last.index()].iter().sum();

@@ -1,10 +1,10 @@
-//! Durations counted in log-linear buckets: four per doubling, so a percentile is at most 19 % off,
-//! in 1 KiB.
+//! A histogram of durations that takes 1 KiB. It has four buckets for each doubling of the duration
+//! (log-linear buckets), so a percentile is at most 19 % off.
 
 use std::time::Duration;
 
-/// Four buckets for each of the 30 doublings from 1 µs up; the last holds everything from 9 minutes
-/// on.
+/// Four buckets for each of 30 doublings, starting at 1 µs. The last bucket counts all durations of
+/// 9 minutes or more.
 const BUCKETS: usize = 120;
 
 /// A histogram of durations.
@@ -37,20 +37,20 @@ impl Histogram {
         self.sum_us = self.sum_us.saturating_add(us);
     }
 
-    /// How many were counted.
+    /// The number of recorded durations.
     #[must_use]
     pub const fn count(&self) -> u64 {
         self.total
     }
 
-    /// The sum of all, in microseconds.
+    /// The sum of all recorded durations, in microseconds.
     #[must_use]
     pub const fn sum_us(&self) -> u64 {
         self.sum_us
     }
 
-    /// The duration that `permille` thousandths of all do not exceed (upper edge of its bucket);
-    /// zero if none was counted.
+    /// Returns a percentile, given in thousandths: 990 is the 99th percentile. The result is the
+    /// upper edge of the bucket that contains the percentile, or zero if the histogram is empty.
     #[must_use]
     pub fn at(&self, permille: u64) -> Duration {
         let rank = self.total.saturating_mul(permille.min(1000)).div_ceil(1000);

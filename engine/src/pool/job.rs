@@ -1,4 +1,4 @@
-//! The jobs that are submitted to the pool, and their results.
+//! The jobs that are submitted to the sync pool (the scheduler of BMC calls), and their results.
 
 use baton_model::endpoint::Endpoint;
 use baton_model::env::Mono;
@@ -10,9 +10,9 @@ use std::time::Duration;
 /// The priority of a job, most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Priority {
-    /// A person or service waits for it.
+    /// A person or a service is waiting for the result.
     User,
-    /// A read of a node with a power fault.
+    /// A read that checks whether a node has recovered from a power fault.
     Recovery,
     /// The regular read of the power state.
     Sync,
@@ -22,12 +22,12 @@ pub enum Priority {
 }
 
 impl Priority {
-    /// How many there are.
+    /// The number of priorities.
     pub const COUNT: usize = 4;
-    /// All of them, most urgent first.
+    /// All priorities, most urgent first.
     pub const ALL: [Self; Self::COUNT] = [Self::User, Self::Recovery, Self::Sync, Self::Sensors];
 
-    /// Its place in [`Priority::ALL`].
+    /// The position of this priority in [`Priority::ALL`].
     #[must_use]
     pub const fn index(self) -> usize {
         match self {
@@ -42,9 +42,9 @@ impl Priority {
 /// One call to a BMC, with its scheduling data.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Job {
-    /// The node it is for.
+    /// The node that the call is made for.
     pub node: NodeId,
-    /// The BMC, by [`Endpoint::of`].
+    /// The BMC to call, as returned by [`Endpoint::of`].
     pub endpoint: Endpoint,
     /// The priority of the job.
     pub priority: Priority,
@@ -55,17 +55,19 @@ pub struct Job {
     pub deadline: Mono,
     /// The caller's id for this job; returned in the [`Report`].
     pub ticket: Ticket,
-    /// The node's epoch when the job was submitted. The epoch increases when another conductor
-    /// takes the node over, so it is checked before a write is sent to the BMC.
+    /// The node's epoch when the job was submitted. The epoch is a counter that increases when
+    /// another conductor takes the node over. It is checked before a write is sent to the BMC, so
+    /// that a conductor that has lost the node sends none.
     pub epoch: Epoch,
-    /// The Raft log index of the node's last reason to try a login, such as new credentials; see
+    /// The Raft log index of the last event that justifies a new login attempt, such as a change of
+    /// the node's credentials; see
     /// [`NodeRecord::reason_to_log_in`](baton_model::node::record::NodeRecord::reason_to_log_in).
-    /// If the BMC has refused a login, the pool still lets the job through if the refused job had a
-    /// lower index.
+    /// After the BMC has refused a job's login, the pool blocks further jobs, but lets a job with a
+    /// higher index through.
     pub login_reason: LogIndex,
 }
 
-/// The error of a job. The text reaches `last_error`.
+/// The error of a job. Its text can end up in the node's `last_error`.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Failure {
     /// The BMC call was made and failed.
@@ -78,13 +80,13 @@ pub enum Failure {
     /// it is unknown whether it took effect.
     #[error("the outcome of `{operation}` was lost inside the conductor; see its log")]
     Lost {
-        /// What had been started.
+        /// The name of the operation that was started.
         operation: &'static str,
     },
 }
 
 impl Failure {
-    /// Returns the class, which decides whether the job is retried and who is notified.
+    /// Returns the error class, which decides whether the job is retried and who is notified.
     #[must_use]
     pub const fn class(&self) -> ErrorClass {
         match self {
@@ -98,18 +100,19 @@ impl Failure {
 /// The reason why the pool did not start a job.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PoolRefusal {
-    /// The circuit breaker of this BMC is open: it did not respond several times in a row.
+    /// The circuit breaker of this BMC is open, because the BMC failed to respond several times in
+    /// a row.
     #[error("{last} ({failures} failures in a row; baton tries again within {} s)", ceil_secs(.retry_in))]
     Silent {
-        /// The last error of a real call.
+        /// The error of the last call that was actually made.
         last: Box<BmcError>,
         /// The number of consecutive failures.
         failures: u32,
-        /// When a job of the same priority will be let through as a probe.
+        /// The time until a job of the same priority is let through to test the BMC.
         retry_in: Duration,
     },
-    /// The auth breaker of this BMC is open: the BMC has refused the credentials, and BMCs lock an
-    /// account after repeated attempts.
+    /// The auth breaker (the circuit breaker for logins) of this BMC is open: the BMC has refused
+    /// the credentials, and BMCs lock an account after repeated attempts.
     #[error(
         "{last}. baton does not log in again for {} s, so that the BMC does not lock the account. New credentials in \
          driver_info, the end of the maintenance or a later request allow a login earlier, within a limit",
@@ -118,7 +121,7 @@ pub enum PoolRefusal {
     AuthBroken {
         /// The refusal of the BMC.
         last: Box<BmcError>,
-        /// When one attempt is made even without new credentials.
+        /// The time until one login is attempted even without new credentials.
         retry_in: Duration,
     },
     /// The BMC asked for a pause that ends after the job's deadline.
@@ -126,46 +129,47 @@ pub enum PoolRefusal {
     Busy {
         /// The BMC's error.
         last: Box<BmcError>,
-        /// When it may be asked again.
+        /// The time until the pause ends.
         retry_in: Duration,
     },
-    /// The job's deadline came before its turn.
+    /// The job could not be started in time for its deadline.
     #[error("`{operation}` timed out after {} ms in the queue: {reason}", waited.as_millis())]
     Late {
-        /// What was to be done.
+        /// The name of the job's operation.
         operation: &'static str,
-        /// How long it had waited.
+        /// How long the job has waited.
         waited: Duration,
-        /// What it waited for.
+        /// What the job was waiting for.
         reason: &'static str,
     },
-    /// Too many jobs wait, at this BMC or in all.
+    /// The queue of this BMC, or of the whole pool, is full.
     #[error("`{operation}` was not queued: {waiting} jobs wait {scope}, which is the queue limit")]
     PoolFull {
-        /// What was to be done.
+        /// The name of the job's operation.
         operation: &'static str,
-        /// How many wait.
+        /// The number of waiting jobs.
         waiting: usize,
         /// `for this BMC` or `in this conductor`.
         scope: &'static str,
     },
-    /// The conductor is not, or no longer, allowed to write to this node's BMC: its session in the
-    /// cluster has ended, or the node's epoch has changed.
+    /// The conductor is not allowed to write to this node's BMC. Either its lease (its time-limited
+    /// session in the cluster) has ended, or another conductor has taken the node over, which
+    /// changes the node's epoch.
     #[error("`{operation}` was not sent: this conductor's lease has expired")]
     LeaseOver {
-        /// What was to be done.
+        /// The name of the job's operation.
         operation: &'static str,
     },
     /// The node was deleted or has moved to another BMC.
     #[error("`{operation}` was dropped: the node no longer uses this BMC")]
     Forgotten {
-        /// What was to be done.
+        /// The name of the job's operation.
         operation: &'static str,
     },
 }
 
 impl PoolRefusal {
-    /// Returns the class, which decides whether the job is retried and who is notified.
+    /// Returns the error class, which decides whether the job is retried and who is notified.
     #[must_use]
     pub const fn class(&self) -> ErrorClass {
         match self {
@@ -193,8 +197,9 @@ impl PoolRefusal {
         }
     }
 
-    /// Returns the BMC's last error if a breaker caused the refusal; the caller treats it like that
-    /// error. Queueing refusals have none, because they are unrelated to the BMC.
+    /// Returns the BMC's last error if the job was refused because of that error. The caller then
+    /// handles the refusal like the error itself. Returns `None` for refusals that are unrelated to
+    /// the BMC, such as a full queue.
     #[must_use]
     pub const fn last_error(&self) -> Option<&BmcError> {
         match self {
@@ -244,8 +249,8 @@ pub(super) enum Lane {
     Suspect = 1,
 }
 
-/// A lane and a priority in one number. The pool keeps one set of startable jobs per class, and
-/// this number is the index of the set.
+/// A `Lane` and a `Priority`, combined into one number. The pool keeps one set of startable jobs
+/// per class, and this number is the index of the set.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Class(u8);
 
@@ -277,8 +282,8 @@ impl Class {
         self.index() % Priority::COUNT == Priority::Sensors.index()
     }
 
-    /// Returns all classes: those of the priorities in `order`, in that order, and then those of
-    /// sensor calls.
+    /// Returns all classes, sorted by priority as given in `order`. The classes of sensor calls
+    /// come last.
     pub(super) const fn all(order: [Priority; Priority::COUNT - 1]) -> [Self; CLASSES] {
         let [a, b, c] = order;
         [

@@ -1,13 +1,14 @@
-//! Packets per second: a token bucket on the pool's own clock.
+//! Limits the packets per second with a token bucket. The caller passes in the current time.
 
 use baton_model::env::Mono;
 use std::time::Duration;
 
-/// A bucket of packets that fills steadily up to its burst.
+/// A token bucket with one token per packet. It fills at a constant rate, up to the burst size.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TokenBucket {
     per_second: u64,
-    /// In thousandths of a packet, so that a millisecond adds a whole number.
+    /// The capacity of the bucket. The unit is a thousandth of a token, so that each millisecond
+    /// adds a whole number of units.
     burst: u64,
     level: u64,
     filled: Mono,

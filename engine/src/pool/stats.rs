@@ -13,10 +13,10 @@ use baton_model::ids::NodeId;
 use baton_model::port::power::{PoolReport, RefusedBmc, SlowNode};
 use std::time::Duration;
 
-/// Rows of the table of slowest BMCs.
+/// The maximum number of BMCs in the list of the slowest BMCs.
 pub const SLOWEST_MAX: usize = 20;
-/// Limit of listed BMCs that refused their credentials. A failed password rotation affects
-/// thousands in the same way, so a hundred examples suffice.
+/// The maximum number of BMCs in the list of those that refused their credentials. A failed
+/// password rotation affects thousands of BMCs in the same way, so a hundred examples suffice.
 pub const AUTH_BROKEN_MAX: usize = 100;
 
 /// Counts since the start of the process.
@@ -30,7 +30,7 @@ pub struct Counters {
     pub answered: u64,
     /// Calls without a response or connection.
     pub silent: u64,
-    /// Calls that a BMC refused for their credentials.
+    /// Calls that failed because the BMC refused the credentials.
     pub auth_refused: u64,
     /// Calls that failed otherwise.
     pub failed: u64,
@@ -40,11 +40,11 @@ pub struct Counters {
     pub refused_auth: u64,
     /// Jobs rejected because the BMC had asked for a pause.
     pub refused_busy: u64,
-    /// Jobs whose deadline came first.
+    /// Jobs that could not be started in time for their deadline.
     pub refused_late: u64,
     /// Jobs that did not fit into a queue.
     pub refused_full: u64,
-    /// Jobs of nodes that no longer use the BMC.
+    /// Jobs dropped because their node no longer uses the BMC.
     pub refused_forgotten: u64,
     /// Writes to BMCs that were not sent, because this conductor's lease on the node had expired.
     pub refused_lease: u64,
@@ -52,7 +52,7 @@ pub struct Counters {
     pub moved_late: u64,
     /// Calls whose outcome was lost.
     pub lost: u64,
-    /// Round trips of answered calls.
+    /// The round-trip times of answered calls.
     pub rtt: Histogram,
     /// Waits from submission to start, by [`Priority::index`].
     pub waited: [Histogram; Priority::COUNT],
@@ -89,7 +89,7 @@ pub struct PoolStats {
     pub suspects_in_flight: usize,
     /// Jobs waiting, by [`Priority::index`].
     pub waiting: [usize; Priority::COUNT],
-    /// BMCs remembered.
+    /// The number of BMCs whose state the pool keeps.
     pub bmcs: usize,
     /// BMCs that did not respond to their last call, including those with open breakers.
     pub silent: usize,
@@ -97,7 +97,7 @@ pub struct PoolStats {
     pub breakers_open: usize,
     /// The total number of open auth breakers.
     pub auth_broken_total: usize,
-    /// Open auth breakers, the first [`AUTH_BROKEN_MAX`].
+    /// The BMCs with an open auth breaker, at most [`AUTH_BROKEN_MAX`].
     pub auth_broken: Vec<AuthBroken>,
     /// The slowest BMCs, slowest first, at most [`SLOWEST_MAX`].
     pub slowest: Vec<SlowBmc>,
@@ -114,7 +114,7 @@ pub struct AuthBroken {
     pub node: NodeId,
     /// How long the BMC has been refusing the login.
     pub since: Duration,
-    /// When one attempt will be made.
+    /// The time until the next login attempt.
     pub retry_in: Duration,
     /// The BMC's refusal.
     pub error: Box<str>,
@@ -127,7 +127,7 @@ pub struct SlowBmc {
     pub bmc: BmcKey,
     /// The node that submitted the last job.
     pub node: NodeId,
-    /// Its smoothed round trip.
+    /// The BMC's smoothed round-trip time.
     pub rtt: Duration,
 }
 

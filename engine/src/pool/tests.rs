@@ -27,7 +27,8 @@ fn secs(seconds: u64) -> Duration {
 }
 
 /// Returns a job that reads the power state from BMC number `bmc`, with this priority and a
-/// deadline in one minute. Each 100 consecutive numbers form one address block.
+/// deadline in one minute. BMCs 0 to 99 are in one address block, BMCs 100 to 199 in the next, and
+/// so on.
 fn job(now: Mono, bmc: u64, priority: Priority) -> Job {
     Job {
         node: NodeId(Uuid::from_u128(u128::from(bmc))),
@@ -76,7 +77,8 @@ fn refused() -> BmcError {
     }
 }
 
-/// A pool with its clock and its unprocessed effects.
+/// A pool, a simulated clock, and the outputs (`Effect`) of the pool that the test has not examined
+/// yet.
 struct PoolFixture {
     pool: SyncPool<()>,
     now: Mono,

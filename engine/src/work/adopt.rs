@@ -1,4 +1,5 @@
-//! Adoption, `adopting` to `active`: the power and the disks of the machine are not changed.
+//! Adoption, which takes a node from `adopting` to `active`. It changes neither the power state nor
+//! the disks of the machine.
 
 use super::{LockEntry, Next, NodeView, WorkKind, agent, by};
 use baton_model::hardware::{DeployInterface, Slot, Validation, fake, validate};
@@ -22,8 +23,8 @@ impl WorkKind for Adopt {
             return Next::Fail(error);
         }
         // With the deploy interface `ramdisk`, the instance boots from its ISO image each time, so
-        // that image must be valid. Other instances need no ramdisk until they are rebuilt or
-        // cleaned.
+        // that image must be valid. Other instances are not validated: they need no boot image
+        // until they are rebuilt or cleaned.
         if node.interfaces.deploy == DeployInterface::Ramdisk
             && let Validation::Bad(reason) =
                 validate(node, Slot::Deploy, view.context.settings.provided)
@@ -31,8 +32,8 @@ impl WorkKind for Adopt {
             return Next::Fail(reason.trim_end_matches('.').to_owned());
         }
         if ramdisk::is_left(node) {
-            // Fast track has left the deploy ramdisk running, so its virtual medium is still
-            // inserted, and the machine is still in the ramdisk's network.
+            // Fast track has left the deploy ramdisk running. So eject the ramdisk's virtual
+            // medium, and move the machine from the ramdisk's network to that of the instance.
             let network = agent::connect(view, Network::Instance);
             return Next::Run(agent::eject(node).into_iter().chain(network).collect());
         }

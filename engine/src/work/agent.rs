@@ -33,12 +33,12 @@ use std::time::Duration;
 /// The time limit of the whole work. Overwriting a disk of 20 TB takes two days.
 pub(crate) const WORK_LIMIT: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// How much longer than usual a boot is allowed to take.
+/// How much longer than the usual boot time of such machines a boot is allowed to take.
 const BOOT_MARGIN: Duration = Duration::from_secs(60);
 
-/// The time that a BMC is given to execute a reset of the machine that it has accepted. The machine
-/// reads as on throughout, so before this time has passed, a heartbeat or a boot device could
-/// belong to the previous boot.
+/// How long to wait after the BMC has accepted a reset of the machine. The power state stays "on"
+/// throughout, so it does not show when the reset happens. During this delay, a heartbeat or a boot
+/// device could still belong to the previous boot.
 const RESET_DELAY: Duration = Duration::from_secs(3);
 
 /// Returns the contents of the Raft log entry that takes the lock for work with the agent. The
@@ -53,8 +53,8 @@ pub(super) fn lock_entry(changes: Vec<NodeChange>) -> LockEntry {
 /// Whether the agent keeps running after the work, so that further work need not boot it again
 /// (`fast_track`).
 pub(super) fn keeps_running(view: NodeView<'_>) -> bool {
-    // If the last BMC command of this work did anything other than start the machine, it may have
-    // been part of stopping the agent.
+    // The agent is assumed to run if this work has sent no BMC command, or if its last command
+    // started the machine. Any other command may have been part of stopping the agent.
     let runs = view.announced().is_none() || view.has_started_machine();
     view.context.settings.fast_track.is_some() && Ramdisk::of(view.node).is_some() && runs
 }
@@ -115,9 +115,9 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Whether the machine is inspected with a ramdisk from the site's own PXE servers, because baton
-/// cannot provide a ramdisk. The agent then has to get its token from the lookup API. A node with
-/// virtual media is never inspected in this way, because it is not allowed to get its token by a
+/// Whether baton cannot provide a ramdisk for the inspection, so that the machine boots one from
+/// the site's own PXE servers. The agent then has to get its token from the lookup API. This never
+/// applies to a node with virtual media, because its agent is not allowed to get the token by a
 /// lookup.
 fn is_unmanaged(view: NodeView<'_>) -> bool {
     let (node, settings) = (view.node, view.context.settings);
@@ -167,9 +167,9 @@ pub(super) fn ensure_running(view: NodeView<'_>) -> Option<Next> {
     }
 }
 
-/// Called when a list of actions has finished. If they were the boot actions of [`ensure_running`],
-/// moves the node into its waiting provision state. Returns `None` if no boot is in progress, which
-/// means that the actions had another purpose.
+/// Called when a list of actions has finished. If these were the boot actions of
+/// [`ensure_running`], moves the node into its waiting provision state, such as `clean wait`.
+/// Returns `None` if no boot is in progress, which means that the actions had another purpose.
 pub(super) fn after_boot_actions(view: NodeView<'_>) -> Option<Next> {
     let boots = Ramdisk::of(view.node).is_some_and(|ramdisk| ramdisk.url.is_none());
     boots.then(|| {
@@ -189,8 +189,8 @@ pub(super) fn begin_boot(view: NodeView<'_>, boots: u32) -> Next {
     Next::Save(resume.into_iter().chain([boot]).collect())
 }
 
-/// Boots a waiting machine again. If it has been switched off meanwhile, it stays off and the work
-/// fails.
+/// Boots the ramdisk again while the node waits for its agent. If the machine has been powered off
+/// meanwhile, it stays off and the work fails.
 fn boot_again(view: NodeView<'_>, boots: u32) -> Next {
     let error = "the machine was switched off while it booted the ramdisk, and stays off";
     Next::Run(vec![Action::IfPower {
@@ -199,7 +199,8 @@ fn boot_again(view: NodeView<'_>, boots: u32) -> Next {
     }])
 }
 
-/// Whether a previous holder of the lock may have stopped the agent that the record names.
+/// Whether the record shows a running agent that a previous holder of the node's lock may have
+/// stopped.
 pub(super) fn may_be_gone(view: NodeView<'_>) -> bool {
     let has_called = Ramdisk::of(view.node).is_some_and(|ramdisk| ramdisk.url.is_some());
     view.taken_over && has_called
@@ -219,8 +220,8 @@ pub(super) fn reconnect(view: NodeView<'_>) -> Option<Action> {
     let network = match Flow::of(state) {
         _ if state.is_deployed() => Network::Instance,
         _ if ramdisk::is_left(node) && !state.is_failed() => Network::Ramdisk,
-        // A `hold` step has paused the flow, either before the ramdisk was booted or after it was
-        // shut down.
+        // A `hold` step has paused the flow, and no ramdisk is running: it was not booted yet, or
+        // was already shut down.
         Some(Flow::Deploy | Flow::Service) => Network::Instance,
         Some(Flow::Clean) | None => Network::Nothing,
     };
@@ -263,7 +264,8 @@ fn boot_actions(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Action>, St
     Ok(restart(view, settings, medium, way.device(), false))
 }
 
-/// Refuses HTTP boot until all conductors can decode its command in the Raft log.
+/// Refuses HTTP boot until the cluster's feature level (the version of its data format) is at
+/// least 2. Older conductors cannot decode the HTTP boot command in the Raft log.
 pub(super) fn check_level(view: NodeView<'_>) -> Result<(), String> {
     if BootMethod::of(view.node) == Some(BootMethod::Http) && view.context.level < 2 {
         return Err(
@@ -274,9 +276,9 @@ pub(super) fn check_level(view: NodeView<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the actions that set the requested boot mode. If the instance wants secure boot, they
-/// also enable it for the instance, or disable it for the ramdisk, which is unsigned (Ironic
-/// `boot_mode_utils.py`).
+/// Returns the actions that set the requested boot mode. If the instance requests secure boot, the
+/// actions also set that: on to boot the instance (`is_instance`), and off to boot the ramdisk,
+/// which is unsigned (Ironic `boot_mode_utils.py`).
 pub(super) fn firmware_settings(node: &NodeRecord, is_instance: bool) -> Vec<Action> {
     if !matches!(boot::manager(node, ""), Ok(PowerDriver::Redfish)) {
         return Vec::new();
@@ -434,8 +436,8 @@ pub(super) fn shut_down(view: NodeView<'_>, network: Option<Network>) -> Vec<Act
 /// Returns the action that ejects the virtual medium, if the node boots from one.
 pub(super) fn eject(node: &NodeRecord) -> Option<Action> {
     let is_medium = BootMethod::of(node) == Some(BootMethod::Media);
-    // The command is allowed to fail: when the disk is the boot device, the machine does not boot a
-    // medium that stays inserted.
+    // The command is allowed to fail: a medium that stays inserted does no harm while the disk is
+    // the boot device.
     is_medium.then(|| Action::TrySend(BmcCommand::EjectMedia(Some("cd".into()))))
 }
 
@@ -452,7 +454,8 @@ pub(super) fn return_to_instance(view: NodeView<'_>) -> Vec<Action> {
 
 /// Returns the actions that make the disk the persistent boot device. Most machines boot from the
 /// disk anyway if no other device is set, so a failure is tolerated. The exception is a node that
-/// forces persistent boot devices, because it would boot the ramdisk again.
+/// forces persistent boot devices: there the ramdisk's boot device is still set, so the machine
+/// would boot the ramdisk again.
 pub(super) fn boot_disk(node: &NodeRecord) -> Vec<Action> {
     let mut all = firmware_settings(node, true);
     let ramdisk_lasts = boot::forced_persistence(node) == Some(true);

@@ -1,9 +1,10 @@
-//! The clean-up after an operation that has failed or was aborted: first of the machine, then of
-//! its networks and volumes.
+//! The clean-up after an operation on a node has failed or was aborted. It first handles the
+//! machine's power and virtual medium, and then its networks and volumes.
 //!
-//! `early_end` decides what has to be done. The commands to the BMC get only one attempt: an
-//! unresponsive BMC is a common cause of the failure, and the operator needs the node unlocked to
-//! repair the BMC. The clean-up of networks and volumes is retried until it succeeds.
+//! The module `early_end` decides what has to be done. If the commands to the BMC fail, the
+//! clean-up does not come back to them: an unresponsive BMC is a common cause of the original
+//! failure, and the operator needs the node unlocked to repair the BMC. The clean-up of networks
+//! and volumes is retried until it succeeds.
 
 use super::early_end::POWER_UNKNOWN;
 use super::{Action, LockEntry, Next, NodeView, WorkKind, agent, by};
@@ -24,14 +25,15 @@ const NOT_CLEANED_UP: &str =
 /// and a slow network service.
 const LIMIT: Duration = Duration::from_secs(600);
 
-/// How long a busy or unresponsive BMC is retried. It is shorter than the time that a request waits
-/// for the lock.
+/// How long a busy or unresponsive BMC is retried if the clean-up includes no power change. This is
+/// shorter than the time for which an API request waits for the node's lock.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(crate) struct CleanUp;
 
-/// Returns `last_error` as the failed work has left it, without the suffix of the clean-up.
+/// Returns the error of the original operation: `last_error` without the text that the clean-up has
+/// appended.
 fn first_error(node: &NodeRecord) -> &str {
     let error = node.last_error.as_deref().unwrap_or_default();
     error
@@ -113,7 +115,8 @@ impl WorkKind for CleanUp {
         }
     }
 
-    /// If the power change has failed, ejecting the medium still gets an attempt of its own.
+    /// Drops the part of the clean-up that has failed. If that part was the power change, the
+    /// ejection of the medium stays pending, so that it is attempted separately.
     fn failure_changes(&self, node: &NodeRecord) -> Vec<NodeChange> {
         let mut left = node.unfinished;
         if !left.needs_bmc() {

@@ -1,5 +1,5 @@
-//! Work that sends a single BMC command other than a power change: boot settings, a diagnostic
-//! interrupt, or a method of a vendor interface.
+//! The kind of work (operation under the node's lock) that sends a single BMC command other than a
+//! power change: boot settings, a diagnostic interrupt, or a method of a vendor interface.
 
 use super::{Action, CommandFailure, LockEntry, Next, NodeView, Rules, WorkKind};
 use crate::interface::CallError;
@@ -47,7 +47,8 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
             let offers = *vendor == VendorInterface::Redfish;
             offers && driver == PowerDriver::Redfish
         }
-        // Only power requests and steps send these commands.
+        // These commands cannot be requested on their own. They are sent only as part of a power
+        // request or of a clean, deploy or service step.
         BmcCommand::Power(_)
         | BmcCommand::SetHttpBoot(_)
         | BmcCommand::ApplyBios(_)
@@ -62,8 +63,8 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
     }
 }
 
-/// Checks that the boot mode or secure boot can be changed: only with Redfish, and not in a working
-/// or waiting state.
+/// Checks that the boot mode or secure boot can be changed. That needs Redfish, and the node must
+/// not be in a transitional provision state such as `cleaning` or `clean wait`.
 fn check_boot_settings(node: &NodeRecord, operation: &str) -> Result<(), Refused> {
     if boot::manager(node, operation)? != PowerDriver::Redfish {
         return Err(boot::unsupported(node, operation));
@@ -88,7 +89,8 @@ impl WorkKind for OneCommand {
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
         let reports_in_last_error = !self.is_awaited() && self.0 != NMI;
         LockEntry {
-            // The last attempt may use the full time limit of the command.
+            // Retries can go on for `change_timeout`, and the last attempt can then take the full
+            // time limit of the command.
             limit: view.context.settings.change_timeout + self.0.limit(),
             changes: Vec::from_iter(reports_in_last_error.then_some(NodeChange::LastError(None))),
             first: Some(self.0.clone()),
@@ -170,8 +172,8 @@ impl WorkKind for OneCommand {
 
     fn status(&self, error: &CallError) -> u16 {
         match (&self.0, error) {
-            // Except for a boot device, a declined command means that the caller's arguments are
-            // wrong.
+            // If the BMC declines a command, the caller's arguments are wrong (status 400).
+            // `SetBootDevice` is the exception, and keeps the status of the error.
             (BmcCommand::SetBootDevice(_), _) => error.status(),
             (_, CallError::Bmc(BmcError::Declined { .. })) => 400,
             _ => error.status(),

@@ -1,4 +1,5 @@
-//! Work that attaches or detaches one VIF, and changes nothing else.
+//! The kind of work (operation under the node's lock) that attaches or detaches one VIF, and
+//! changes nothing else.
 
 use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent};
 use baton_model::machine::CallResponse;

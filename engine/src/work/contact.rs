@@ -16,8 +16,8 @@ use baton_model::node::intent::BmcWrite;
 use baton_model::node::record::NodeRecord;
 use std::time::Duration;
 
-/// How long after a read its BMC session is assumed to be open. BMCs end idle sessions after a
-/// minute at the earliest.
+/// How long after a read the BMC session of that read is assumed to be still open. BMCs keep an
+/// idle session for at least a minute.
 const SESSION_FRESH: Duration = Duration::from_secs(10);
 
 /// Work usually begins by reading the power state. A cached reading that is younger than this is
@@ -40,8 +40,9 @@ pub(crate) struct Contact {
     last_read: Option<LastRead>,
     /// A power state read in flight that nothing waits for. The next work can use its response.
     detached_read: Option<Ticket>,
-    /// The previous holder's command that can no longer take effect, because this conductor has
-    /// ended the command's BMC session, or has waited until the command's time limit has passed.
+    /// The last command of the previous lock holder, if it has been fenced. Either this conductor
+    /// has ended the BMC session of that command, or it has waited until the command's time limit
+    /// had passed.
     fenced: Option<BmcWrite>,
     /// When the deploy agent sent its last heartbeat; `None` if a command has been sent since.
     pub(crate) last_heartbeat: Option<Mono>,
@@ -75,14 +76,14 @@ impl Contact {
         });
     }
 
-    /// Drops the cached reading and BMC session, after the BMC settings have changed or the session
-    /// has ended.
+    /// Drops the cached reading and BMC session. Called when the BMC settings have changed or the
+    /// BMC session has ended.
     pub(crate) fn forget(&mut self) {
         self.last_read = None;
     }
 
-    /// Invalidates the reading, the detached read and the last heartbeat, because a command may
-    /// change the machine's state.
+    /// Invalidates the cached reading, `detached_read` and the last heartbeat. Called for each
+    /// command, because a command can change the machine's state.
     pub(super) fn invalidate(&mut self) {
         self.detached_read = None;
         self.last_heartbeat = None;
@@ -102,14 +103,14 @@ impl Contact {
         self.invalidate();
     }
 
-    /// Resets the fencing state after this conductor has taken over the node's lock, so that the
-    /// command which the record now names is fenced too.
+    /// Resets the fencing state after this conductor has taken over the node's lock. The record now
+    /// names the command of another previous holder, which has to be fenced too.
     pub(crate) fn reset_fencing(&mut self) {
         self.fenced = None;
     }
 
-    /// Returns the change that stores that the previous holder is fenced, if the record does not
-    /// show it yet.
+    /// Returns `NodeChange::Fenced` if fencing is complete but the node record does not show that
+    /// yet.
     pub(crate) fn fenced_change(&self, node: &NodeRecord) -> Option<NodeChange> {
         (node.unfenced.is_some() && !self.must_fence(node)).then_some(NodeChange::Fenced)
     }

@@ -1,10 +1,13 @@
 //! [`end_early`], the one function that ends provision work (such as a deployment, a cleaning or an
 //! inspection) before it is complete.
 //!
-//! The function depends only on the node record and the cause, so the result is the same whether
-//! the holder of the node's lock, the node's next conductor or an administrator ends the work. It
-//! sends nothing to the machine. What has to be done to the machine is stored in the same Raft log
-//! entry that ends the work, and `work/clean_up.rs` does it later.
+//! The function depends only on the node record and the cause. So the result is the same no matter
+//! who ends the work: the conductor that holds the node's lock, a conductor that takes the node
+//! over, or an administrator.
+//!
+//! The function sends nothing to the machine. It only records the clean-up that the machine needs,
+//! in the same Raft log entry that ends the work. `work/clean_up.rs` carries out that clean-up
+//! later.
 
 use super::check_maintenance;
 use super::steps::{defer_abort, has_begun};
@@ -39,7 +42,7 @@ pub(super) const POWER_UNKNOWN: NodeChange = NodeChange::Power {
 /// Why work ends early.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Cause {
-    /// A step has failed, and nothing of it still runs.
+    /// A step has failed, and is known to have stopped.
     Failure,
     /// A deadline has passed, or the BMC or the deploy agent kept returning errors.
     Timeout,
@@ -73,7 +76,8 @@ pub(crate) fn end_early(
     // need a clean-up.
     let mut info = node.driver_internal_info.to_map();
     ramdisk::forget(&mut info);
-    // Ironic removes the instance regardless of the state of its machine.
+    // As in Ironic, a failed undeploy still removes the instance from the node, regardless of the
+    // state of the machine.
     if state == ProvisionState::Deleting && matches!(cause, Cause::Failure | Cause::Timeout) {
         changes.extend(steps::end_lease(&mut info));
         changes.push(NodeChange::ForgetInstance);
@@ -89,7 +93,7 @@ pub(crate) fn end_early(
     }
 
     // Power sync must not enforce the recorded power state if the adoption was not completed, or if
-    // the work may have switched the machine.
+    // the lock was broken while the work may have powered the machine on or off.
     if state == ProvisionState::Adopting
         || cause == Cause::BrokenLock && cleanup::may_have_switched(node)
     {
@@ -98,14 +102,15 @@ pub(crate) fn end_early(
 
     changes.extend(maintenance(node, cause, left.job, error));
 
-    // `Fail` and `Abort` lead to the same state, but not every state has both.
+    // The verbs `Fail` and `Abort` lead to the same provision state, but not every state accepts
+    // both verbs.
     let aborts = match cause {
         Cause::Abort => state.after(Verb::Abort).is_some(),
         _ => state.after(Verb::Fail).is_none(),
     };
     changes.push(by(if aborts { Verb::Abort } else { Verb::Fail }));
-    // An aborted service ends in `active`. The transition above leads to `service failed`, and a
-    // second `Abort` leads on to `active`.
+    // An aborted service operation must end in `active`. The transition above only leads to
+    // `service failed`, and a second `Abort` leads from there to `active`.
     if cause == Cause::Abort && Flow::of(state) == Some(Flow::Service) && left.power.is_none() {
         changes.push(by(Verb::Abort));
     }
@@ -141,8 +146,8 @@ fn left_to_do(node: &NodeRecord, cause: Cause, environment: Environment) -> Unfi
     }
 }
 
-/// Returns the changes that enter maintenance if a step may be half done or the BMC may still run a
-/// job.
+/// Returns the changes that put the node into maintenance if a step may be half done, or if the BMC
+/// may still be running a firmware or RAID job.
 fn maintenance(node: &NodeRecord, cause: Cause, has_job: bool, error: &str) -> Vec<NodeChange> {
     let Some(flow) = Flow::of(node.provision_state) else {
         return Vec::new();
@@ -151,26 +156,24 @@ fn maintenance(node: &NodeRecord, cause: Cause, has_job: bool, error: &str) -> V
     if !is_half_done && !has_job {
         return Vec::new();
     }
-    // Ironic has no fault type for a failed deployment. The RAID jobs of a deployment prepare
-    // disks, as cleaning does, so use the fault of cleaning.
+    // Ironic has no fault type for a failed deployment. A deployment gets here only with an
+    // unfinished BMC job. Its RAID jobs prepare disks, as cleaning does, so use the fault type of
+    // cleaning.
     let fault = match flow {
         Flow::Clean | Flow::Deploy => Fault::Clean,
         Flow::Service => Fault::Service,
     };
     let reason = error.into();
     vec![
-        // Leave a maintenance for a power fault first: that kind of maintenance ends automatically
-        // when the BMC responds again, and this one must last.
+        // First end any maintenance that a power fault has caused. That kind of maintenance ends
+        // automatically when the BMC responds again, whereas the new maintenance must last.
         NodeChange::LeaveMaintenance(Fault::Power),
         NodeChange::EnterMaintenance { fault, reason },
     ]
 }
 
-/// Returns the changes for a user's `abort`. A step that must not be interrupted is only marked,
-/// and the work ends after that step.
-///
-/// # Errors
-/// Status 400 in the cases where Ironic refuses an abort.
+/// Returns the changes for a user's `abort`. If the running step must not be interrupted, the
+/// changes only record the request, and the work ends after that step.
 pub(crate) fn abort(
     node: &NodeRecord,
     environment: Environment,
@@ -221,7 +224,8 @@ pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Opti
         reason: reason.into(),
         outcome: None,
     };
-    // Assume that all services are configured: only the node's own conductor can tell which are.
+    // Assume that the network, volume and switch services are all configured, because only the
+    // conductor that manages the node knows which of them are.
     let provided = Provided {
         networks: true,
         volumes: true,

@@ -29,7 +29,8 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(super) struct FlowWork {
     flow: Flow,
-    /// The verb of the request and its arguments; `None` if the work was built from the record.
+    /// The provision verb of the request, and its arguments; `None` if the flow is resumed from the
+    /// node record.
     requested: Option<(Verb, Json)>,
 }
 
@@ -51,7 +52,7 @@ impl FlowWork {
         Some((definition.step, definition.ramdisk, run))
     }
 
-    /// Continues the flow as the running step has decided.
+    /// Continues the flow according to `result`, which the running step has returned.
     fn follow(&self, view: NodeView<'_>, role: RamdiskRole, result: StepResult) -> Next {
         match result {
             Ok(Outcome::Pending(next)) => next,
@@ -70,7 +71,8 @@ impl FlowWork {
         let settings = view.context.settings;
         if !node.automated_clean.unwrap_or(settings.automated_clean) {
             if ramdisk::is_left(node) && !self.leaves_agent(view) {
-                // An empty flow still shuts down the ramdisk that earlier work has left running.
+                // Begin a flow without steps, so that its end shuts down the ramdisk that an
+                // earlier operation has left running.
                 return Next::Save(Progress::of(node, Flow::Clean).begin(Vec::new()));
             }
             Next::Done(vec![by(Self::final_verb(node))])
@@ -151,9 +153,9 @@ impl FlowWork {
             token.extend(forget_ramdisk(node));
             token.extend(agent::set_shutdown_pending(view, false));
         } else if has_stopped_agent
-            // Below feature level 3 of the cluster, the agent's token in the record is the only
-            // sign that a ramdisk has to be shut down. So there, revoke the token only if a later
-            // step boots the ramdisk again.
+            // The feature level is the version of the cluster's data format. Below level 3, the
+            // agent's token in the record is the only sign that a ramdisk has to be shut down. So
+            // at those levels, revoke the token only if a later step boots the ramdisk again.
             && (view.context.level >= unfinished::LEVEL || steps::needs_agent_again(node, self.flow))
         {
             token = agent::revoke(view);
@@ -203,13 +205,15 @@ impl FlowWork {
     /// `None` if both are done.
     fn prepare_agent(&self, view: NodeView<'_>, role: RamdiskRole) -> Option<Next> {
         let ramdisk = Ramdisk::of(view.node);
-        // Prepare the image first, so that the machine is not switched off if the image is missing.
+        // Prepare the instance's image before booting the ramdisk, so that a missing image fails
+        // the deployment before the machine is powered off.
         if ramdisk.is_none() && self.flow == Flow::Deploy && role == RamdiskRole::Boot {
             let prepare = agent::poll_call(view, ProvisionCall::PrepareImage);
             return Some(Next::Run(vec![prepare]));
         }
         agent::ensure_running(view).or_else(|| {
-            // Automated cleaning builds its list from the response, so it always makes this call.
+            // Automated cleaning builds its step list from the response to `ListSteps`, so it makes
+            // that call even if the agent's steps are already stored.
             let has_list = ramdisk?.listed(self.flow).is_some() && !self.needs_step_list(view.node);
             let list = agent::poll_agent(view, AgentCall::ListSteps(self.flow));
             (!has_list).then(|| Next::Run(vec![list]))
@@ -311,9 +315,10 @@ impl WorkKind for FlowWork {
             level = steps::required_level(&node, *verb, &arguments);
             changes.extend(NodeChange::require_level(level));
         }
-        // Use the long time limit for steps in the agent, and for steps that need feature level 2
-        // or higher: they limit their own waits and can take days. A flow that continues after a
-        // `hold` step can have such steps left.
+        // Use the long time limit of `agent::lock_entry` for steps that run in the agent, and for
+        // steps that need feature level (version of the cluster's data format) 2 or higher. Such
+        // steps can take days, and enforce their own timeouts. Use the long limit after an `unhold`
+        // too, because the remaining steps can be of these kinds.
         if is_unhold || steps::uses_agent(view.node) || level > level::FIRST {
             agent::lock_entry(changes)
         } else {
@@ -368,7 +373,8 @@ impl WorkKind for FlowWork {
             return self.follow(view, role, step.finish(run, last_response));
         }
         if let Some(step) = Progress::of(node, self.flow).running() {
-            // The node's interfaces were changed while the step ran.
+            // A step is recorded as running, but the node's interfaces were changed meanwhile and
+            // no longer have that step. Count it as done.
             let done = StepRun::new(view, self.flow, step.clone()).done(Vec::new());
             return self.follow(view, RamdiskRole::Unused, done);
         }

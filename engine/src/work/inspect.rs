@@ -1,5 +1,5 @@
-//! Inspection, `inspecting` to `manageable`: stores properties, ports and an inventory, which come
-//! from the BMC over Redfish or from the deploy agent.
+//! Inspection, which takes a node from `inspecting` to `manageable`. It stores properties, ports
+//! and an inventory, which come from the BMC over Redfish or from the deploy agent.
 
 use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
 use baton_model::command::NodeChange;
@@ -82,8 +82,9 @@ impl WorkKind for Inspect {
     }
 
     fn on_agent_timeout(&self, view: NodeView<'_>, last_activity: &str) -> Next {
-        // An agent whose inspection collector has failed might never look up its node. So report
-        // the collector's error, if there is one, instead of the last activity.
+        // If one of the agent's inspection collectors has failed, the agent might never call the
+        // lookup API, which causes this timeout. So report the collector's error, if there is one,
+        // instead of the last activity.
         let error = agent_error(&Report::among(view.context.objects).collected.to_map());
         agent::on_boot_timeout(view, error.as_deref().unwrap_or(last_activity))
     }
@@ -121,7 +122,8 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
     let objects = view.context.objects;
     let mut options = InspectionOptions::clone(&view.context.settings.inspection);
     if node.interfaces.inspect == InspectInterface::Redfish {
-        // A BMC lists only some of the network cards, and none of their IP addresses.
+        // A BMC lists only some of the NICs, so keep all existing ports. It lists none of their IP
+        // addresses, so select new ports by link state instead.
         options.keep_ports = KeepPorts::All;
         if options.add_ports == AddPorts::Active {
             options.add_ports = AddPorts::Connected;
@@ -171,8 +173,9 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
     if findings.calls.is_empty() {
         return done(changes, findings.decided);
     }
-    // Save the results before the `api-call` requests are sent, so that the called services can
-    // read the results, and a conductor that takes over knows that requests may have been sent.
+    // Save the results before the `api-call` requests are sent, for two reasons. The called
+    // services can then read the results. And a conductor that takes the node over knows that
+    // requests may have been sent.
     let report = Report {
         calls: findings.calls,
         decided: findings.decided,

@@ -56,15 +56,16 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a BMC is allowed to be unreachable during work on its machine. The value is twice the
-/// five minutes within which a restarting BMC is back. Ironic also allows five minutes after a
+/// How long a BMC is allowed to be unreachable during work on its machine. A BMC that restarts is
+/// back within five minutes, and this value is twice that. Ironic also allows five minutes after a
 /// firmware update (`[redfish]firmware_update_wait_unresponsive_bmc`).
 const BMC_OUTAGE_MAX: Duration = Duration::from_secs(600);
 
-/// The decisions that are specific to one kind of work. A value holds the arguments of its request.
+/// The decisions that are specific to one kind of work. The implementing type holds the arguments
+/// of the request.
 pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     /// Checks whether the node can do this work, and returns Ironic's error if not. Called when a
-    /// request arrives, and again when it is about to take the lock.
+    /// request arrives, and again just before the work takes the lock.
     fn check(&self, _: &NodeRecord, _: Rules) -> Result<(), Refused> {
         Ok(())
     }
@@ -90,15 +91,15 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     /// call of this work.
     fn end(&self, view: NodeView<'_>, last_response: Option<CallResponse>) -> Next;
 
-    /// Returns how long a busy or unreachable BMC is retried before the work fails. The default is
-    /// shorter before the first command: failing then loses little, and a user who has mistyped an
-    /// address gets the error soon.
+    /// Returns how long a busy or unreachable BMC is retried before the work fails. By default,
+    /// this time is shorter as long as the work has sent no command. A failure at that point loses
+    /// little, and a user who has mistyped the BMC's address gets the error soon.
     fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
         view.default_retry_timeout()
     }
 
-    /// Whether releasing the lock now could harm the machine. If so, a call is retried until its
-    /// time limit, regardless of the error.
+    /// Whether releasing the lock now could harm the machine. If so, a failed call is retried until
+    /// the call's time limit, regardless of the error.
     fn keeps_lock(&self, _: NodeView<'_>) -> bool {
         false
     }
@@ -126,8 +127,8 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     /// failed.
     fn failure_message(&self, node: &NodeRecord, error: &str, is_read_error: bool) -> String;
 
-    /// Returns the changes to store on failure, besides `last_error`. Not used for provision work,
-    /// which `early_end` ends.
+    /// Returns the changes to store on failure, besides `last_error`. Not used for provision work
+    /// (such as a deployment), whose failure is handled by the module `early_end`.
     fn failure_changes(&self, _: &NodeRecord) -> Vec<NodeChange> {
         Vec::new()
     }
@@ -149,8 +150,8 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     }
 }
 
-/// Returns the work that runs in a provision state, if any. `requested` is the verb that leads to
-/// the state, with its arguments. It is `None` if the node is already in the state.
+/// Returns the work that runs in a provision state, if any. `requested` is the provision verb that
+/// leads to the state, with its arguments; `None` if the node is already in the state.
 fn in_state(state: ProvisionState, requested: Option<(Verb, &Json)>) -> Option<Arc<dyn WorkKind>> {
     Some(match state {
         ProvisionState::Verifying => Arc::new(verify::Verify),
@@ -241,7 +242,7 @@ pub(super) fn of_queued(change: &Queued) -> impl WorkKind {
 /// their defaults, because the node's conductor validates the request again.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rules {
-    /// The node that this one takes its power from.
+    /// The parent node that supplies this node with power.
     pub parent: Option<Parent>,
     /// The maximum length of a `wait` step, in seconds.
     pub wait_step_max: Option<u32>,
@@ -258,8 +259,8 @@ pub(super) struct LockEntry {
     pub(super) limit: Duration,
     /// Further changes, besides the lock and the provision state transition.
     pub(super) changes: Vec<NodeChange>,
-    /// The first BMC command, if it is already known. The entry that takes the lock then also
-    /// announces this command.
+    /// The first BMC command, if it is already known. The Raft log entry that takes the lock then
+    /// also announces this command.
     pub(super) first: Option<BmcCommand>,
 }
 
@@ -344,8 +345,8 @@ impl ActionResponse<'_> {
     }
 }
 
-/// One operation that the runner executes for a piece of work. An Ironic step consists of any
-/// number of actions.
+/// One thing that the runner does for a piece of work, such as sending a command or waiting. A
+/// clean, deploy or service step consists of any number of actions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Action {
     /// Repeat a call until [`WorkKind::on_response`] accepts the response, for at most `limit`.
@@ -370,19 +371,20 @@ pub(super) enum Action {
     Then(Next),
     /// Sleep for this time.
     Settle(Duration),
-    /// Switch the parent or child nodes, and wait for at most `limit`.
+    /// Change the power state of the parent or child nodes, and wait for at most `limit`.
     SwitchRelatives {
         targets: Relatives,
         request: PowerRequest,
         limit: Duration,
-        /// Makes the request id unique within the work.
+        /// Distinguishes the ids of the power requests if the same work has several of these
+        /// actions.
         number: usize,
     },
 }
 
 impl Action {
-    /// Longer than any call takes, including its time in the queue of BMC calls. This timeout only
-    /// guards against a lost response.
+    /// The time to wait for the response to a call. No call takes this long, even with its time in
+    /// the queue of BMC calls, so the timeout only guards against a lost response.
     const RESPONSE_TIMEOUT: Duration = Duration::from_secs(180);
 
     const fn call(call: Call) -> Self {
@@ -434,7 +436,7 @@ pub(super) enum Next {
     Run(Vec<Action>),
     /// Commit these changes, then call `WorkKind::begin` again with the updated record.
     Save(Vec<NodeChange>),
-    /// The work has succeeded. These changes go into the entry that releases the lock.
+    /// The work has succeeded. These changes go into the Raft log entry that releases the lock.
     Done(Vec<NodeChange>),
     /// The work has failed for this reason.
     Fail(String),

@@ -1,5 +1,5 @@
-//! The actions with which each power interface carries out each power request. Source: Ironic
-//! `ipmitool.py`, `redfish/power.py`, `fake.py`.
+//! Translates a power request into a list of actions (BMC commands and waits), depending on the
+//! node's power interface. Source: Ironic `ipmitool.py`, `redfish/power.py`, `fake.py`.
 
 use super::Action;
 use baton_model::hardware::PowerDriver;
@@ -12,8 +12,8 @@ use baton_model::node::record::NodeRecord;
 use baton_model::settings::NodeSettings;
 use std::time::Duration;
 
-/// A machine reads as on throughout a hard reset, so Ironic waits this long before it trusts the
-/// reading.
+/// The BMC reports the power state "on" throughout a hard reset, so Ironic waits this long before
+/// it trusts that report.
 const RESET_SETTLE: Duration = Duration::from_secs(15);
 
 /// Returns the actions that carry out `request`. `seen` is the power state that was just read, if
@@ -70,8 +70,8 @@ pub(super) fn plan(
     Ok(restoring_boot_device(node, actions))
 }
 
-/// Inserts a `SetBootDevice` before each start, if the node's BMC keeps the boot device for one
-/// boot only.
+/// Inserts a `SetBootDevice` before each power-on or reset, if the node record has a boot device to
+/// restore. This is for BMCs that keep the boot device for one boot only.
 fn restoring_boot_device(node: &NodeRecord, actions: Vec<Action>) -> Vec<Action> {
     let Some(device) = boot::remembered(node) else {
         return actions;
@@ -123,7 +123,8 @@ pub(super) fn limit(
         settings.change_timeout
     });
     let halves = if request.is_reboot() { 2 } else { 1 };
-    // The timeout applies twice to each power change: until the BMC accepts the command, and until
-    // the machine has switched. A reboot consists of two power changes.
+    // Each power change can use the timeout twice: first while waiting for the BMC to accept the
+    // command, and then while waiting for the new power state. A reboot consists of two power
+    // changes.
     one * halves * 2 + MARGIN
 }

@@ -27,15 +27,15 @@ use baton_model::node::{boot, hold_rules};
 use baton_model::planted::planted;
 use std::time::Duration;
 
-/// How long to wait for a command of a previous holder to take effect. The time is longer than a
-/// machine stays off during a power cycle.
+/// How long to wait for a command of a previous holder to take effect. This is longer than the off
+/// phase of a power cycle.
 const LATE_EFFECT: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Power {
     request: PowerRequest,
     timeout: Option<Duration>,
-    /// `None` for power sync.
+    /// Who has requested the power change; `None` for power sync.
     caller: Option<Caller>,
 }
 
@@ -64,16 +64,17 @@ impl Power {
         self.caller.is_none()
     }
 
-    /// Returns the action that switches related machines first, because a child cannot be on while
-    /// its parent is off. As in Ironic, a soft power-off or a reboot affects only this node. Power
-    /// sync never switches other nodes.
+    /// Returns the action that first powers on the node's parent, or powers off its children,
+    /// because a child cannot be on while its parent is off. As in Ironic, a soft power-off or a
+    /// reboot affects only this node. Power sync never changes the power of other nodes.
     fn switch_relatives(self, view: NodeView<'_>) -> Option<Action> {
         let needs = match self.request {
             _ if self.is_by_sync() && !planted("sync-parents") => false,
-            // The request comes from the parent, which is locked and cannot be switched now.
+            // The request comes from the parent, which holds its own lock and so cannot accept a
+            // power request now.
             PowerRequest::On if self.caller == Some(Caller::Relative) => false,
-            // Skip a parent that is on and in maintenance. A parent that is off and in maintenance
-            // refuses the request.
+            // Skip a parent that is on and in maintenance. If the parent is off and in maintenance,
+            // it is asked and refuses, so this power-on fails.
             PowerRequest::On => view
                 .context
                 .parent
@@ -102,7 +103,8 @@ impl Power {
             view.power(state, self.cause()),
             NodeChange::TargetPower(None),
         ];
-        // A correction by power sync must not erase the reason why provisioning has failed.
+        // A power change by power sync must not erase a `last_error` that explains why provisioning
+        // has failed.
         if !self.is_by_sync() || !node.provision_state.is_failed() {
             changes.push(NodeChange::LastError(None));
         }
@@ -113,8 +115,8 @@ impl Power {
     }
 
     /// Checks whether the machine's health has become critical while a power-on by power sync was
-    /// queued. If so, returns a correction with that fault, which holds the power-on back until an
-    /// operator decides.
+    /// queued. If so, returns a `Correction` (a pending power change by power sync) that names the
+    /// fault. The power-on then waits for an operator's decision.
     fn new_fault(self, view: NodeView<'_>, response: &CallResponse) -> Option<Correction> {
         let (settings, CallResponse::Power(read)) = (view.context.settings, response) else {
             return None;
@@ -133,8 +135,9 @@ impl Power {
         })
     }
 
-    /// Returns the changes by which a power request affects other work on the node: a pending
-    /// clean-up, or suspended work.
+    /// Returns the changes by which a power request affects other operations on the node: a pending
+    /// clean-up after a failure, or an operation that has released the lock while it waits for the
+    /// machine.
     fn interrupts(self, view: NodeView<'_>) -> Vec<NodeChange> {
         let node = view.node;
         if view.context.level < unfinished::LEVEL {
@@ -243,7 +246,8 @@ impl WorkKind for Power {
         let mut limit = plan::limit(self.request, self.timeout, settings);
         let mut first = None;
         if let Some(Action::SwitchRelatives { limit: more, .. }) = self.switch_relatives(view) {
-            // The related nodes are switched first, so add their time limit.
+            // The power of the parent or child nodes is changed first, so add the time limit for
+            // that.
             limit += more;
         } else if let Some(seen) = seen
             && (self.request.is_reboot() || seen != Some(target))
@@ -353,8 +357,8 @@ mod tests {
     use baton_model::settings::NodeSettings;
     use uuid::Uuid;
 
-    /// Returns the decision of a new holder about a reboot whose last announced command is `write`,
-    /// if the machine is on.
+    /// Returns what a conductor decides when it takes over a reboot and finds the machine on.
+    /// `write` is the last command that the previous holder announced.
     fn resumed(write: BmcWrite) -> Next {
         let mut node = NodeRecord::new(NodeId(Uuid::nil()), "redfish".into(), WallMs(0));
         node.interfaces.power = "redfish".into();
@@ -411,8 +415,9 @@ mod tests {
         work.on_response(view, outcome).expect("it decides at once")
     }
 
-    /// Every announced command leads to a decision. The reboot fails only if the command must not
-    /// be repeated and the BMC is not known to have accepted it.
+    /// The conductor that takes over a reboot reaches a decision for every command that may have
+    /// been announced. The reboot fails only if the command must not be repeated and the BMC is not
+    /// known to have accepted it.
     #[test]
     fn every_interrupted_reboot_is_decided() {
         use PowerAction::{Cycle, Nmi, Off, On, Reset, SoftOff, SoftReset};

@@ -1,4 +1,5 @@
-//! The types with which a `WorkKind` decides how to handle a failed BMC command.
+//! The types with which a `WorkKind` (the logic of one kind of operation on a node) decides how to
+//! handle a failed BMC command.
 
 use super::NodeView;
 use crate::interface::CallError;
@@ -16,7 +17,7 @@ pub(crate) struct CommandFailure<'a> {
 }
 
 impl CommandFailure<'_> {
-    /// Whether it is unknown if the command was executed, and the command must not be repeated.
+    /// Whether the command may or may not have been executed, and is also unsafe to repeat.
     pub(super) fn is_in_doubt(&self) -> bool {
         !self.command.is_repeatable() && self.error.is_transient() && !self.error.had_no_effect()
     }
@@ -62,6 +63,7 @@ pub(crate) enum Remedy {
     /// Continue with the next action. A later check shows whether the command was executed.
     Continue,
     /// It is unknown whether the command was executed, and it must not be repeated. Read the
-    /// machine and decide as after a takeover.
+    /// machine's state, and decide in the same way as a conductor that takes over an interrupted
+    /// operation.
     Recheck,
 }

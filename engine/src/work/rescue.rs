@@ -1,5 +1,5 @@
 //! Rescue and unrescue. In a rescue, the machine of an instance boots the ramdisk with the deploy
-//! agent, where the instance's user can log in.
+//! agent, so that the instance's user can log in to the ramdisk.
 
 use super::{
     ActionResponse, LockEntry, Next, NodeView, Rules, WorkKind, agent, by, check_maintenance,
@@ -17,7 +17,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::forget_ramdisk;
 use serde_json::Value;
 
-/// `rescuing` to `rescue`.
+/// Takes a node from `rescuing` to `rescue`.
 #[derive(Debug)]
 pub(super) struct Rescue {
     password: Option<Value>,
@@ -30,7 +30,7 @@ impl Rescue {
     }
 }
 
-/// `unrescuing` to `active`.
+/// Takes a node from `unrescuing` to `active`.
 #[derive(Debug)]
 pub(super) struct Unrescue;
 
@@ -42,15 +42,16 @@ fn check(node: &NodeRecord, rules: Rules, operation: &str) -> Result<(), Refused
     }
 }
 
-/// Returns the changes that remove the ramdisk state, and store `password` or remove the stored
-/// one.
+/// Returns the changes that remove the ramdisk's state from the node record and store the rescue
+/// password. If `password` is `None`, the stored password is removed.
 fn forget(node: &NodeRecord, password: Option<&Value>) -> Vec<NodeChange> {
     let mut changes = Vec::from_iter(forget_ramdisk(node));
     changes.push(with_password(node, password));
     changes
 }
 
-/// Whether the agent has yet to confirm the password.
+/// Whether the rescue password is still in the node record, which means that the agent has not
+/// confirmed its receipt yet.
 fn has_password(node: &NodeRecord) -> bool {
     node.instance_info.to_map().contains_key(HASHED_PASSWORD)
 }
@@ -96,9 +97,9 @@ impl WorkKind for Rescue {
         }
     }
 
-    /// Saves that the agent has received the password, by removing the password from the record. A
-    /// conductor that takes over needs to know that, and the remaining actions, which connect the
-    /// networks, can take long.
+    /// Records that the agent has received the password, by removing the password from the node
+    /// record. A conductor that takes the node over needs this fact. It is saved now and not at the
+    /// end, because connecting the networks can take long.
     fn on_response(&self, view: NodeView<'_>, _: ActionResponse<'_>) -> Result<Next, Box<str>> {
         Ok(Next::Save(vec![with_password(view.node, None)]))
     }

@@ -34,9 +34,9 @@ pub(super) fn check_command(
         _ => None,
     };
     check_not_writing(node, caller)?;
-    // A firmware update of the parent or a child blocks the change, unless an operator or a parent
-    // or child node has requested it. A parent or child that requests the change has already
-    // checked its own state.
+    // While the node's parent or one of its children has a firmware update, refuse the power
+    // change. Requests from an operator are exempt. So are requests from the parent or a child,
+    // because that node has already checked its own state.
     if relative_flashes && !matches!(caller, Some(Caller::Operator | Caller::Relative)) {
         return Err(refusal(node, "its parent or a child has a firmware update"));
     }
@@ -56,9 +56,9 @@ pub(super) fn check_power_off(node: &NodeRecord, request: impl Display) -> Resul
     Err(Refused::new(409, text))
 }
 
-/// Refuses a power change while firmware might be being written, or while the deploy agent runs a
-/// step that must not be interrupted. Only an operator's own power request is allowed then, because
-/// it is the emergency stop. `caller` is `None` for baton's own work.
+/// Refuses a power change while a firmware write may be in progress, or while the deploy agent runs
+/// a step that must not be interrupted. A power request from an operator is still allowed, because
+/// it serves as the emergency stop. `caller` is `None` for baton's own work.
 pub(crate) fn check_not_writing(node: &NodeRecord, caller: Option<Caller>) -> Result<(), Refused> {
     if caller == Some(Caller::Operator) {
         return Ok(());

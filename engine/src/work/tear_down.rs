@@ -1,5 +1,5 @@
-//! Undeployment, `deleting` to `cleaning`: switches the machine off and removes its instance from
-//! the record.
+//! Undeployment, which takes a node from `deleting` to `cleaning`. It powers the machine off and
+//! removes the instance from the node record.
 
 use super::{
     Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
@@ -35,9 +35,9 @@ fn forget_instance(view: NodeView<'_>, state: Option<PowerState>) -> Next {
     Next::Save(changes)
 }
 
-/// Returns the action that empties all virtual drives, regardless of the boot interface, because
-/// API users can insert media too. If a project is the node's owner or lessee, it may have inserted
-/// a medium, so a failure to eject then fails the undeployment.
+/// Returns the action that ejects all virtual media. This is done regardless of the boot interface,
+/// because API users can insert media too. If the node has an `owner` or `lessee` project, that
+/// project may have inserted a medium. In that case a failure to eject fails the undeployment.
 fn eject_all(node: &NodeRecord) -> Option<Action> {
     let has_drives = PowerDriver::of(node) == PowerDriver::Redfish
         || BootMethod::of(node) == Some(BootMethod::Media);
@@ -51,8 +51,8 @@ fn eject_all(node: &NodeRecord) -> Option<Action> {
 }
 
 impl WorkKind for TearDown {
-    /// Even a failed tear-down removes the instance, so it must not begin if the machine cannot be
-    /// reached.
+    /// Even a failed undeployment removes the instance from the record. So refuse to begin if the
+    /// power interface is misconfigured, because the machine could not be powered off.
     fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
         match validate(node, Slot::Power, rules.provided) {
             Validation::Bad(reason) if PowerDriver::of(node).has_bmc() => {
@@ -67,16 +67,16 @@ impl WorkKind for TearDown {
     }
 
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
-        // Do not check the limit of concurrent undeployments in a waiting provision state: the
-        // running operation has already been ended for this request, so the request must not be
-        // refused.
+        // Skip the limit on concurrent undeployments if the node is in a waiting provision state
+        // such as `wait call-back`. This request has already ended the operation that was waiting,
+        // so it is too late to refuse the request.
         let is_free = !view.node.provision_state.is_waiting();
         let limit = is_free.then_some(NodeChange::CheckLimit {
             work: LimitedWork::Unprovisioning,
             max: view.context.settings.limits.concurrent_clean,
         });
-        // Disable the console, as Ironic does, so that a user who knows its port cannot reach the
-        // next tenant's machine.
+        // Disable the console, as Ironic does, so that a user who knows the console's TCP port
+        // cannot reach the next tenant's machine.
         let console = console::is_enabled(view.node)
             .then_some(NodeChange::Edit(NodeEdit::ConsoleEnabled(false)));
         let changes = limit.into_iter().chain(console).chain(agent::revoke(view));
@@ -98,8 +98,8 @@ impl WorkKind for TearDown {
         if read.power() != Some(PowerState::Off) {
             actions = agent::stop(view);
         }
-        // Reset the firmware settings now: during cleaning, the settings of the instance are no
-        // longer in the record.
+        // Reset boot mode and secure boot now. That depends on what the instance has requested,
+        // which is no longer in the record when cleaning runs.
         actions.extend(agent::firmware_settings(view.node, false));
         actions.extend(eject_all(view.node));
         actions.extend(agent::connect(view, Network::Nothing));

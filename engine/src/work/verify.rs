@@ -1,4 +1,4 @@
-//! Verification, `enroll` to `manageable`: checks that the BMC responds.
+//! Verification, which takes a node from `enroll` to `manageable`. It checks that the BMC responds.
 
 use super::{Action, ActionResponse, LockEntry, Next, NodeView, WorkKind, by};
 use baton_model::hardware::{PowerDriver, Slot, fake};

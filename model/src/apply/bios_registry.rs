@@ -13,9 +13,9 @@ impl Entry<'_> {
             return;
         }
         if self.state.objects().get(Kind::BiosRegistry, id).is_none() {
-            // The proposer left out the body because the registry was stored already. But the last
-            // node that referred to the registry has been deleted in the meantime, and the registry
-            // with it.
+            // An empty body means that the registry was already stored when the proposal was made.
+            // It is missing now because the last node that referred to it has been deleted in the
+            // meantime. So there is nothing to store.
             if body.is_empty() {
                 return;
             }

@@ -8,8 +8,8 @@ use crate::command::{ConductorUp, DrainOrder, Refusal, Reply, Session};
 use crate::node::edit::Refused;
 use crate::state::{Change, ConductorRecord, ConductorStatus};
 
-/// Limit of host names that are drained at once. It is far above any cluster's size, and keeps
-/// drain orders for removed hosts from piling up unnoticed.
+/// The maximum number of host names with a drain order. The limit is far above any cluster's size,
+/// and keeps drain orders for removed hosts from piling up unnoticed.
 const DRAINED_MAX: usize = 1024;
 
 impl Entry<'_> {
@@ -73,8 +73,9 @@ impl Entry<'_> {
         Ok(self.done())
     }
 
-    /// Stores or withdraws a drain order. It applies at once to the live conductor of that name.
-    /// Withdrawing it does not affect a conductor that drains only because it is shutting down.
+    /// Stores or withdraws a drain order. The order applies at once to the live conductor with that
+    /// host name. Withdrawing an order does not affect a conductor that drains only because it is
+    /// shutting down.
     pub(super) fn drain_order(&mut self, order: DrainOrder) -> Result<Reply, Refusal> {
         let DrainOrder { host, drained } = order;
         let was = self.state.is_drained(&host);

@@ -1,10 +1,11 @@
-//! The rules for power corrections. A *correction* switches a machine back to its recorded power
-//! state.
+//! The rules for power corrections. In a *correction*, power sync returns a machine to its recorded
+//! power state.
 //!
-//! A correction is either queued for execution, or the node is *held*: the machine is left as it is
-//! until an operator decides. The reasons are a hardware fault, an operator's hold on all
-//! corrections, and the *brake*, which engages when too many machines need a correction within a
-//! short time.
+//! Either the correction is queued for execution, or the node is *held*: the machine is left as it
+//! is until an operator decides. A node is held for one of three reasons:
+//! - The machine has a hardware fault.
+//! - An operator has suspended all corrections.
+//! - The *brake* is engaged, because too many machines needed a correction within a short time.
 
 use super::Entry;
 use crate::command::{NodeChange, Reply};

@@ -1,10 +1,10 @@
 //! The part of `apply` (which executes Raft log entries) that changes the outbox. The outbox has
-//! one power event per instance, which tells Nova that the machine was switched.
+//! one power event per instance, which tells Nova that the machine was powered on or off.
 //!
 //! The *owner* of a node is the conductor that manages it. The `sender` of an event is the
-//! conductor session that sends it. An event is *in doubt* if an earlier request to Nova could
-//! still be in flight. A *dead letter* is an event that could not be delivered and waits for an
-//! operator.
+//! conductor that sends it, identified by its session in the cluster. An event is *in doubt* if an
+//! earlier request to Nova could still be in flight. A *dead* event (dead letter) could not be
+//! delivered, and waits for an operator.
 
 use super::Entry;
 use crate::command::{
@@ -22,8 +22,8 @@ impl Entry<'_> {
     /// the change.
     pub(super) fn enqueue_event(&mut self, mut event: OutboxEvent, record: &NodeRecord) {
         let former = self.state.event_of(event.instance);
-        // If Nova has not received the previous event, the two events are merged: `before` becomes
-        // the state that Nova still shows.
+        // If Nova has not received the previous event, the two events are merged: `before` is set
+        // to the power state that Nova still assumes.
         if let Some(unheard) = former.and_then(|former| state_shown_to_nova(self.state, former)) {
             event.before = Some(unheard);
         }
@@ -31,7 +31,8 @@ impl Entry<'_> {
             event.before = None;
         }
         match former.filter(|former| former.is_waiting() || former.in_doubt) {
-            // A request for the instance may be in flight, so the recorded sender is kept.
+            // A request to Nova for this instance may be in flight, so keep the conductor that sent
+            // it as the sender.
             Some(former) => event.sender = former.sender,
             None => {
                 // The proposer can be a draining conductor that holds the node's lock but is no
@@ -141,8 +142,9 @@ impl Entry<'_> {
                         .and_then(|node| self.state.owner_session(node));
                     self.put_event(OutboxEvent {
                         seq: self.position.serial(),
-                        // Unless the event is in doubt, Nova has responded, so no other conductor
-                        // has a request in flight.
+                        // Make the owner the sender, unless the event is in doubt. If the event is
+                        // not in doubt, Nova has responded, so the previous sender has no request
+                        // in flight.
                         sender: owner.filter(|_| !event.in_doubt).unwrap_or(event.sender),
                         status: EventStatus::Waiting,
                         in_doubt: false,
@@ -154,7 +156,8 @@ impl Entry<'_> {
         self.done()
     }
 
-    /// Removes the events of a deleted node. They have no owner any more that could send them.
+    /// Removes the events of a deleted node, because the node no longer has an owner that could
+    /// send them.
     pub(super) fn forget_events_of(&mut self, node: NodeId) {
         let gone: Vec<Uuid> = self
             .state
@@ -183,9 +186,10 @@ impl Entry<'_> {
             .is_some_and(|record| record.instance_uuid == Some(instance))
     }
 
-    /// Stores an event. Unlike `touch`, it does not check `changes` for a duplicate, which would be
-    /// slow for commands that name many instances. Such a command cannot change an event twice:
-    /// after the first change, the event no longer meets the command's condition.
+    /// Stores an event. Unlike `touch`, this function does not check whether `changes` already
+    /// lists the event, because that would be slow for commands that name many instances. The check
+    /// is not needed: after a command has changed an event, the event no longer meets the command's
+    /// condition, so it is not changed twice.
     fn put_event(&mut self, event: OutboxEvent) {
         self.changes.push(Change::Outbox(event.instance));
         self.state.put_event(event);

@@ -19,8 +19,8 @@ fn store(node: &mut NodeRecord, logins: Logins) {
     node.logins = (!is_empty).then(|| Box::new(logins));
 }
 
-/// Stores what the node's conductor reports about its logins at the BMC. `index` is the Raft log
-/// entry with the report.
+/// Stores what the node's conductor reports about its logins at the BMC. `index` is the index of
+/// the Raft log entry with the report.
 pub(super) fn report(node: &mut NodeRecord, report: LoginReport, index: LogIndex) {
     let mut logins = *node.logins.take().unwrap_or_default();
     logins.reason = report.reason;

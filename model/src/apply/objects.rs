@@ -18,9 +18,9 @@ use serde_json::{Map, Value};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The maximum number of ports that one inspection creates. One proposal can create at most 64
-/// objects, because they are numbered with [`SERIAL_BITS`] bits. The largest machines have about
-/// forty network ports.
+/// The maximum number of ports that one inspection creates. The limit is above the forty or so
+/// network ports of the largest machines. It is below 64, the most objects that one proposal can
+/// create, because a proposal numbers its objects with [`SERIAL_BITS`] bits.
 pub(super) const PORTS_MAX: usize = 48;
 
 /// The key of the port field that describes its cabling.
@@ -41,8 +41,8 @@ fn with_first_versions(new: &Json, old: &Json) -> Json {
 }
 
 /// Returns the `new` firmware components with their `last_version_flashed`. As in Ironic, a version
-/// that differs from the one in `old` counts as flashed. If `new` has no network cards, those of
-/// `old` are kept, because HPE's BMCs hide the cards while the machine is off.
+/// that differs from the one in `old` counts as flashed. If `new` has no NICs, the NICs of `old`
+/// are kept, because HPE's BMCs hide NICs while the machine is off.
 fn with_history(new: &Json, old: &Json) -> Json {
     const CURRENT: &str = "current_version";
     const FLASHED: &str = "last_version_flashed";
@@ -108,7 +108,7 @@ impl Entry<'_> {
     }
 
     fn allocate(&mut self, request: Allocate) -> Result<Reply, Refusal> {
-        // `allocation::decide` checks the node.
+        // Validate the allocation without its node, because `allocation::decide` checks the node.
         let unbound = Object {
             node: None,
             ..request.object.clone()
@@ -135,8 +135,9 @@ impl Entry<'_> {
         };
         let serial = self.next_serial();
         let mut rows = history::rows(old, new, host, summary, self.at, serial);
-        // Older versions of baton do not write these rows, so they need feature level 2, at which
-        // all conductors know them.
+        // Older versions of baton do not write these rows, and all conductors must compute the same
+        // state. So write them only from the cluster's feature level 2 on, at which no older
+        // version is running.
         if rows.is_empty() && self.state.level() >= 2 {
             let enforced = history::held(old, new, host, self.at, serial)
                 .or_else(|| history::enforced(old, new, host, self.at, serial));
@@ -201,8 +202,9 @@ impl Entry<'_> {
         }
     }
 
-    /// Creates a port for each MAC address that has none. An address that belongs to another node
-    /// stays there, because the latest inspection is not necessarily the right one.
+    /// Creates a port for each MAC address that has none. If another node has a port with the
+    /// address, that port is not moved to this node, because the latest inspection is not
+    /// necessarily the correct one.
     pub(super) fn put_ports(&mut self, node: NodeId, found: &[FoundPort]) {
         for FoundPort { mac, link } in found.iter().take(PORTS_MAX) {
             let link = Value::Object(link.to_map());
@@ -231,7 +233,7 @@ impl Entry<'_> {
         }
     }
 
-    /// Stores the `local_link_connection` of a port, unless it has one already.
+    /// Stores the `local_link_connection` of a port, unless the port has one already.
     fn store_link(&mut self, known: Arc<Object>, link: Value) {
         let mut body = known.body.to_map();
         let is_known = |link: &Value| link.as_object().is_some_and(|link| !link.is_empty());
@@ -315,9 +317,9 @@ impl Entry<'_> {
         }
     }
 
-    /// If the edit that results in `new` takes the node from its owner or lessee project, removes
-    /// what would connect the next project to the networks and volumes of the former one. The VIFs
-    /// and volumes stay if an instance still uses the node.
+    /// Acts if the edit from the stored record to `new` takes the node away from its `owner` or
+    /// `lessee` project. Removes whatever would connect the next project to the networks and
+    /// volumes of the former project. The VIFs and volumes stay if an instance still uses the node.
     pub(super) fn forget_former_project(&mut self, new: &NodeRecord) {
         let old = self.state.node(new.id);
         let Some(old) = old.filter(|old| handover::loses_project(old, new)) else {

@@ -1,4 +1,5 @@
-//! Tests of `apply`: commands in, replies and state out.
+//! Tests of `apply`, which executes Raft log entries. Each test applies commands and checks the
+//! replies and the resulting state.
 
 mod bios_registry;
 mod conductors;
@@ -211,8 +212,8 @@ fn only_the_owner_in_its_current_session_and_epoch_may_act() {
         Some((ONE.conductor, epoch))
     );
 
-    // The first owner dies and the second takes over. Any later proposal with the old epoch is
-    // fenced.
+    // The conductor that manages the node dies, and a second conductor takes over. That raises the
+    // node's epoch, and any later proposal with the old epoch is refused.
     log.up(TWO, "two");
     log.run(Command::ConductorDown(ONE));
     let taken = log.act(node, TWO, vec![NodeChange::TargetPower(None)]);
@@ -434,7 +435,7 @@ fn a_discovered_machine_gets_one_node_with_its_ports_and_its_inventory() {
         (has_inventory, port),
         (true, Some(NodeId(Uuid::from_u128(70))))
     );
-    // Its agent reports the machine again, which would create a second node.
+    // The deploy agent reports the same machine again. That must not create a second node.
     let (reply, has_inventory, port) = discover(71);
     assert!(
         matches!(reply, Reply::Refused(Refusal::Rule(_))),
@@ -447,9 +448,9 @@ fn a_discovered_machine_gets_one_node_with_its_ports_and_its_inventory() {
     assert!(log.state.node(NodeId(Uuid::from_u128(71))).is_none());
 }
 
-/// Tests two edits that older versions of baton refuse, and that are therefore allowed only from
-/// feature level 2: giving a node in use its first resource class, and removing the instance of a
-/// locked node in maintenance.
+/// Tests two edits: giving a node in use its first resource class, and removing the instance of a
+/// locked node in maintenance. Older versions of baton refuse both, so they are allowed only from
+/// feature level 2 (the version of the cluster's data format) on.
 #[test]
 fn a_node_in_use_gets_its_first_class_and_leaves_its_instance_in_maintenance() {
     let mut log = Log::new();

@@ -1,13 +1,13 @@
 //! Records the *author* of each value that names a project's resource, such as an image or a
-//! network. The author is the project that wrote the value. baton later uses the resource only with
-//! the rights of that project, which is expressed as a `Tenant`: the list of projects whose
-//! resources may be used.
+//! network. The author is the Keystone project that wrote the value. baton later uses the resource
+//! only with the rights of that project. These rights are expressed as a `Tenant`: the list of
+//! projects whose resources may be used.
 //!
-//! The authors are stored as JSON inside the record. Older versions of baton keep and ignore that
-//! JSON, so authors also work in a cluster with mixed versions. Each author is stored with a hash
-//! of the value. If an older version, an inspection rule or a deployment replaces the value, the
-//! hash no longer matches. The value then has no author, and the rules of the versions without
-//! authors apply to it.
+//! The authors are stored as JSON inside the record. Older versions of baton preserve that JSON
+//! without reading it, so authors also work in a cluster with mixed versions. Each author is stored
+//! with a hash of the value. If an older version, an inspection rule or a deployment replaces the
+//! value, the hash no longer matches. The value then has no author, and is treated as in the
+//! versions of baton that stored no authors.
 
 use crate::json::Json;
 use crate::machine::Tenant;
@@ -19,8 +19,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The JSON key under which the authors are stored, in `NodeRecord::kept` or in the body of an
-/// object. The API does not show it.
+/// The JSON key under which the authors are stored: in `NodeRecord::kept` for a node, and in the
+/// JSON body for a volume target or connector. The API does not show this key.
 const AUTHORS: &str = "authors";
 
 /// A key in `NodeRecord::kept`. It is present if the node's last inspection was started by a
@@ -62,10 +62,11 @@ const INSTANCE_KEYS: [&str; 5] = [
     PULL_SECRET,
 ];
 
-/// The values whose authors are stored, by their paths.
+/// The *tracked* values of a record, which are those whose authors are stored. The key is the path
+/// of the value, such as `instance_info/image_source`.
 pub(super) type Values = BTreeMap<String, Value>;
 
-/// Returns the values of `info` under `keys`, by their paths below `field`.
+/// Returns the values that `info` has for `keys`, each under the path `<field>/<key>`.
 fn values_in(field: &str, info: &Json, keys: &[&str]) -> Values {
     let all = info.to_map().into_iter();
     all.filter(|(key, _)| keys.contains(&key.as_str()))
@@ -86,8 +87,8 @@ pub(super) fn node_values(node: &NodeRecord) -> Values {
     all
 }
 
-/// Returns the tracked values of a volume target or connector. They include the node, so that a
-/// move to another node counts as naming the volume or initiator again.
+/// Returns the tracked values of a volume target or connector. Each value includes the node's id,
+/// so whoever moves the target or connector to another node becomes its author.
 pub(super) fn volume_values(object: &Object) -> Values {
     let body = || Value::Object(object.body.to_map());
     let (path, value) = match object.kind {
@@ -117,7 +118,7 @@ fn hash(path: &str, value: &Value) -> u32 {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Author {
-    /// `None`: an operator, or a service such as Nova.
+    /// The project that wrote the value; `None` if an operator or a service such as Nova wrote it.
     project: Option<Box<str>>,
     hash: u32,
 }
@@ -178,8 +179,9 @@ impl Authors {
 }
 
 /// Returns the projects whose resources may be used for a value by this author: all projects for an
-/// operator, and otherwise the author's own. If the author is no longer the node's owner or lessee,
-/// the result is no project, so that the next project cannot use the author's resources.
+/// operator, and otherwise only the author's project. If that project is no longer the node's owner
+/// or lessee, only public resources may be used, so that the node's next project cannot use the
+/// author's resources.
 fn tenant(node: &NodeRecord, author: &Author) -> Tenant {
     match &author.project {
         None => Tenant::default(),
@@ -208,8 +210,9 @@ pub fn of_image(node: &NodeRecord) -> Tenant {
     author_in(node, IMAGE).map_or_else(|| tenant_without_author(node), |by| tenant(node, &by))
 }
 
-/// Returns the tenant among whose images a name in `instance_info/image_source` is looked up. Names
-/// are not unique, so a name written by an operator means an image of the owner or the lessee.
+/// Returns the projects whose images are searched if `instance_info/image_source` is an image name.
+/// Names are not unique across projects, so a name written by an operator is looked up only among
+/// the images of the node's owner and lessee.
 #[must_use]
 pub fn of_image_name(node: &NodeRecord) -> Tenant {
     let tenant = of_image(node);
@@ -241,7 +244,8 @@ pub fn of_volume(node: &NodeRecord, target: &Object) -> Tenant {
     author.map_or_else(|| tenant_without_author(node), |by| tenant(node, by))
 }
 
-/// Whether a volume connector was written by a project that has lost the node.
+/// Whether a volume connector was written by a project that is no longer the node's owner or
+/// lessee.
 pub(crate) fn is_of_former_project(node: &NodeRecord, connector: &Object) -> bool {
     let authors = Authors::of_object(connector);
     let author = authors.get(&volume_values(connector), CONNECTOR);
@@ -257,8 +261,8 @@ pub fn may_send_pull_secret(node: &NodeRecord, field: &str) -> bool {
     project(IMAGE).is_none_or(|by| project(&format!("{field}/{PULL_SECRET}")) == Some(by))
 }
 
-/// Returns the edit that stores whether a project starts the next inspection, or `None` if the
-/// record is up to date.
+/// Returns the edit that records whether the inspection about to start was requested by a project
+/// and not by an operator. Returns `None` if the record says so already.
 #[must_use]
 pub fn record_inspection_author(node: &NodeRecord, is_by_project: bool) -> Option<NodeEdit> {
     let value = json!(is_by_project.then_some(true));

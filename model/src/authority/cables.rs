@@ -8,8 +8,9 @@ use crate::node::record::NodeRecord;
 use crate::object::Object;
 use crate::state::ClusterState;
 
-/// Another node that is in use and names the switch port of `port`. A parent and its children, such
-/// as a server and its DPU, share their cables.
+/// Returns another node that has a port on the same switch port as `port`, and that is deployed or
+/// in a transitional provision state. A parent node and its children, such as a server and its DPU,
+/// share their cables and do not count as other users for each other.
 #[must_use]
 pub fn other_user(state: &ClusterState, node: &NodeRecord, port: &Object) -> Option<NodeId> {
     let family = |node: &NodeRecord| node.parent_node.unwrap_or(node.id);

@@ -1,4 +1,5 @@
-//! Removes a project's data when an edit takes a node from its owner or lessee.
+//! Removes a project's data from a node when an edit ends that project's role as the node's owner
+//! or lessee.
 
 use super::authors;
 use crate::json::Json;
@@ -15,9 +16,10 @@ pub(crate) fn loses_project(old: &NodeRecord, new: &NodeRecord) -> bool {
     has_left(old.owner.as_deref(), new) || has_left(old.lessee.as_deref(), new)
 }
 
-/// Whether a project loses the node and no instance needs the data that the project has prepared on
-/// it. A node with an `instance_uuid` counts as needed by that instance. The exception is a failed
-/// deployment whose project (the lessee, or else the owner) is the one that leaves.
+/// Whether a project stops being the node's owner or lessee, and no instance needs the data that
+/// the project has stored in the node. If the node has an `instance_uuid`, that instance is assumed
+/// to need the data. The exception is a node in `deploy failed` if the leaving project is the one
+/// that used the node: the lessee, or the owner if there is no lessee.
 pub(crate) fn ends_use(old: &NodeRecord, new: &NodeRecord) -> bool {
     let user = old.lessee.as_deref().or(old.owner.as_deref());
     let is_abandoned = new.provision_state == ProvisionState::DeployFailed && has_left(user, new);

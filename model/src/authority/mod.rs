@@ -1,12 +1,12 @@
 //! Decides on whose authority baton uses the resources that a record names
 //! (docs/explanation/threat-model.md).
 //!
-//! baton's own logins reach the resources of all projects, so a value in a record must not grant
-//! more rights than its writer had. There are two cases:
+//! baton's own service credentials give access to the resources of all projects. A user must not
+//! gain that access by writing the name of a resource into a record. There are two cases:
 //!
 //! - Images, volumes, Neutron networks and runbooks belong to projects. [`authors`] stores the
-//!   project that named the resource. That project is checked at each use, regardless of who starts
-//!   the work.
+//!   project that named the resource. That project's rights are checked at each use, regardless of
+//!   who starts the operation.
 //! - VLANs, switch ports, files on a conductor and the like belong to no project. [`reserved`]
 //!   finds them in a change, and the API refuses the change unless the policy allows it.
 
@@ -22,7 +22,7 @@ use crate::state::ClusterState;
 use authors::{Authors, node_values, volume_values};
 use reserved::Reserved;
 
-/// The node that a command creates or edits, before and after it.
+/// Returns the node that `command` creates or edits, as it is before and after the command.
 fn nodes<'a>(
     state: &'a ClusterState,
     command: &Command,
@@ -41,7 +41,8 @@ fn nodes<'a>(
     }
 }
 
-/// The object that a command creates or replaces, before and after it.
+/// Returns the object (a record other than a node, such as a port) that `command` creates or
+/// replaces, as it is before and after the command.
 fn objects<'a, 'b>(
     state: &'a ClusterState,
     command: &'b mut Command,
@@ -57,13 +58,13 @@ fn objects<'a, 'b>(
     }
 }
 
-/// Extends `command` so that it records `caller` as the author of the values that it sets. Returns
-/// those of the values that only operators may set. `caller` is a project, or `None` for a caller
-/// who may change all nodes. An edit that takes a node from a project is also extended to remove
-/// that project's `instance_info`.
+/// Extends `command` so that it records `caller` as the author of the values that the command sets.
+/// Returns the values among them that only operators may set. `caller` is the project of the API
+/// user, or `None` for a user who may change all nodes. If the command removes a project as a
+/// node's owner or lessee, it is also extended to remove that project's `instance_info`.
 ///
-/// The result is based on the record in `state`. The caller must ensure that the command is refused
-/// if that record changes before the command is applied.
+/// The result is based on the record in `state`. The calling code must ensure that the command is
+/// refused if that record changes before the command is applied.
 #[must_use]
 pub fn attribute(
     state: &ClusterState,
@@ -82,9 +83,9 @@ pub fn attribute(
         let after = node_values(&new);
         let authors = stored.after(&before, &after, caller);
         match command {
-            // If no tracked value changes, add no edit, even if some stored authors are outdated.
-            // While work runs on a node, only flags such as `maintenance` can be edited, so an
-            // extra edit would get such a request refused.
+            // If no value with a tracked author changes, add no edit, even if some stored authors
+            // are outdated. While a node is locked, only flags such as `maintenance` can be edited.
+            // An extra edit of the authors would make a request to set such a flag fail.
             _ if before == after || authors == stored => {}
             Command::NodeCreate(record) => authors.into_edit().apply(record),
             Command::NodeEdit(edit) => edit.edits.push(authors.into_edit()),

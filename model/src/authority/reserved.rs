@@ -18,7 +18,7 @@ pub enum Reason {
     /// It names a file or TCP port on the conductor's host, or a URL that the conductor fetches and
     /// passes to the machine unchanged.
     Conductor,
-    /// It names a server of Nova, which gets the power events of the machine.
+    /// It names a Nova instance. Nova is told about the machine's power changes for that instance.
     Instance,
     /// It names the BMC or a MAC address of another project's machine.
     Machine,
@@ -55,8 +55,9 @@ fn driver_info_reason(key: &str, value: &Value) -> Option<Reason> {
     if value.is_null() || value == "" {
         None
     } else if key == "idle_network" || NETWORK_KEYS.contains(&key) && text.contains('/') {
-        // A network that is given as a VLAN setting always contains a slash. The node's network
-        // interface is ignored here, because it could be changed after this check.
+        // A network value that specifies VLANs for a switch port always contains a slash. Such a
+        // value is reserved regardless of the node's `network_interface`, because that interface
+        // could be changed after this check.
         Some(Reason::Switch)
     } else {
         let is_fetched = BOOT_FILE_KEYS.contains(&key) && glance_id(text).is_none();
@@ -121,8 +122,9 @@ pub(super) fn in_node(
 /// Returns a reserved value in the arguments of `steps`, if any.
 ///
 /// The conductor fetches a firmware URL and sends the content to the BMC. The project that owns the
-/// node chooses that BMC, so it could read any URL that the conductor can reach. The project must
-/// therefore prove with a checksum that it already knows the content.
+/// node chooses the BMC's address. By naming its own server, the project could read any URL that
+/// the conductor can reach. The project must therefore prove with a checksum that it already knows
+/// the content.
 #[must_use]
 pub fn in_steps(steps: &[Value]) -> Option<Reserved> {
     let lists = steps
@@ -155,8 +157,8 @@ pub(super) fn in_object(state: &ClusterState, old: Option<&Object>, new: &Object
     }
 }
 
-/// Returns the reserved values set in a port or port group; `other_kind` is the other of these two
-/// kinds.
+/// Returns the reserved values set in a port or port group. `other_kind` is `Portgroup` if `new` is
+/// a port, and `Port` if `new` is a port group.
 fn in_port(
     state: &ClusterState,
     old: Option<&Object>,
@@ -177,8 +179,8 @@ fn in_port(
     if new.kind == Kind::Port && (is_moved || had != vlans) && !vlans.is_null() {
         found.push(Reserved::new("extra/switchport", Reason::Switch));
     }
-    // A MAC address is unique among ports and among port groups, but not across both. So check
-    // whether an object of the other kind has the address on another node.
+    // No two ports have the same MAC address, and no two port groups, but a port and a port group
+    // can. So check whether an object of `other_kind` has the address on another node.
     let address = after["address"].as_str();
     let address = address.filter(|_| is_moved || before["address"] != after["address"]);
     let holder = address.and_then(|address| state.objects().by_address(other_kind, address));

@@ -8,17 +8,18 @@ use std::collections::VecDeque;
 
 /// How long output is kept: a crash in the evening can still be read in the morning.
 const AGE_MAX_MS: u64 = 24 * 3_600_000;
-/// The resolution of line timestamps: `marks` gets at most one entry per minute. For one day, that
-/// is 1,440 entries of 16 bytes, or 23 KiB.
+/// The resolution of line timestamps: `History::marks` gets at most one timestamp per minute. For
+/// one day, that is 1,440 timestamps of 16 bytes, or 23 KiB.
 const MARK_EVERY_MS: u64 = 60_000;
-/// The amount of past output that a new reader gets first. It is enough for one screen of a
-/// firmware setup, which is large because each field has its own colour sequence.
+/// The amount of past output that a new reader gets first. It is enough for one screen of a BIOS
+/// setup menu, which takes many bytes because each field has its own colour escape sequence.
 const TAIL_BYTES: u64 = 16 << 10;
-/// Limit of lines that a search returns, keeping the newest. A Linux boot prints about 2,000.
+/// The maximum number of lines that a search returns; the newest are kept. A Linux boot prints
+/// about 2,000.
 const FOUND_MAX: usize = 5000;
 
 /// A kernel parameter whose value is masked in the output. The kernel of the deploy ramdisk prints
-/// it at boot, and the value gives control of the deploy agent.
+/// the parameter at boot, and anyone who knows the value can control the deploy agent.
 const SECRET: &str = "ipa-agent-token=";
 
 /// A bounded buffer of filtered console output. Positions count the bytes since it was created.
@@ -92,7 +93,8 @@ impl History {
         }
     }
 
-    /// Returns the output that a copy ending at `position` lacks, if any.
+    /// Returns the output from `position` on, if any, to update a copy of this history that ends at
+    /// `position`.
     #[must_use]
     pub fn excerpt(&self, position: u64) -> Option<Excerpt> {
         let text = self.since(Some(position));

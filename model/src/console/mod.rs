@@ -33,7 +33,8 @@ pub(crate) fn has_new_tenant(old: Option<&NodeRecord>, new: &NodeRecord) -> bool
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tenancy {
     /// The Raft log index at which this tenancy began. It distinguishes two tenancies whose other
-    /// fields are equal, even on a conductor that did not see the node's states between them.
+    /// fields are equal. So a conductor notices the change even if it did not see the node's
+    /// intermediate states.
     pub since: LogIndex,
     projects: [Option<Box<str>>; 2],
     instance: Option<Uuid>,

@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-/// Number of lines that are reported. The reason for a failed boot is in the last two or three.
+/// The number of lines that `Screen::last_lines` returns. The reason for a failed boot is in the
+/// last two or three lines.
 const LINES_MAX: usize = 3;
 /// The longest line that is kept.
 const CHARACTERS_MAX: usize = 160;

@@ -12,7 +12,8 @@ use std::sync::Arc;
 /// host keys.
 const TEXT_MAX: usize = 255;
 
-/// The keys of `redfish-ssh` besides those of Redfish.
+/// The `driver_info` keys that the `redfish-ssh` console interface reads in addition to the usual
+/// Redfish keys.
 pub const SSH_PROPERTIES: &[(&str, &str)] = &[
     (
         "redfish_ssh_command",
@@ -80,9 +81,8 @@ pub struct SshTarget {
     /// The password of that user.
     pub password: Secret<String>,
     /// Whether the console may be opened by a command in the BMC's shell. False if a tenant uses
-    /// the machine and the SSH user is the one that baton uses for Redfish. Nothing reliably keeps
-    /// the tenant from leaving the console for that shell, where the tenant would have baton's
-    /// rights.
+    /// the machine and the SSH user is the one that baton uses for Redfish. The tenant could escape
+    /// from the console to the BMC's shell, and would then have baton's rights on the BMC.
     pub may_use_shell: bool,
     /// `redfish_ssh_port`
     pub port: Option<u16>,

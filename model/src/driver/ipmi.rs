@@ -107,7 +107,7 @@ pub const PASSWORD_1_5_BYTES_MAX: usize = 16;
 pub const USERNAME_BYTES_MAX: usize = 16;
 /// Longest accepted host name; DNS allows 253 characters, Ironic 255.
 pub const ADDRESS_BYTES_MAX: usize = 255;
-/// Limit of characters of a value that an error message shows.
+/// The maximum number of characters of a value that an error message shows.
 const SHOWN_CHARS_MAX: usize = 1024;
 
 /// Every `driver_info` key of the ipmitool power interface, with its description for the API.
@@ -200,12 +200,12 @@ pub fn warnings(node: NodeId, driver_info: &Map<String, Value>) -> Vec<String> {
         .collect()
 }
 
-/// Reads the `driver_info` of a node. Checks run in Ironic's order: address present, protocol,
-/// ports, bridging, privilege, K_G, cipher suite, address well-formed; then what only baton checks,
-/// the bridge and lengths.
+/// Parses the `driver_info` of a node. Checks run in Ironic's order: address present, protocol,
+/// ports, bridging, privilege, K_G, cipher suite, address well-formed. The checks that only baton
+/// makes come last: the bridging route and the lengths of values.
 ///
 /// # Errors
-/// Ironic's text for the first key that does not fit.
+/// Ironic's message for the first invalid key.
 pub fn parse(
     node: NodeId,
     driver_info: &Map<String, Value>,

@@ -56,8 +56,9 @@ const TARGETS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Completes an edit from `stored` to `new`: removes each password whose target changes, unless
-/// the edit itself sets it (`is_set`). The API, inspection rules and the import all call this.
+/// Adjusts `new`, the edited version of `stored`: removes each password whose target has changed,
+/// unless the edit also sets that password (`is_set`). The API, inspection rules and the import
+/// from Ironic all call this.
 pub fn edit(stored: &Info, new: &mut Info, is_set: impl Fn(&str) -> bool) {
     for (password, _) in TARGETS {
         if !is_set(password) && !is_same_target(password, stored, new) {
@@ -73,8 +74,9 @@ pub fn edit(stored: &Info, new: &mut Info, is_set: impl Fn(&str) -> bool) {
 pub fn is_same_target(password: &str, stored: &Info, new: &Info) -> bool {
     let is_verified = setting(stored, "redfish_verify_ca") != "false";
     let is_same = |key: &&str| match *key {
-        // Without verification, the password was already sent to any server that responded at the
-        // address. No change of these two settings can make that worse.
+        // If the stored settings do not verify the BMC's certificate, the password is already sent
+        // to any server that responds at the address. No change of these two keys can make that
+        // worse.
         "redfish_verify_ca" | "redfish_ssh_host_key" if !is_verified => true,
         // Setting the user name for the first time keeps the password: a node that is enrolled in
         // several requests can get its password before its user name.

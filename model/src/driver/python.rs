@@ -49,7 +49,8 @@ pub fn flag(map: &Map<String, Value>, key: &str) -> Option<bool> {
     Some(bool_from_str(&display(value)) == Some(true))
 }
 
-/// Python's `repr`. The depth is bounded by the JSON parser that made the value.
+/// Writes Python's `repr(value)`. The recursion depth is bounded, because the JSON parser that
+/// produced the value limits nesting.
 fn write_repr(value: &Value, out: &mut String) {
     match value {
         Value::Null => out.push_str("None"),

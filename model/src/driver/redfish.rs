@@ -23,7 +23,7 @@ pub enum RedfishAuth {
 /// `redfish_verify_ca`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum VerifyCa {
-    /// Check against the system's (or `[redfish]verify_ca`'s) roots.
+    /// Check against the operating system's root certificates, or those in `[redfish]verify_ca`.
     Roots,
     /// Check against the CA file or directory at this path.
     Path(Box<str>),
@@ -61,8 +61,8 @@ pub struct RedfishTarget {
     pub tls_minimum: Option<TlsMinimum>,
 }
 
-/// Hashes only origin and system: targets are looked up for every read, and these two distinguish
-/// nearly all of them.
+/// Hashes only `origin` and `system_id`, for speed: a target is looked up for every read from a
+/// BMC, and these two fields distinguish nearly all targets.
 impl Hash for RedfishTarget {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.origin.hash(state);
@@ -70,7 +70,7 @@ impl Hash for RedfishTarget {
     }
 }
 
-/// The service root of a BMC whose address names no other (DSP0266 §6.2).
+/// The default path of the service root, used if `redfish_address` has no path (DSP0266 §6.2).
 pub const SERVICE_ROOT: &str = "/redfish/v1/";
 
 /// Longest accepted address; a DNS name has at most 253 characters, and the rest is for scheme,
@@ -118,11 +118,11 @@ pub const fn properties() -> &'static [(&'static str, &'static str)] {
     ]
 }
 
-/// Reads the `driver_info` of a node. Checks run in Ironic's order: address, system, CA,
+/// Parses the `driver_info` of a node. Checks run in Ironic's order: address, system id, CA,
 /// authentication, TLS.
 ///
 /// # Errors
-/// Ironic's text for the first key that does not fit.
+/// Ironic's message for the first invalid key.
 pub fn parse(
     node: NodeId,
     driver_info: &Map<String, Value>,
@@ -158,7 +158,7 @@ fn text_of(value: Option<&Value>) -> Option<Box<str>> {
         .map(|value| python::display(value).into_boxed_str())
 }
 
-/// Ironic's text for an unusable address. A password inside the address is not repeated.
+/// Returns Ironic's error for an unusable address. A password inside the address is masked.
 fn invalid_address(node: NodeId, address: &Value) -> DriverInfoError {
     let shown = Url::split(&python::display(address)).to_string();
     let shown: String = shown.chars().take(ADDRESS_BYTES_MAX).collect();
@@ -232,7 +232,7 @@ fn parse_authority(authority: &str) -> Option<String> {
     }
 }
 
-/// Characters of a path as it goes on the request line (RFC 3986 §3.3).
+/// Whether a byte may appear in the path of an HTTP request line (RFC 3986 §3.3).
 const fn is_path_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric()
         || matches!(
@@ -258,8 +258,8 @@ const fn is_path_byte(byte: u8) -> bool {
         )
 }
 
-/// `redfish_system_id`, quoted as Python's `urllib.parse.quote` does; relative paths start at the
-/// server's root.
+/// Parses `redfish_system_id` and percent-encodes it like Python's `urllib.parse.quote`. A relative
+/// path gets a leading slash.
 fn parse_system_id(
     node: NodeId,
     driver_info: &Map<String, Value>,

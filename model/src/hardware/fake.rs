@@ -1,9 +1,9 @@
 //! Fault injection for the fake interfaces.
 //!
 //! `driver_info/fake_failures` lists the operations that fail: `power`, `adopt`, `inspect`,
-//! `tear_down`, `rescue`, `unrescue`, or a step such as `deploy.deploy`. Each entry affects only
-//! the fake interface that performs the operation. The list is read when the work begins, so
-//! removing an entry repairs the machine.
+//! `tear_down`, `rescue`, `unrescue`, or a step such as `deploy.deploy`. An operation fails only if
+//! the interface that performs it is `fake`. The list is read each time the node starts an
+//! operation, so after an item is removed, the next attempt succeeds.
 
 use super::{FAKE, Slot};
 use crate::node::record::NodeRecord;
@@ -12,7 +12,8 @@ use serde_json::Value;
 /// The key in `driver_info`.
 pub const FAILURES: &str = "fake_failures";
 
-/// Returns the error message if `operation` is configured to fail on the interface in this slot.
+/// Returns the error message if `operation` is configured to fail and the node's interface in
+/// `slot` (such as `power` or `deploy`) is `fake`.
 #[must_use]
 pub fn failure(node: &NodeRecord, slot: Slot, operation: &str) -> Option<String> {
     let is_fake = slot.implementation(&node.interfaces) == FAKE;

@@ -1,4 +1,5 @@
-//! The slots of a node, and one enum for each with the interfaces that it can hold.
+//! The *slots* of a node, which are its kinds of interface, such as `boot` or `power`. Each slot
+//! has an enum of the interfaces that it can hold.
 //!
 //! An interface is stored and shown as its name. A name that this version does not know is kept as
 //! it is, so a record of any version can be read and written back unchanged.
@@ -16,8 +17,9 @@ pub const IPMITOOL: &str = PowerInterface::Ipmitool.as_str();
 /// The name of the Redfish interface, in each slot that has one.
 pub const REDFISH: &str = PowerInterface::Redfish.as_str();
 
-/// A name without a variant. The field is private, so that a known name has only one form, and
-/// boxed twice, so that an interface is no larger than a `Box<str>`.
+/// An interface name for which the enum has no variant. The field is private, so that a known name
+/// cannot be stored this way too. The name is boxed twice to get a thin pointer, so that the enum
+/// is no larger than a `Box<str>`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UnknownName(Box<Box<str>>);
 
@@ -112,7 +114,8 @@ slots! {
         Fake = "fake", Http = "http", HttpIpxe = "http-ipxe", Ipxe = "ipxe", Pxe = "pxe",
         RedfishHttps = "redfish-https", RedfishVirtualMedia = "redfish-virtual-media",
     }
-    // Serial over LAN has Ironic's name, although baton runs neither ipmitool nor socat.
+    // The interface for serial over LAN keeps Ironic's name `ipmitool-socat`, although baton runs
+    // neither ipmitool nor socat.
     Console, console: ConsoleInterface {
         Fake = "fake", Graphical = "redfish-graphical", Ipmi = "ipmitool-socat",
         NoConsole = "no-console", Ssh = "redfish-ssh",

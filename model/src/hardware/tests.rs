@@ -1,4 +1,5 @@
-//! Tests of the hardware tables: composition of nodes, Ironic's texts.
+//! Tests of the tables of hardware types: which interfaces a node gets, and that errors have
+//! Ironic's messages.
 
 use super::*;
 use crate::ids::WallMs;

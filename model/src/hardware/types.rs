@@ -1,6 +1,7 @@
-//! The tables: every hardware type with the interfaces it supports, and the `driver_info` keys of
-//! each interface. The lists hold names, because they include aliases; a test compares them with
-//! the enums.
+//! Tables of every hardware type with the interfaces it supports in each *slot* (kind of interface,
+//! such as `boot`), and of the `driver_info` keys of each interface. The tables hold strings and
+//! not enum variants, because they include vendor aliases such as `idrac-redfish`. A test checks
+//! the strings against the enums in `interfaces.rs`.
 
 use super::{BootInterface, ConsoleInterface, FAKE, IPMITOOL, REDFISH, RescueInterface, Slot};
 use crate::driver::{console, ipmi, redfish};
@@ -15,10 +16,10 @@ pub struct HardwareType {
     own: fn(Slot) -> &'static [&'static str],
 }
 
-/// The hardware type without hardware.
+/// The hardware type that needs no real machine.
 const FAKE_HARDWARE: &str = "fake-hardware";
 
-/// All hardware types. A new type needs one row here and one function.
+/// All hardware types. A new type needs an item here and a function that lists its interfaces.
 pub const HARDWARE_TYPES: &[HardwareType] = &[
     HardwareType {
         name: FAKE_HARDWARE,
@@ -66,8 +67,9 @@ impl HardwareType {
     }
 
     /// Whether a node of this type may use an interface. `fake-hardware` accepts every interface
-    /// that any type supports, so that real interfaces can be tried beside fake ones. The list of
-    /// `fake-hardware` itself is only used to choose defaults (Ironic `drivers/fake_hardware.py`).
+    /// that any type supports, so that real interfaces can be tried beside fake ones. For
+    /// `fake-hardware`, the list from `supported` only decides the defaults (Ironic
+    /// `drivers/fake_hardware.py`).
     #[must_use]
     pub fn accepts(&self, slot: Slot, name: &str) -> bool {
         self.supported(slot).contains(&name)

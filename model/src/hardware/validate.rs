@@ -18,17 +18,17 @@ use uuid::Uuid;
 /// that has a default, and can only use a service that is configured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Provided {
-    /// A kernel with the deploy agent.
+    /// A default kernel for booting the deploy agent.
     pub kernel: bool,
-    /// The ramdisk that goes with it.
+    /// A default ramdisk with the deploy agent.
     pub ramdisk: bool,
-    /// A login at the image service (Glance).
+    /// Credentials for the image service (Glance).
     pub images: bool,
     /// A network service (Neutron) that connects machines.
     pub networks: bool,
-    /// A login at the block storage service (Cinder).
+    /// Credentials for the block storage service (Cinder).
     pub volumes: bool,
-    /// Switches whose ports baton sets itself.
+    /// Network switches whose ports baton configures itself, without Neutron.
     pub switches: bool,
     /// The site has its own PXE servers, which boot the agent for an inspection.
     pub unmanaged_boot: bool,
@@ -243,8 +243,8 @@ fn iso(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation {
     }
 }
 
-/// The deploy agent needs an ISO image, or a kernel and a ramdisk (Ironic
-/// `deploy_utils.check_for_missing_params`).
+/// Validates that the node has what it needs to boot the deploy agent: an ISO image, or a kernel
+/// and a ramdisk (Ironic `deploy_utils.check_for_missing_params`).
 fn ramdisk(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation {
     if let Some((key, url)) = named_medium(node, is_rescue) {
         let is_web = url.starts_with("http://") || url.starts_with("https://");

@@ -3,7 +3,8 @@
 
 use super::{HardwareType, Slot};
 
-/// The interface that an alias stands for. Other names stand for themselves.
+/// Returns the generic interface for a vendor's alias, such as `redfish` for `idrac-redfish`. Any
+/// other name is returned unchanged.
 pub(super) fn resolve(name: &str) -> &str {
     match name {
         "idrac-redfish" => "redfish",

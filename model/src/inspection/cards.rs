@@ -1,4 +1,4 @@
-//! Processes the network cards in an inspection's inventory: lists them in `plugin_data`, and
+//! Processes the *cards* (NICs) in an inspection's inventory: lists them in `plugin_data`, and
 //! decides which Ironic ports the node gets and keeps.
 
 use super::lldp;
@@ -60,8 +60,9 @@ impl<'a> Cards<'a> {
         for sent in listed.take(PER_NODE_MAX) {
             let name = sent["name"].as_str().unwrap_or_default();
             let collected = plugin_data.get("lldp_raw").map(|all| &all[name]);
-            // Prefer the LLDP data in the inventory to that from the agent's `lldp` collector. The
-            // inventory was authenticated with the agent's token, and the collector's data was not.
+            // Prefer the LLDP data in the inventory to the data from the `lldp` collector of the
+            // deploy agent (IPA). The inventory was authenticated with the agent's token, and the
+            // collector's data was not.
             let collected = collected.filter(|_| sent["lldp"].get(0).is_none());
             let lldp_for = |hook| {
                 let is_on = options.hooks.contains(&hook);
@@ -131,8 +132,9 @@ impl<'a> Cards<'a> {
                 KeepPorts::Added => card.is_valid,
             });
         let kept: Vec<&str> = kept.map(|card| &*card.port.mac).collect();
-        // Delete ports only if `kept` has a card. It is empty with `KeepPorts::All`, and also if
-        // the inventory lists no cards, which does not mean that all cards were removed.
+        // Delete ports only if `kept` is not empty. `kept` is empty with `KeepPorts::All`. It is
+        // also empty if the inventory lists no cards, and such an inventory is no proof that all
+        // cards were removed.
         if !kept.is_empty() {
             let used = objects.iter().filter(|port| vif::vif_of(port).is_some());
             let used: Vec<Value> = used.map(|port| json!(port.id)).collect();
@@ -142,9 +144,9 @@ impl<'a> Cards<'a> {
                     || port.get("uuid").is_some_and(|id| used.contains(id))
             });
         }
-        // Update `pxe_enabled` only if the machine booted from one of its cards. After a boot from
-        // virtual media it would be cleared on all ports, and the node could no longer boot from
-        // the network.
+        // Update `pxe_enabled` only if the machine booted from one of its cards. Otherwise, a boot
+        // from virtual media would clear the flag on all ports, and the node could no longer boot
+        // from the network.
         let booted = self
             .all
             .iter()

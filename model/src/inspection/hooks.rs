@@ -1,5 +1,4 @@
-//! The inspection hooks (Ironic's processing steps for inspection data) other than those for
-//! network cards.
+//! The inspection hooks (Ironic's processing steps for inspection data), except those for NICs.
 
 use super::options::{Device, Hook, InspectionOptions};
 use crate::node::boot::set_capability;
@@ -10,9 +9,9 @@ use std::sync::Arc;
 
 type Fields = Map<String, Value>;
 
-/// The maximum number of accelerators in the properties of a node. They are limited because many
-/// API responses include the properties. The largest machines have 16 accelerators, each of which
-/// can appear as 8 devices.
+/// The maximum number of accelerators in the `properties` of a node. There is a limit because many
+/// API responses include `properties`. The largest machines have 16 accelerators, each of which can
+/// appear as 8 devices.
 const ACCELERATORS_MAX: usize = 128;
 
 /// The accelerators that Ironic knows without configuration, by their device id.
@@ -77,9 +76,9 @@ fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Whether a PCI device has the vendor id and the device id of `kind`. `key` is the field of `kind`
-/// with the device id. Case and a `0x` prefix are ignored, because Linux writes `10de` and Redfish
-/// `0x10DE`.
+/// Whether a PCI device has the vendor id and the device id of `kind`. `key` names the field of
+/// `kind` that holds the device id. Case and a `0x` prefix are ignored, because Linux writes `10de`
+/// and Redfish `0x10DE`.
 fn is_of(device: &Value, kind: &Device, key: &str) -> bool {
     let is_same = |found: &Value, wanted: Option<&String>| {
         let both = found.as_str().zip(wanted);
@@ -120,7 +119,7 @@ fn accelerators(configured: &[Device], devices: &[Value]) -> Value {
     let found = devices.iter().filter_map(|device| {
         let mut kinds = configured.iter().chain(&built_in);
         let mut found = json!(kinds.find(|kind| is_of(device, kind, "device_id"))?);
-        // Such as `0000:3b:00.0`.
+        // A PCI address looks like `0000:3b:00.0`; a text of more than 16 bytes is dropped.
         found["pci_address"] = json!(device["bus"].as_str().filter(|bus| bus.len() <= 16));
         Some(found)
     });

@@ -7,7 +7,8 @@ use std::net::IpAddr;
 
 /// The maximum length of an LLDP value, whose length field has nine bits.
 const VALUE_BYTES_MAX: usize = 511;
-/// A frame of 1500 bytes cannot hold more non-empty values.
+/// The maximum number of TLVs that are parsed. It is a generous limit for one LLDP frame of 1500
+/// bytes.
 const VALUES_MAX: usize = 256;
 
 /// The system capabilities of a switch, from the second lowest bit upwards.
@@ -19,7 +20,7 @@ const ROLES: &str =
 const MODES: &str = "10BASE-T hdx,10BASE-T fdx,10BASE-T4,100BASE-TX hdx,100BASE-TX fdx,100BASE-T2 hdx,100BASE-T2 fdx,PAUSE fdx,\
     Asym PAUSE fdx,Sym PAUSE fdx,Asym and Sym PAUSE fdx,1000BASE-X hdx,1000BASE-X fdx,1000BASE-T hdx,1000BASE-T fdx";
 
-/// Media by their number (RFC 4836, `dot3MauType`).
+/// The names of the media types, indexed by their number (RFC 4836, `dot3MauType`).
 const MEDIA: &str = "Unknown,AUI,10BASE-5,FOIRL,10BASE-2,10BASE-T duplex mode unknown,10BASE-FP,10BASE-FB,\
     10BASE-FL duplex mode unknown,10BROAD36,10BASE-T half duplex,10BASE-T full duplex,10BASE-FL half duplex,\
     10BASE-FL full duplex,100 BASE-T4,100BASE-TX half duplex,100BASE-TX full duplex,100BASE-FX half duplex,\
@@ -124,8 +125,8 @@ impl Switch {
     }
 }
 
-/// Returns those of the comma-separated names in `all` whose bit is set. The first name belongs to
-/// bit 1; bit 0 has no name.
+/// `all` is a comma-separated list with one name per bit. Returns the names whose bit is set in
+/// `bits`. The first name belongs to bit 1; bit 0 has no name.
 fn names(all: &str, bits: u16) -> Vec<&str> {
     let set = all
         .split(',')

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// A kind of PCI device, with the keys that Ironic has for it.
+/// Describes a model of PCI device, with the keys of Ironic's configuration, such as `vendor_id`.
 pub type Device = BTreeMap<String, String>;
 
 /// The options of the `[inspector]` section.
@@ -32,20 +32,21 @@ pub struct InspectionOptions {
     pub allows_unmanaged: bool,
 }
 
-/// Ironic's inspection hooks.
+/// Ironic's inspection hooks: the steps that process inspection data. A hook marked "always runs"
+/// need not be listed in the option `hooks`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hook {
-    /// Fails if the agent reports an error.
+    /// Fails the inspection if the deploy agent reports an error.
     RamdiskError,
-    /// Capabilities for CPU flags.
+    /// Sets node capabilities according to the CPU flags.
     CpuCapabilities,
-    /// Capabilities that count PCI devices.
+    /// Sets node capabilities with the numbers of PCI devices.
     PciDevices,
-    /// The property `accelerators`.
+    /// Sets the node property `accelerators`.
     Accelerators,
-    /// `physical_network` of ports.
+    /// Sets `physical_network` of ports.
     PhysicalNetwork,
-    /// The data of the collector `extra-hardware` as a tree.
+    /// Converts the data of the agent's `extra-hardware` collector into a tree.
     ExtraHardware,
     /// If exactly one disk was added since the previous inspection, makes it the root device.
     RaidDevice,
@@ -54,23 +55,23 @@ pub enum Hook {
     /// Sets `local_link_connection` of ports from LLDP data, including the data of the agent's
     /// `lldp` collector.
     LocalLinkConnection,
-    /// The lists of network cards; always done.
+    /// Lists the NICs in `plugin_data`; always runs.
     ValidateInterfaces,
-    /// Ports; always done.
+    /// Creates and updates ports; always runs.
     Ports,
-    /// `cpu_arch`; always done.
+    /// Sets the property `cpu_arch`; always runs.
     Architecture,
-    /// `cpus`; always done.
+    /// Sets the property `cpus`; always runs.
     Cpus,
-    /// `memory_mb`; always done.
+    /// Sets the property `memory_mb`; always runs.
     Memory,
-    /// The capability `boot_mode`; always done.
+    /// Sets the capability `boot_mode`; always runs.
     BootMode,
-    /// `local_gb`; always done.
+    /// Sets the property `local_gb`; always runs.
     RootDevice,
 }
 
-/// Which network cards get a port.
+/// Which cards (NICs) get an Ironic port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum AddPorts {
     /// Cards with a cable; all cards if none has one.
@@ -92,8 +93,8 @@ pub enum KeepPorts {
     /// All ports.
     #[default]
     All,
-    /// Ports whose card is in the machine.
+    /// Ports whose NIC is in the machine.
     Present,
-    /// Ports whose card [`AddPorts`] selects.
+    /// Ports whose NIC is selected by [`AddPorts`].
     Added,
 }

@@ -20,8 +20,8 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    /// Returns the ports among `objects`, together with the ports that will be created for the
-    /// network cards in `found`.
+    /// Returns the ports among `objects` (the records that belong to the node), together with the
+    /// ports that will be created for the NICs in `found`.
     pub(super) fn new(objects: &[Arc<Object>], found: &[FoundPort]) -> Self {
         let mut now = BTreeMap::<String, Fields>::new();
         for port in objects.iter().filter(|object| object.kind == Kind::Port) {

@@ -1,9 +1,9 @@
-//! The stored data of a running inspection: one object of [`Kind::Report`], which the API never
-//! shows.
+//! The *report*: the stored data of a running inspection. It is one record of [`Kind::Report`],
+//! which the API never shows.
 //!
-//! The agent sends the data of its collectors only once, to any conductor, and the data cannot be
-//! requested again. So it is stored in the replicated state. The object is deleted when the machine
-//! is booted again or the inspection ends.
+//! The deploy agent (IPA) sends the data of its inspection collectors only once, to any conductor,
+//! and the data cannot be requested again. So the data is stored in the replicated state. The
+//! report is deleted when the machine is booted again or the inspection ends.
 
 use crate::json::Json;
 use crate::machine::WebCall;
@@ -27,9 +27,11 @@ pub struct Report {
     /// come from the real agent.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_conflict: bool,
-    /// The `api-call` requests of rules, to be sent after the findings are stored.
+    /// The HTTP requests of `api-call` actions in inspection rules. They are sent after the results
+    /// of the inspection are stored.
     pub calls: Vec<WebCall>,
-    /// The edits that rules make to the node after these requests.
+    /// The edits of the node by inspection rules. They are applied after the requests in `calls`
+    /// are sent.
     pub decided: Vec<NodeEdit>,
 }
 
@@ -49,8 +51,8 @@ impl Report {
     }
 }
 
-/// Returns the collector data to store: all of them, or an error in the agent's format if they are
-/// too large or unreadable (`None`).
+/// Returns the collector data to store. If `collected` is too large, or is `None` because it was
+/// unreadable, returns an error in the agent's format instead.
 #[must_use]
 pub fn kept(collected: Option<Map<String, Value>>) -> Json {
     let all = collected.as_ref().map(Json::from_map);
@@ -88,8 +90,9 @@ pub fn after(state: &ClusterState, node: &NodeRecord, collected: &Json) -> Optio
         },
         Some(first) => {
             let first = Report::among(std::slice::from_ref(first));
-            // Older versions of baton ignore a second report. So conflicts are recorded only from
-            // feature level 3, which all conductors must support.
+            // Older versions of baton ignore a second report, and all conductors must compute the
+            // same state. So a conflict is recorded only from feature level 3 on, when every
+            // conductor runs a version that does the same.
             let is_conflict = state.level() >= 3 && first.collected.to_map() != collected.to_map();
             (is_conflict && !first.has_conflict).then_some(Report {
                 has_conflict: true,
@@ -106,8 +109,8 @@ pub(crate) fn is_outdated(old: &NodeRecord, new: &NodeRecord) -> bool {
     !is_inspected(new) || (boot(new).is_some() && boot(new) != boot(old))
 }
 
-/// All objects that the inspection of this node reads: rules, ports, the former inventory and the
-/// report.
+/// Returns all records that the inspection of this node reads: inspection rules, ports, the
+/// previous inventory and the report.
 #[must_use]
 pub fn inputs(objects: &Objects, node: &NodeRecord) -> Vec<Arc<Object>> {
     let own = [Kind::Port, Kind::Inventory, Kind::Report].into_iter();

@@ -8,7 +8,8 @@ use crate::inspection::ports::check_field;
 use crate::node::boot::set_capability;
 use serde_json::{Map, Value};
 
-/// The actions with their required arguments, in the positional order that older rules use.
+/// The actions with their required arguments. The order of the arguments matters for rules in the
+/// older format, which give them as a list.
 const ACTIONS: &[(&str, &[&str])] = &[
     ("fail", &["msg"]),
     ("log", &["msg"]),
@@ -52,15 +53,15 @@ pub fn check(action: &Value) -> Result<(), String> {
             if op.ends_with("-port-attribute") {
                 return check_field(field, &Value::Null);
             }
-            // Accept `driver`, although rules cannot change it. Rules written for Ironic set it on
-            // discovered machines, and setting the driver that the node already has changes
-            // nothing.
+            // Accept the field `driver`, although rules cannot change it. Rules written for Ironic
+            // set `driver` on discovered machines, and setting the driver that the node already has
+            // is harmless.
             if field == "driver" {
                 return Ok(());
             }
             super::edit(field, &Value::Null).map(drop).or_else(|error| {
-                // Only the field name can be checked now, so ignore errors about the null that is
-                // passed in place of the value.
+                // The real value is only known when the rule runs, so null was passed in its place.
+                // Report only errors about the field name, and ignore errors about that null.
                 if error.contains("cannot change") {
                     Err(error)
                 } else {
@@ -169,7 +170,8 @@ fn object() -> Value {
     Value::Object(Map::new())
 }
 
-/// Returns the parent object of a path, creating it if missing, and the last segment.
+/// Returns the JSON object that contains the last segment of `path`, and that segment. Missing
+/// objects along the path are created.
 fn holder<'a, 'p>(
     map: &'a mut Map<String, Value>,
     path: &'p str,

@@ -1,5 +1,5 @@
-//! The action `api-call`. It only records the request, which the inspection sends after storing its
-//! findings.
+//! The `api-call` action of inspection rules. The action only records the HTTP request. The
+//! inspection sends the request later, after it has stored its results.
 
 use super::template::fill_url;
 use crate::machine::WebCall;
@@ -12,10 +12,11 @@ pub(super) const CALLS_MAX: usize = 8;
 const TIMEOUT_SECONDS_MAX: f64 = 60.0;
 /// Ironic's default.
 const TIMEOUT_SECONDS: f64 = 5.0;
-/// The limit of common web servers for the head of a request.
+/// The maximum size of a request's URL and headers. Common web servers have the same limit.
 const REQUEST_BYTES_MAX: usize = 8 << 10;
 
-/// The optional arguments, in Ironic's order. The last two have no effect: a request is sent once.
+/// The optional arguments, in Ironic's order. `retries` and `backoff_factor` have no effect,
+/// because a request is never retried.
 pub(super) const OPTIONAL: &[&str] =
     &["headers", "proxies", "timeout", "retries", "backoff_factor"];
 

@@ -7,7 +7,8 @@ use serde_json::{Map, Value};
 use std::cell::Cell;
 use std::cmp::Ordering;
 
-/// The operators with their required arguments, in the positional order that older rules use.
+/// The operators with their required arguments. The order of the arguments matters for rules in the
+/// older format, which give them as a list.
 const OPERATORS: &[(&str, &[&str])] = &[
     ("eq", &["values"]),
     ("lt", &["values"]),
@@ -22,7 +23,8 @@ const OPERATORS: &[(&str, &[&str])] = &[
     ("is-false", &["value"]),
 ];
 
-/// Returns the name of an operation and its arguments by name.
+/// Returns the operator name of an operation (a condition or an action), and a map of its
+/// arguments.
 ///
 /// # Errors
 /// The operation is unknown, or an argument is missing or unknown.
@@ -117,13 +119,15 @@ fn holds_once(condition: &Value, view: &Map<String, Value>) -> Result<bool, Stri
         .as_str()
         .is_some_and(|op| op.starts_with('!'));
     let is_about_absence = matches!(&*op, "is-empty" | "is-none" | "is-true" | "is-false");
-    // A regular expression is not a template: its braces are its own syntax.
+    // Do not fill placeholders in the argument `regex`, where braces are part of the regular
+    // expression.
     for (_, argument) in arguments.iter_mut().filter(|(name, _)| *name != "regex") {
         *argument = match fill(argument, view, &Cell::new(INSERTED_BYTES_MAX)) {
             Ok(filled) => filled,
             // A missing value counts as null.
             Err(_) if is_about_absence => Value::Null,
-            // Any other operator is false for a missing value.
+            // With any other operator, a missing value makes the condition false, or true if it is
+            // negated with `!`.
             Err(_) => return Ok(is_negated),
         };
     }

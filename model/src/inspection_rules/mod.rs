@@ -70,8 +70,8 @@ impl Subject {
             "uuid": node.id,
             "name": node.name,
             "driver": node.driver,
-            // Passwords are masked here. An unmasked password afterwards must therefore have been
-            // set by a rule.
+            // Passwords are masked here. So any password that is not masked after the rules have
+            // run was set by a rule.
             "driver_info": masked(&node.driver_info, Audience::Automation),
             "properties": object(&node.properties),
             "instance_info": object(&node.instance_info),
@@ -127,7 +127,7 @@ fn driver_info(node: &NodeRecord, edited: &Value) -> Value {
     new
 }
 
-/// One field as an edit of the node.
+/// Returns the `NodeEdit` that sets the node's field `name` to `value`.
 fn edit(name: &str, value: &Value) -> Result<NodeEdit, String> {
     let wrong = |wanted: &str| format!("the node's field `{name}` must be {wanted}");
     let text = || match value {
@@ -164,11 +164,11 @@ fn edit(name: &str, value: &Value) -> Result<NodeEdit, String> {
     })
 }
 
-/// Applies the rules among `objects` to an inspected node. `node` has the properties that the
-/// inspection found, and `plugin_data` the other findings.
+/// Applies the inspection rules among `objects` to an inspected node. `node` has the properties
+/// that the inspection found, and `plugin_data` has its other results.
 ///
 /// # Errors
-/// A rule has failed the inspection, or cannot be executed.
+/// A rule's `fail` action has ended the inspection, or a rule cannot be executed.
 pub(crate) fn apply(
     objects: &[Arc<Object>],
     node: &NodeRecord,

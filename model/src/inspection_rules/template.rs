@@ -8,8 +8,9 @@ use std::cell::Cell;
 /// memory.
 pub(super) const INSERTED_BYTES_MAX: usize = 256 << 10;
 
-/// Fills the placeholders in every string of `value`. A string that is a single placeholder becomes
-/// the value itself, even a number or a list. `left` is how many bytes may still be inserted.
+/// Fills the placeholders in every string of `value`. If a string consists of just one placeholder,
+/// the result keeps the JSON type of the inserted value, such as a number or a list. `left` is how
+/// many bytes may still be inserted.
 ///
 /// # Errors
 /// A placeholder has no value, or the limit is exceeded.
@@ -34,8 +35,8 @@ pub(super) fn fill(
     })
 }
 
-/// Fills the placeholders after the host of a URL. Values are percent-encoded, so they cannot add
-/// parameters or path segments.
+/// Fills the placeholders in the path and the query of a URL. Values are percent-encoded, so they
+/// cannot add parameters or path segments.
 pub(super) fn fill_url(url: &str, view: &Map<String, Value>) -> Result<String, String> {
     let filled = fill_text(url, view, &Cell::new(INSERTED_BYTES_MAX), |shown| {
         let is_dot_segment = shown == "." || shown == "..";

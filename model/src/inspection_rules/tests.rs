@@ -1,4 +1,4 @@
-//! Inspection rules on a machine, one operator and action at a time.
+//! Tests that apply inspection rules to a sample node, one operator or action at a time.
 
 use super::*;
 use crate::ids::{NodeId, WallMs};
@@ -150,7 +150,7 @@ fn each_operator_says_what_it_does_in_ironic() {
             json!({"op": "matches", "args": {"value": "{inventory[cpu][count]}", "regex": "[0-9]{2}"}}),
             true,
         ),
-        // A rule does not match a machine that lacks the value.
+        // If the inventory lacks the value, a condition is false, and its negation is true.
         (
             json!({"op": "eq", "args": ["{inventory[gpu][name]}", "H100"]}),
             false,
@@ -210,12 +210,12 @@ fn what_cannot_be_done_fails_with_the_rule_and_the_reason() {
         copied.contains("copy") && !copied.contains("s3cret"),
         "{copied}"
     );
-    // A password may have brackets.
+    // Braces that form no known placeholder are kept, because a password can contain them.
     assert_eq!(
         extra("/extra/word", "pa}s{s}{1}"),
         r#"{"word":"pa}s{s}{1}"}"#
     );
-    // Each action doubles the output of the previous one.
+    // Each action doubles the output of the previous one, until the size limit stops the rule.
     let twice = json!({"op": "set-plugin-data", "args": {"path": "a", "value": "{plugin_data[a]}{plugin_data[a]}"}});
     let mut actions =
         vec![json!({"op": "set-plugin-data", "args": {"path": "a", "value": "abcd"}})];

@@ -3,7 +3,7 @@
 use crate::json::Json;
 use serde::{Deserialize, Serialize};
 
-/// A sequence of steps.
+/// A kind of operation that consists of a list of steps, as in Ironic.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum Flow {
     /// Clean steps, manual or automated.
@@ -43,17 +43,18 @@ pub enum AgentCall {
     RunStep {
         /// The flow that the step belongs to.
         flow: Flow,
-        /// How many steps the agent has carried out since it was started, without this one.
+        /// The number of steps that the agent has run before this one, counted from the agent's
+        /// start.
         number: u32,
         /// The step, as it was listed.
         step: Json,
-        /// [`AgentSteps::version`] of the list.
+        /// The [`AgentSteps::version`] that the agent returned when it listed its steps.
         version: Json,
     },
-    /// Write what is in memory to the disks, and make the written disk bootable.
+    /// Flush cached writes to the disks, and make the disk with the new image bootable.
     FinishDisk,
-    /// Shut down the agent's API. This is for a machine that is not switched off before it joins
-    /// the networks of its instance. It is not an error if the agent is gone already.
+    /// Shut down the agent's API. This is for a machine that stays powered on while it is connected
+    /// to the networks of its instance. It is not an error if the agent is gone already.
     LockDown,
 }
 

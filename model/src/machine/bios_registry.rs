@@ -7,9 +7,9 @@ use uuid::Uuid;
 /// The part of a Redfish attribute registry that the API shows.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct BiosRegistry {
-    /// A hash of the body, so identical machines share one registry.
+    /// A hash of `body`. Machines with identical registries thus share one stored copy.
     pub id: Uuid,
-    /// For the name of each setting, a list with the values of [`Self::FIELDS`].
+    /// Maps the name of each setting to a list of its values, in the order of [`Self::FIELDS`].
     pub body: Json,
 }
 

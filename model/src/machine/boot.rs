@@ -108,7 +108,7 @@ pub struct BootOrder {
 pub struct BootState {
     /// The device that overrides the firmware's own order.
     pub device: Option<BootDevice>,
-    /// Whether the override stays.
+    /// Whether the override applies to all boots, and not only to the next.
     pub persistent: Option<bool>,
     /// The mode.
     pub mode: Option<BootMode>,

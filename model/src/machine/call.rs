@@ -9,7 +9,7 @@ use crate::level::Since;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// One request to a machine: to its BMC, or else a [`ProvisionCall`].
+/// One request concerning a machine. It goes to the BMC, unless it is a [`ProvisionCall`].
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Call {
     /// Reads the power state, and opens a BMC session where there is none.
@@ -45,7 +45,8 @@ pub enum Call {
     /// Reads the sensors of one source.
     #[serde(serialize_with = "Since::<2>::variant")]
     ReadSensors(SensorSource),
-    /// Reads the task of a job at this path.
+    /// Reads the Redfish task at this path, which shows the progress of a BMC job such as a
+    /// firmware update.
     #[serde(serialize_with = "Since::<2>::variant")]
     ReadTask(Box<str>),
     /// Reads the RAID controllers.
@@ -90,8 +91,8 @@ impl Call {
         }
     }
 
-    /// Whether the call may change the machine. Such a call must be recorded in the node's lock
-    /// (its `Intent`) before it is sent.
+    /// Whether the call can change the machine. Such a call must be recorded in the node's lock
+    /// (the `Intent` in its record) before it is sent.
     #[must_use]
     pub const fn is_write(&self) -> bool {
         matches!(self, Self::Send { .. })
@@ -104,8 +105,9 @@ impl Call {
         matches!(self, Self::ReadTask(task) if task.starts_with(Receipt::UPLOAD))
     }
 
-    /// Whether the call may be sent only while this conductor has the lease on the node: its
-    /// session in the cluster is alive and it holds the node's lock.
+    /// Whether the call may be sent only while this conductor has the *lease* on the node. Having
+    /// the lease means that the conductor's right to manage nodes has not expired, and that it
+    /// holds the node's lock.
     #[must_use]
     pub const fn needs_lease(&self) -> bool {
         match self {
@@ -114,8 +116,9 @@ impl Call {
         }
     }
 
-    /// Whether the call may wait for the machine or needs many requests. It then gets the timeout
-    /// of a command, and its duration is not a measure of network latency.
+    /// Whether the call can be slow, because it waits for the machine or needs many requests. Such
+    /// a call gets the same timeout as a BMC command, and its duration is not used to estimate
+    /// network latency.
     #[must_use]
     pub const fn is_long(&self) -> bool {
         match self {

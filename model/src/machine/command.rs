@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
 
-/// A single command to a machine. The caller has to wait for its effect.
+/// A single command to a machine's BMC. Success only means that the BMC has accepted the command;
+/// the caller has to wait for its effect.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum BmcCommand {
     /// Changes the machine's power state, or sends it a diagnostic interrupt (NMI).
@@ -19,7 +20,7 @@ pub enum BmcCommand {
     SetBootDevice(BootOrder),
     /// Boot in this mode: Redfish `BootSourceOverrideMode`.
     SetBootMode(BootMode),
-    /// Boot signed code only, or any: Redfish `SecureBootEnable`.
+    /// Enable or disable secure boot: Redfish `SecureBootEnable`.
     SetSecureBoot(bool),
     /// Change these BIOS settings at the next start: values by name.
     ApplyBios(Json),
@@ -27,15 +28,15 @@ pub enum BmcCommand {
     ResetBios,
     /// Set an indicator LED.
     SetIndicator(Indicator),
-    /// Send bytes as they are, such as `0x00 0x01`.
+    /// Send a raw IPMI request, given as bytes such as `0x00 0x01`.
     SendRaw(Box<str>),
     /// Restart the BMC.
     ResetBmc {
         /// Whether to keep the BMC's sessions and settings, where it supports that.
         warm: bool,
     },
-    /// Take virtual media out: of the drives of this kind (`cd`, `dvd`, `usb`, `floppy`), or of
-    /// all.
+    /// Eject virtual media from the drives of this kind (`cd`, `dvd`, `usb`, `floppy`), or from all
+    /// drives if `None`.
     EjectMedia(Option<Box<str>>),
     /// Create an event subscription with these fields of a Redfish `EventDestination`.
     Subscribe(Json),
@@ -43,7 +44,8 @@ pub enum BmcCommand {
     Unsubscribe(Box<str>),
     /// Put the image at this address into the virtual CD drive, in place of what is in it.
     InsertMedia(Box<str>),
-    /// Start a job. The number distinguishes it from the other jobs of its node.
+    /// Start a job: an operation that the BMC carries out asynchronously. The number distinguishes
+    /// the job from the node's other jobs.
     #[serde(serialize_with = "Since::<2>::variant")]
     Job(Box<(u64, Job)>),
     /// Delete all entries of the event log.
@@ -55,7 +57,7 @@ pub enum BmcCommand {
 }
 
 impl BmcCommand {
-    /// The boot device that it sets.
+    /// Returns the boot device override that this command sets, if any.
     pub fn boot_order(&self) -> Option<BootOrder> {
         match self {
             Self::SetBootDevice(order) => Some(*order),
@@ -109,8 +111,9 @@ impl BmcCommand {
     }
 
     /// Returns the time limit from the submission of the command to the BMC's response. The command
-    /// is never sent after this time. So a conductor that takes over the node, and cannot end the
-    /// previous BMC session, waits this long to rule out a delayed command.
+    /// is never sent after this time. A conductor that takes over the node relies on that if it
+    /// cannot end the previous conductor's BMC session: it waits this long to rule out a delayed
+    /// command.
     #[must_use]
     pub const fn limit(&self) -> Duration {
         if self.is_laborious() {
@@ -120,7 +123,7 @@ impl BmcCommand {
         }
     }
 
-    /// The power state that it leads to, if it changes the power.
+    /// Returns the power state that results from this command, if the command changes the power.
     #[must_use]
     pub const fn leads_to(&self) -> Option<PowerReading> {
         match self {

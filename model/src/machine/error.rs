@@ -9,12 +9,12 @@ pub enum ErrorClass {
     Transient,
     /// Somebody has to act (credentials, address, certificate); retrying makes it worse.
     NeedsOperator,
-    /// The BMC understood and declined; retrying the same is pointless.
+    /// The BMC understood the request and declined it; repeating the request is pointless.
     Declined,
 }
 
-/// Why a BMC call failed. The texts reach `last_error`, so they name the BMC, what was attempted
-/// and the limit hit.
+/// Why a BMC call failed. The messages end up in the node's `last_error`, so they name the BMC, the
+/// attempted operation and any limit that was exceeded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BmcError {
     /// No response within the timeout.
@@ -96,7 +96,7 @@ pub enum BmcError {
         /// The reason, with the allowed values.
         reason: Box<str>,
     },
-    /// The session that a command belongs to has ended; the command had no effect.
+    /// The BMC session in which the command had to be sent has ended; the command had no effect.
     #[error("`{operation}` was not sent to BMC {bmc}: the BMC session has ended")]
     SessionOver {
         /// Address and port.
@@ -104,7 +104,7 @@ pub enum BmcError {
         /// What was attempted.
         operation: &'static str,
     },
-    /// The configuration names no such resource or host.
+    /// The configured host or resource does not exist.
     #[error("BMC {bmc} cannot be used as configured: {reason}")]
     Misconfigured {
         /// Address and port.

@@ -1,12 +1,12 @@
-//! The hardware event log of a BMC. Like sensors, it is read in short calls, each of which returns
-//! the source to read next.
+//! The hardware event log of a BMC. The log is read in a series of short calls. Each call reads one
+//! `LogSource`, and returns the `LogSource` to read next.
 
 use super::health::Health;
 use crate::ids::WallMs;
 use serde::{Deserialize, Serialize};
 
 /// The number of newest entries that are read and kept. They take about 5 KiB per machine. The most
-/// verbose BMC known returns them in one page of 60 KiB.
+/// verbose known BMC returns that many entries in one page of 60 KiB.
 pub const LOG_ENTRIES_MAX: u16 = 30;
 
 /// One event.
@@ -26,11 +26,10 @@ pub struct LogEntry {
     pub sensor: Option<u8>,
 }
 
-/// The part of the log that one call reads. A `mark` is a hash of the previous response to the same
-/// call.
+/// The part of the log that one call reads.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum LogSource {
-    /// Where the search for the log begins.
+    /// The start of the search for the log among the BMC's resources.
     Start,
     /// Redfish resources that could lead to the log. The call reads the first one.
     Search(Vec<Box<str>>),
@@ -47,8 +46,8 @@ pub enum LogSource {
     Page(Box<str>),
     /// The paths of single Redfish log entries. The call reads the first one.
     Entries(Vec<Box<str>>),
-    /// The summary of an IPMI event log. The number is the hash of the previous response, to detect
-    /// changes.
+    /// The summary of an IPMI event log (SEL). The number is the hash of the previous summary, to
+    /// detect changes.
     Summary(u64),
     /// The IPMI entry with this id.
     Record(u16),
@@ -75,14 +74,14 @@ impl From<LogSource> for LogPart {
     }
 }
 
-/// The part of the event log that the conductor of a node has read.
+/// The part of a BMC's event log that has been read by the conductor that manages the node.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct LogReport {
     /// How many entries the BMC has, once that is known.
     pub total: Option<u64>,
     /// The newest entries, the oldest first.
     pub entries: Vec<LogEntry>,
-    /// Why entries are old or missing.
+    /// The reason why `entries` is out of date or incomplete, if it is.
     pub problem: Option<Box<str>>,
 }
 
@@ -96,6 +95,6 @@ pub struct LogAlarm {
     pub text: Box<str>,
     /// When a conductor recorded it.
     pub at: WallMs,
-    /// Whether the node still needs attention because of it.
+    /// Whether the node still needs attention because of this entry.
     pub is_open: bool,
 }

@@ -58,7 +58,7 @@ impl IndicatorState {
         }
     }
 
-    /// The state of this name, in either case: clients send both.
+    /// Parses the name of a settable state, ignoring case: clients send both upper and lower case.
     #[must_use]
     pub fn parse(word: &str) -> Option<Self> {
         Self::SETTABLE

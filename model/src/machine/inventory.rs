@@ -47,13 +47,13 @@ impl Inventory {
 }
 
 impl FoundPort {
-    /// Parses a network card and the switch port from its LLDP data (IEEE 802.1AB). The agent
-    /// collects them if its kernel has the parameter `ipa-collect-lldp=1`.
+    /// Parses a NIC of the inventory, and reads the NIC's switch port from its LLDP data (IEEE
+    /// 802.1AB). The agent collects LLDP data if its kernel has the parameter `ipa-collect-lldp=1`.
     pub(crate) fn of_card(card: &Value, lldp: &Value) -> Option<Self> {
         let mac = card["mac_address"].as_str().filter(|mac| is_mac(mac))?;
         let mac = mac.to_ascii_lowercase();
         let tlv = |kind: u64| {
-            // Look at 256 TLVs at most; one LLDP frame cannot hold more.
+            // Look at no more than 256 TLVs, which is a generous limit for one LLDP frame.
             let values = lldp.as_array()?.iter().take(256);
             let mut values = values.filter(|value| value[0].as_u64() == Some(kind));
             let hex = values.next()?[1].as_str();
@@ -84,8 +84,8 @@ fn is_mac(text: &str) -> bool {
     text.len() == 17 && text.split(':').all(is_pair)
 }
 
-/// Parses the id of a switch or of its port. The first byte is the subtype: a MAC address is 4 for
-/// a switch and 3 for a port.
+/// Parses an LLDP chassis id (of the switch) or port id. The first byte is the subtype. The subtype
+/// for a MAC address is 4 in a chassis id and 3 in a port id.
 fn name(value: Vec<u8>) -> Option<String> {
     match &*value {
         [3 | 4, mac @ ..] if mac.len() == 6 => {

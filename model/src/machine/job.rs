@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 /// An asynchronous operation of a BMC. A job is never sent twice.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Job {
-    /// Install firmware. For a BMC that cannot fetch it, this only begins an upload.
+    /// Install firmware. If the BMC cannot download the file itself, this job only begins uploading
+    /// the file; `FinishUpload` completes the upload.
     Flash {
         /// Where the conductor serves the file.
         address: Box<str>,
@@ -30,7 +31,8 @@ pub enum Job {
     ResetKeys,
     /// Delete all secure boot keys.
     ClearKeys,
-    /// Send the last bytes of the upload with this task, and install the file.
+    /// Send the last bytes of a firmware upload, and install the file. The value is the upload's
+    /// `Receipt::task`.
     FinishUpload(Box<str>),
     /// Delete the foreign configuration on the disks of the controller with this id.
     ClearForeign(Box<str>),
@@ -78,7 +80,8 @@ pub struct Receipt {
 }
 
 impl Receipt {
-    /// The prefix of the task of an upload. Such a task exists only in the uploading conductor.
+    /// The prefix of `task` for a firmware upload. Such a task is not a resource of the BMC; it
+    /// exists only in the conductor that uploads the file.
     pub const UPLOAD: &str = "upload:";
 }
 
@@ -106,9 +109,9 @@ pub enum TaskState {
     Failed,
     /// The task no longer exists. Many BMCs lose their tasks when they restart.
     Gone,
-    /// It has ended before the BMC had the file, so nothing was written.
+    /// The job ended before the BMC had received the firmware file, so nothing was written.
     NotReceived,
-    /// Its upload waits for [`Job::FinishUpload`].
+    /// The file is uploaded except for its last bytes, which [`Job::FinishUpload`] sends.
     Uploaded,
 }
 
@@ -124,7 +127,7 @@ pub struct FirmwareSource {
 /// Firmware that a conductor has fetched and checked.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct FirmwareFile {
-    /// Its name in the image store.
+    /// The file's name in the conductor's image store.
     pub stored_as: Box<str>,
     /// The SHA-256 hash of the file; the BMC gets only this content.
     pub sha256: Box<str>,
@@ -163,7 +166,7 @@ pub struct Drive {
 }
 
 impl Drive {
-    /// The value of `unfit` for a disk with a volume of another controller.
+    /// The value of `unfit` for a disk that has a RAID configuration written by another controller.
     pub const FOREIGN: &str = "has a foreign configuration";
 
     /// Whether the disk has a foreign configuration.
@@ -216,6 +219,6 @@ pub struct NewVolume {
     pub bytes: Option<u64>,
     /// The paths of its physical disks, sorted.
     pub drives: Vec<Box<str>>,
-    /// Images are to be written to it.
+    /// Whether this is the root volume, to which the instance's image is written.
     pub is_root: bool,
 }

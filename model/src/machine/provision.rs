@@ -15,7 +15,7 @@ use std::time::Duration;
 pub enum ProvisionCall {
     /// Send a request to the deploy agent.
     Agent(AgentCall),
-    /// Have the image of the instance ready, before the machine is touched.
+    /// Make the instance's image ready for the deployment, before anything is done to the machine.
     PrepareImage,
     /// Connect the machine to other networks, and to the volumes of its instance.
     Connect(Network),
@@ -43,8 +43,8 @@ impl ProvisionCall {
     }
 }
 
-/// The variant index that released versions use for `FindVif`, the only `ProvisionCall` that is
-/// sent between conductors.
+/// The enum variant index with which `FindVif` is encoded. It must match the index in released
+/// versions of baton. `FindVif` is the only `ProvisionCall` that is sent between conductors.
 const FIND_VIF: u32 = 7;
 
 impl Serialize for ProvisionCall {
@@ -85,7 +85,8 @@ impl fmt::Debug for WebCall {
 /// The networks that a machine is connected to.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Network {
-    /// The network of the deploy agent for the node's current work.
+    /// The network in which the deploy agent runs during the node's current operation, such as the
+    /// cleaning network.
     Ramdisk,
     /// The networks of the instance.
     Instance,
@@ -118,7 +119,8 @@ impl ProvisionError {
 }
 
 /// The projects whose images, ports or volumes baton may use for a request; empty means all
-/// projects. baton's own login has access to all projects.
+/// projects. The restriction is needed because baton's own service credentials give access to all
+/// projects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Tenant(pub Vec<Box<str>>);
 

@@ -1,4 +1,5 @@
-//! The responses to calls.
+//! The responses to the calls (`Call`) that baton sends to a machine's BMC, its deploy agent and
+//! related services.
 
 use super::agent::AgentSteps;
 use super::bios_registry::BiosRegistry;
@@ -32,16 +33,16 @@ pub enum CallResponse {
     /// Response to `ReadSubscriptions`: the subscriptions by id, with the fields that a client may
     /// see.
     Subscriptions(Json),
-    /// Response to `Provision`: the operation is still running, with this progress text. Response
-    /// to `ReadBiosRegistry`: the reason to retry later.
+    /// The call has no result yet. For `Provision`, the operation is still running, and the text
+    /// describes its progress. For `ReadBiosRegistry`, the text is the reason to retry later.
     Running(Box<str>),
     /// Response to `ListSteps`.
     Steps(AgentSteps),
     /// Response to `RunStep` with a step that changed RAID volumes: the current volumes.
     Raid(Json),
-    /// Response to `Provision`: the operation has finished. To `Send`: the BMC accepted the
-    /// command, but its effect is not confirmed yet. To `EndSession`: the BMC session does not
-    /// exist (any more).
+    /// Success without data. For `Provision`, the operation has finished. For `Send`, the BMC
+    /// accepted the command, but its effect is not confirmed yet. For `EndSession`, the BMC session
+    /// was ended or did not exist.
     Done,
     /// Response to `ReadResource`: the BMC's document; empty if there is no such resource.
     #[serde(serialize_with = "Since::<2>::variant")]
@@ -52,7 +53,8 @@ pub enum CallResponse {
     /// The BMC's response to `ReadSensors`: the readings of one source.
     #[serde(serialize_with = "Since::<2>::variant")]
     SensorPart(SensorPart),
-    /// The conductor's response to `ReadSensors`: the readings of all sources.
+    /// The response to `ReadSensors` that the node's conductor builds from the BMC's responses for
+    /// all sensor sources.
     #[serde(serialize_with = "Since::<2>::variant")]
     Sensors(Box<SensorReport>),
     /// Response to `Send` with a job.
@@ -83,8 +85,8 @@ pub enum CallResponse {
 pub struct PowerRead {
     /// The power state.
     pub power: PowerReading,
-    /// The BMC session that is open after the read, if known. A following command would be sent in
-    /// it.
+    /// The BMC session that is open after the read, if known. The next command would be sent in
+    /// that session.
     pub session: Option<BmcSession>,
     /// The health of the machine, if the same response contains it.
     #[serde(with = "Since::<2>")]
@@ -119,7 +121,7 @@ pub struct BmcIdentity {
 /// API shows.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Findings {
-    /// BIOS settings; `None` if it has none to show.
+    /// BIOS settings; `None` if the BMC reports none.
     pub bios: Option<Json>,
     /// Whether a reset of the settings is pending until the machine starts.
     pub reset_pending: bool,
@@ -162,7 +164,7 @@ pub struct Inventory {
     pub boot_mode: Option<BootMode>,
     /// The manufacturer of the machine.
     pub vendor: Option<Box<str>>,
-    /// Network ports that are not switched off.
+    /// The NIC ports that are not disabled.
     pub ports: Vec<FoundPort>,
     /// The complete inventory, as the API shows it.
     pub document: Json,

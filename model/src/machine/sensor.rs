@@ -1,8 +1,8 @@
 //! Sensors of a machine.
 //!
-//! Reading all sensors of a machine takes up to hundreds of requests, and a BMC gets one call at a
-//! time. So one call reads one [`SensorSource`], and its response lists further sources. Power sync
-//! and work can use the BMC between two calls.
+//! Reading all sensors of a machine takes up to hundreds of requests, and baton makes only one call
+//! to a BMC at a time. So one call reads only one [`SensorSource`], and its response lists further
+//! sources. Between two such calls, power sync and other operations can use the BMC.
 
 use super::event_log::LogReport;
 use super::health::Health;
@@ -29,7 +29,7 @@ pub enum SensorKind {
 }
 
 impl SensorKind {
-    /// All of them, in the order of their numbers.
+    /// All kinds, in the order of their discriminants.
     pub const ALL: [Self; 7] = [
         Self::System,
         Self::Temperature,
@@ -217,11 +217,12 @@ impl SensorDigest {
 pub struct SensorReport {
     /// The last readings, by kind.
     pub sensors: Vec<Sensor>,
-    /// The peaks of each read, the oldest first. The last entry belongs to `sensors`.
+    /// The highest values of each read of all sensors, the oldest first. The last item summarises
+    /// `sensors`.
     pub history: Vec<(WallMs, Peaks)>,
-    /// Whether they are being read.
+    /// Whether the sensors are being read right now.
     pub is_reading: bool,
-    /// Why readings are old or missing.
+    /// The reason why the readings are out of date or incomplete, if they are.
     pub problem: Option<Box<str>>,
     /// The event log.
     pub log: LogReport,
@@ -234,7 +235,7 @@ pub struct SensorCounts {
     pub complete: u64,
     /// The other reads.
     pub incomplete: u64,
-    /// New entries of logs, in the order of [`Health::ALL`].
+    /// The number of new event log entries for each severity, in the order of [`Health::ALL`].
     pub entries: [u64; Health::ALL.len()],
 }
 

@@ -1,4 +1,5 @@
-//! Generated texts with `password=…` and with URLs: secrets are masked wherever they are.
+//! Property tests with generated texts that contain `password=…` and URLs: secrets are masked at
+//! any position.
 
 use super::{Audience, MASK, SECRET_PARTS, mask, mask_pairs, may_hold_secret};
 use proptest::collection::vec;

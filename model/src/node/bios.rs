@@ -1,5 +1,5 @@
-//! How the BIOS settings and firmware versions of a machine are stored. As in Ironic's table of
-//! settings, values are text.
+//! How the BIOS settings and firmware versions of a machine are stored. The value of a BIOS setting
+//! is stored as text, as in Ironic's database.
 
 use super::record::NodeRecord;
 use crate::command::NodeChange;
@@ -10,7 +10,7 @@ use crate::object::Kind;
 use crate::state::ClusterState;
 use serde_json::Value;
 
-/// Converts a value to its form in the table of settings; `None` for an array or object.
+/// Converts the value of a BIOS setting to the text that is stored; `None` for an array or object.
 #[must_use]
 pub fn as_text(value: &Value) -> Option<Value> {
     match value {
@@ -35,8 +35,8 @@ pub fn findings(node: &NodeRecord, found: Findings) -> impl Iterator<Item = Node
         .filter_map(|(kind, body)| Some(NodeChange::Findings { kind, body: body? }))
 }
 
-/// Removes the body of each BIOS registry in `changes` that the cluster has stored already, to keep
-/// the body out of the Raft log.
+/// Clears the body of each BIOS attribute registry in `changes` if the cluster has already stored
+/// that registry. This keeps the body out of the Raft log.
 pub fn omit_known_registry(changes: &mut [NodeChange], state: &ClusterState) {
     for change in changes {
         if let NodeChange::BiosRegistry(registry) = change

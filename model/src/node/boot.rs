@@ -24,7 +24,7 @@ pub const fn devices_of(management: &ManagementInterface) -> Option<&'static [Bo
 }
 
 /// Returns the protocol behind the management interface of a node. The BMC is reached through the
-/// power interface, so the two must be of the same kind.
+/// power interface, so both interfaces must use the same protocol.
 ///
 /// # Errors
 /// 400 if the node has no interface that could perform `operation`.
@@ -71,9 +71,10 @@ pub fn check_device(node: &NodeRecord, device: BootDevice) -> Result<(), Refused
     ))
 }
 
-/// Returns the mode that the node should boot in. In order of precedence: `capabilities` of its
-/// properties, those of its instance, `instance_info/deploy_boot_mode`, the mode that its BMC last
-/// reported, UEFI (Ironic `boot_mode_utils.sync_boot_mode`, `[deploy]default_boot_mode`).
+/// Returns the mode that the node should boot in. In order of precedence:
+/// `properties/capabilities`, `instance_info/capabilities`, `instance_info/deploy_boot_mode`, the
+/// mode that the BMC last reported, UEFI (Ironic `boot_mode_utils.sync_boot_mode`,
+/// `[deploy]default_boot_mode`).
 #[must_use]
 pub fn wanted_mode(node: &NodeRecord) -> BootMode {
     requested_mode(node)
@@ -105,8 +106,8 @@ fn requested_mode(node: &NodeRecord) -> Option<BootMode> {
     BootMode::parse(&word?)
 }
 
-/// Returns the requested mode if it differs from the machine's known mode. With IPMI, the mode is
-/// sent with each boot device instead.
+/// Returns the requested boot mode if the machine's current mode is known and differs from it. With
+/// IPMI, the mode is not set separately: it is part of each command that sets the boot device.
 #[must_use]
 pub fn mode_to_set(node: &NodeRecord) -> Option<BootMode> {
     let known = known_mode(node)?;
@@ -124,7 +125,8 @@ pub fn wants_secure_boot(node: &NodeRecord) -> bool {
             .is_some_and(|word| word.eq_ignore_ascii_case("true"))
 }
 
-/// One of the `capabilities`: an object, or text such as `boot_mode:uefi,secure_boot:true`.
+/// Returns the capability `key` from `map["capabilities"]`, which is an object or a text such as
+/// `boot_mode:uefi,secure_boot:true`.
 pub(super) fn capability(map: &Map<String, Value>, key: &str) -> Option<String> {
     match map.get("capabilities")? {
         Value::Object(all) => all.get(key)?.as_str().map(str::to_owned),
@@ -161,8 +163,9 @@ pub fn set_capability(properties: &mut Map<String, Value>, name: &str, value: Op
 /// The key in `driver_internal_info` for a boot device that should be persistent, but that the
 /// Redfish BMC keeps for one boot only (Ironic `redfish/management.py`).
 const REDFISH: &str = "redfish_boot_device";
-/// The corresponding key for IPMI. While `IPMI_NEXT` is false, the stored device is not set again,
-/// which allows one boot from another device (Ironic `drivers/utils.py`).
+/// The key in `driver_internal_info` for such a persistent boot device with IPMI. While the key
+/// `IPMI_NEXT` is false, baton does not set the stored device again, which allows one boot from
+/// another device (Ironic `drivers/utils.py`).
 const IPMI: &str = "persistent_boot_device";
 const IPMI_NEXT: &str = "is_next_boot_persistent";
 
@@ -185,8 +188,8 @@ pub fn remembered(node: &NodeRecord) -> Option<BootDevice> {
 }
 
 /// Returns the override in `driver_info/force_persistent_boot_device`: whether the boot devices
-/// that baton sets are always (`true`) or never (`false`) persistent. `None` means no override. Of
-/// the legacy boolean values, true means `Always` and false has no effect.
+/// that baton sets are always (`true`) or never (`false`) persistent. `None` means no override. The
+/// key also accepts a legacy boolean: true means `Always`, and false means no override.
 pub fn forced_persistence(node: &NodeRecord) -> Option<bool> {
     const KEY: &str = "force_persistent_boot_device";
     let info = node.driver_info.to_map();

@@ -1,8 +1,9 @@
-//! The *mark*: a flag in `driver_internal_info` which says that the node's networks and volumes
-//! have to be cleaned up.
+//! The clean-up *mark*: a flag in `driver_internal_info` which says that the node's networks and
+//! volumes have to be cleaned up.
 //!
-//! It is set by the Raft log entry that ends work (such as a deployment) early. It stays until the
-//! clean-up has succeeded (`work/clean_up.rs`).
+//! *Work* is an operation on a node, such as a deployment. If work ends early, the Raft log entry
+//! that records its end also sets the mark. The mark stays until the clean-up has succeeded
+//! (`work/clean_up.rs`).
 
 use super::provision::ProvisionState;
 use super::ramdisk::{self, Ramdisk};
@@ -23,8 +24,9 @@ fn has_commanded(node: &NodeRecord) -> bool {
 pub fn is_touched(node: &NodeRecord) -> bool {
     use ProvisionState::{Deleting, Deploying, Unrescuing};
     let state = node.provision_state;
-    // With `disable_power_off`, these flows do not begin with a BMC command. Their first effect is
-    // a request to Neutron, which `has_commanded` does not detect.
+    // With `disable_power_off`, unrescuing and a deployment without the agent do not begin with a
+    // BMC command. Their first effect is a request to Neutron, which `has_commanded` does not
+    // detect.
     let connects_first = state == Unrescuing || state == Deploying && ramdisk::is_live(node);
     has_commanded(node)
         || ramdisk::is_left(node)
@@ -38,14 +40,15 @@ pub fn may_have_switched(node: &NodeRecord) -> bool {
     (has_commanded(node) || ramdisk::is_left(node)) && PowerDriver::of(node).has_bmc()
 }
 
-/// Whether the work on this node would leave networks or volumes behind if it ended now.
+/// Whether the machine's networks or volumes would need a clean-up if the work on this node ended
+/// now.
 pub fn is_needed(node: &NodeRecord, provided: Provided) -> bool {
     is_touched(node) && provided.connects(node)
 }
 
-/// The version of [`is_needed`] that `apply` uses from feature level 2 on, when an administrator
-/// takes a node's lock away. It must not change, because all versions of baton have to compute the
-/// same state from the Raft log.
+/// The variant of [`is_needed`] that is used when an administrator forcibly releases a node's lock,
+/// in clusters of feature level 2 or higher. It runs while a Raft log entry is applied. So it must
+/// not change, because all versions of baton have to compute the same state from the log.
 pub(crate) fn is_needed_at_level_2(node: &NodeRecord) -> bool {
     let is_touched = has_commanded(node)
         || Ramdisk::of(node).is_some()

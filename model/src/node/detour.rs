@@ -5,15 +5,16 @@ use crate::ids::WallMs;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The cluster feature level from which conductors probe BMCs for each other.
+/// The cluster feature level (version of the data format) from which a conductor can ask other
+/// conductors to probe a BMC.
 pub const LEVEL: u32 = 3;
 
 /// After a day without a move, the count of moves starts again: a network route that has worked
 /// that long is not flapping.
 const FORGET_AFTER_MS: u64 = 24 * 3_600_000;
 
-/// How often the probe interval doubles at most, which makes it 16 times as long. With the default
-/// options, a route that keeps failing is then probed every 80 minutes.
+/// The maximum number of times that the probe interval doubles. Four doublings make it 16 times as
+/// long: 80 minutes with the default options.
 const DOUBLINGS_MAX: u8 = 4;
 
 /// The conductors that a node avoids because they cannot reach its BMC. The value stays in the
@@ -23,7 +24,7 @@ pub struct Detour {
     /// The host names of the avoided conductors, each with the time when the node moved away from
     /// it. At that time, another conductor could reach the BMC.
     pub avoided: Vec<(Box<str>, WallMs)>,
-    /// How often the node has moved for this reason, with less than a day between two moves.
+    /// The number of recent moves of the node. The count restarts after a day without a move.
     pub moves: u8,
     /// When it moved last.
     pub moved_at: WallMs,

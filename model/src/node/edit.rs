@@ -34,7 +34,8 @@ pub enum NodeEdit {
     Owner(Option<Box<str>>),
     Lessee(Option<Box<str>>),
     /// Manual maintenance. Setting it also clears `fault`, so baton no longer ends the maintenance
-    /// automatically and only an operator can. Clearing it also clears the reason and the fault.
+    /// automatically and only an operator can. Ending the maintenance clears `maintenance_reason`
+    /// and `fault`.
     Maintenance {
         on: bool,
         reason: Option<Box<str>>,
@@ -46,13 +47,15 @@ pub enum NodeEdit {
     ConsoleEnabled(bool),
     BootMode(Option<Box<str>>),
     SecureBoot(Option<bool>),
-    /// Fields that baton only stores; null removes one.
+    /// Sets fields that baton stores without acting on them, such as `description`; null removes a
+    /// field.
     Keep(Kept),
-    /// Pins the node to the conductor with this host name; admin endpoint only.
+    /// Assigns the node to the conductor with this host name, overriding the automatic choice. Only
+    /// the admin API makes this edit.
     Pin(Option<Box<str>>),
     /// Records that the deploy agent of the current boot has fetched its token.
     TokenGiven,
-    /// Sets `rack_name`; admin endpoint only.
+    /// Sets `rack_name`. Only the admin API makes this edit.
     #[serde(serialize_with = "Since::<3>::variant")]
     Rack(Option<Box<str>>),
 }
@@ -150,8 +153,8 @@ const RECONFIGURABLE: [ProvisionState; 5] = [
 ];
 
 impl NodeEdit {
-    /// Whether running work depends on the field, so that the edit has to wait for the lock. Edits
-    /// of flags never wait.
+    /// Whether a running operation depends on the field, so that the edit has to wait until the
+    /// node's lock is released. Edits of flags such as `maintenance` never wait.
     #[must_use]
     pub const fn needs_lock(&self) -> bool {
         matches!(
@@ -167,8 +170,8 @@ impl NodeEdit {
         matches!(self, Self::ResourceClass(_)) && node.resource_class.is_none()
     }
 
-    /// Checks the edit against the node's state. Uniqueness of names and instances is checked by
-    /// `apply`, which sees all nodes.
+    /// Checks the edit against the node's state. The uniqueness of names and instance UUIDs is
+    /// checked later, by the code that applies the Raft log entry, which sees all nodes.
     ///
     /// # Errors
     /// Ironic's status and text.
@@ -304,8 +307,8 @@ pub fn check_editable(node: &NodeRecord) -> Result<(), Refused> {
     Ok(())
 }
 
-/// Checks that a node may be deleted, apart from its lock. `available_too` is
-/// `[conductor]allow_deleting_available_nodes`.
+/// Checks that a node may be deleted. Whether the node is locked is not checked here.
+/// `available_too` is `[conductor]allow_deleting_available_nodes`.
 ///
 /// # Errors
 /// Ironic's status and text, in Ironic's order.

@@ -1,10 +1,13 @@
-//! While a node's firmware is updated, no work may run on its *relatives*: its parent node and its
-//! child nodes. A DPU loses its power with its server, and a server can hang when its DPU restarts.
+//! While a node's firmware is updated, no operation may run on its *relatives*: its parent node and
+//! its child nodes. The reason is that a DPU loses power when its server does, and a server can
+//! hang when its DPU restarts.
 //!
 //! Relatives can be managed by different conductors, so only the order in the Raft log can decide
 //! which of two requests was first. The check therefore runs in `apply`, which executes log entries
 //! on every conductor and must give the same result everywhere. So the check reads only the
-//! records, not the catalog of steps, and changing it requires a new feature level.
+//! replicated records, and not the step definitions of this version of baton. Changing the check
+//! requires a new feature level (the version of the log format and rules that all conductors
+//! support).
 
 use super::edit::Refused;
 use super::intent::IntentKind;
@@ -48,18 +51,20 @@ fn flashing(node: &NodeRecord) -> Option<Progress> {
     found.then_some(progress)
 }
 
-/// Whether the parent or a child of the node has a firmware update. That includes an update that
-/// could still be running in the BMC after baton's work ended early. `apply` does not call this
-/// function, so it can change without a new feature level.
+/// Whether the firmware of the node's parent or of one of its children is being updated. That
+/// includes an update that could still be running in the BMC after baton's operation ended early.
+/// `apply` does not call this function, so the function can change without a new feature level.
 #[must_use]
 pub fn relative_flashes(state: &ClusterState, node: &NodeRecord) -> bool {
     relatives(state, node).any(|relative| relative.unfinished.job || flashing(relative).is_some())
 }
 
-/// Whether `node` may take its lock although a relative's `flow` updates firmware. Two power
-/// requests on behalf of a relative are allowed: one that the running step of `flow` makes for
-/// child nodes, and a power-on of a machine that is on already, with which another child ensures
-/// that its parent is on.
+/// Whether `node` may take its lock although a relative is updating firmware. `flow` is the
+/// progress of that relative's steps. Only two power requests are allowed, both made on behalf of a
+/// relative:
+/// - a request that the running step of `flow` makes for child nodes;
+/// - a power-on of a machine that is on already. Another child sends this request to ensure that
+///   its parent is on.
 fn is_harmless(node: &NodeRecord, flow: &Progress) -> bool {
     let kind = node.intent.as_ref().map(|intent| &intent.kind);
     let Some(IntentKind::Power {
@@ -77,8 +82,8 @@ fn is_harmless(node: &NodeRecord, flow: &Progress) -> bool {
 /// Checks that no firmware update conflicts with the lock that `node` is taking.
 pub(crate) fn check(state: &ClusterState, node: &NodeRecord) -> Result<(), Refused> {
     for relative in relatives(state, node) {
-        // A node in a hold state, such as `clean hold`, does nothing until it takes a lock again,
-        // and this check runs then.
+        // A node in a hold state, such as `clean hold`, does not count as busy. It does nothing
+        // until it takes its lock again, and this check runs again at that point.
         let is_held = matches!(
             relative.provision_state,
             DeployHold | CleanHold | ServiceHold

@@ -1,5 +1,5 @@
 //! A *held* node: its machine is not in the expected power state, but baton does not make the
-//! *correction* that would switch it back.
+//! *correction*, that is, does not power the machine on or off to restore that state.
 //!
 //! The record of such a node has the true power state, which users and Nova see. [`Held`] stores
 //! the expected state until an operator resumes the correction or accepts the actual state.
@@ -17,7 +17,8 @@ pub struct Held {
     pub reason: HoldReason,
     /// When the hold began.
     pub since: WallMs,
-    /// The hardware fault that keeps power sync from starting the machine, while it lasts.
+    /// The hardware fault that keeps power sync from powering the machine on; `None` when there is
+    /// no such fault any more.
     pub fault: Option<Box<str>>,
 }
 
@@ -30,10 +31,11 @@ pub enum HoldReason {
     Hold,
     /// Its BMC reported a hardware fault.
     Fault,
-    /// The machine was on before its BMC stopped responding, or the BMC failed to start it again.
+    /// The machine was on before its BMC stopped responding, as in a power outage, or the BMC
+    /// failed to power it on again.
     Outage,
-    /// The cluster was restored from a backup in which the machine had no instance. It could be in
-    /// use by now.
+    /// The cluster was restored from a backup in which the machine had no instance. The machine
+    /// could have been deployed after the backup was taken.
     Restore,
 }
 
@@ -59,7 +61,7 @@ impl HoldReason {
         }
     }
 
-    /// The reason as a clause, after "because".
+    /// Returns the reason as a clause that follows the word "because" in a message.
     #[must_use]
     pub const fn explanation(self) -> &'static str {
         match self {

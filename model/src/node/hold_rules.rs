@@ -1,8 +1,9 @@
 //! When a node is [`Held`], which requests it refuses meanwhile, and what ends the hold.
 //!
-//! A held node's machine is not in its expected power state, and baton waits for an operator's
-//! decision instead of making the *correction* that switches it back. The operator can *resume* the
-//! correction or *accept* the actual state.
+//! A held node's machine is not in its expected power state. Normally baton would make a
+//! *correction*: power the machine on or off to restore that state. For a held node, baton waits
+//! for an operator's decision instead. The operator can *resume* the correction or *accept* the
+//! actual state.
 
 use super::edit::Refused;
 use super::held::{Held, HoldReason};
@@ -40,7 +41,7 @@ impl Held {
 impl NodeRecord {
     /// Returns the hold if an operator has to decide about it now. That is so if the machine's
     /// power state is known, no power change is pending, and the node is not in maintenance. A hold
-    /// after a restore is always returned.
+    /// caused by restoring a backup is always returned.
     #[must_use]
     pub fn awaiting_decision(&self) -> Option<&Held> {
         let differs = self.power_state.is_some() && self.target_power_state.is_none();
@@ -48,7 +49,7 @@ impl NodeRecord {
         self.held.as_deref().filter(|_| is_open)
     }
 
-    /// Whether a resume would switch the machine.
+    /// Whether an operator can resume the correction, so that the machine is powered on or off.
     #[must_use]
     pub fn can_resume(&self) -> bool {
         self.awaiting_decision()
@@ -60,7 +61,7 @@ impl NodeRecord {
         self.held.as_ref().is_some_and(|held| held.reason == reason)
     }
 
-    /// Ends the hold, and keeps the state of the machine.
+    /// Ends the hold, and accepts the machine's actual power state.
     pub(crate) fn accept_power_state(&mut self) {
         if self.held.take().is_some() && self.queued.as_ref().is_some_and(|q| q.caller.is_none()) {
             self.cancel_queued();
@@ -70,10 +71,10 @@ impl NodeRecord {
         }
     }
 
-    /// Ends the hold if the `work` that takes the node's lock determines the power state itself:
-    /// provision work, or an operator's request for the state opposite to the expected one. A
-    /// request for the expected state ends the hold only when it succeeds; see `update_hold`. A
-    /// hold after a restore is not ended here.
+    /// Ends the hold if `work`, the operation that is taking the node's lock, decides the power
+    /// state anyway. That is so for a provisioning operation, and for an operator's request for the
+    /// state opposite to the expected one. A request for the expected state ends the hold only when
+    /// it succeeds; see `update_hold`. A hold caused by restoring a backup is not ended here.
     pub(crate) fn supersede_hold(&mut self, work: &IntentKind) {
         let decides = |held: &Held| match work {
             IntentKind::Power {
@@ -106,8 +107,9 @@ impl NodeRecord {
     }
 }
 
-/// Refuses verbs that would restart or erase a machine that may have come into use since the
-/// backup.
+/// Refuses provision verbs other than `manage` and `adopt` for a node that is held after a backup
+/// was restored. The machine could have been deployed after the backup was taken, and other verbs
+/// would restart or erase it.
 pub fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     if !node.is_held_for(HoldReason::Restore) || matches!(verb, Verb::Manage | Verb::Adopt) {
         return Ok(());
@@ -124,10 +126,10 @@ pub fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     Err(Refused::new(409, text))
 }
 
-/// Refuses Nova's request to switch a held node to its expected state. Nova sends such requests by
-/// itself to enforce the state that it has recorded, which would bypass the hold, and baton cannot
-/// tell them from those of Nova's users. The exception is a hold after an outage, when Nova may
-/// start a machine that has no hardware fault.
+/// Refuses Nova's request to bring a held node into its expected power state. Nova sends such
+/// requests automatically, to enforce the state that it has recorded, and they would bypass the
+/// hold. baton cannot tell them from requests of Nova's users, so it refuses both. The exception is
+/// a hold after an outage: Nova is then allowed to power on a machine that has no hardware fault.
 pub fn check_compute(node: &NodeRecord, request: PowerRequest) -> Result<(), Refused> {
     let forbids = |held: &&Held| {
         request.target() == held.expected

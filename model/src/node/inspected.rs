@@ -49,11 +49,11 @@ pub struct Inspected {
     pub decided: Vec<NodeEdit>,
     /// The inventory to store.
     pub inventory: Json,
-    /// The cards that get a port.
+    /// The NICs that get an Ironic port.
     pub ports: Vec<FoundPort>,
     /// The edits of ports, applied after the new ports are created.
     pub port_edits: Vec<PortEdit>,
-    /// The requests that rules ask for.
+    /// The HTTP requests of `api-call` actions in inspection rules.
     pub calls: Vec<WebCall>,
 }
 
@@ -75,7 +75,8 @@ impl Inspected {
         } = evidence;
         let document = Value::Object(found.document.to_map());
         let mut known = collected.to_map();
-        // Rules and operators rely on these keys being set only by baton.
+        // Remove these keys from the agent's data. Rules and operators trust that only baton sets
+        // them.
         known.remove("inspection_rules");
         known.remove("auto_discovered");
         let mut properties = node.properties.to_map();
@@ -133,8 +134,9 @@ impl Inspected {
         Ok(all)
     }
 
-    /// Removes all changes of `local_link_connection`. This is for inspections whose data a project
-    /// controls: the project could report the switch ports of other machines.
+    /// Removes all changes of `local_link_connection`. This is for an inspection whose data a
+    /// Keystone project can forge, for example with its own ramdisk. The project could report the
+    /// switch ports of other machines.
     fn forget_switch_ports(&mut self) {
         for port in &mut self.ports {
             port.link = Json::EMPTY;
@@ -220,8 +222,8 @@ fn describe(properties: &mut Map<String, Value>, found: &Inventory) {
     {
         boot::set_capability(properties, "boot_mode", Some(mode.as_str()));
     }
-    // Cray EX and NVIDIA GH200 do not name their instruction set. Ironic records that as an empty
-    // text.
+    // Cray EX and NVIDIA GH200 do not report their CPU architecture. Ironic then stores an empty
+    // string.
     let arch = properties.entry("cpu_arch").or_insert(Value::Null);
     if arch.is_null() {
         *arch = "".into();

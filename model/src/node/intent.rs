@@ -1,4 +1,5 @@
-//! Intents: a node's exclusive lock, together with a description of the work that holds it.
+//! An *intent* is a node's exclusive lock, together with a description of the *work* that holds the
+//! lock: an operation such as a power change or a deployment.
 //!
 //! An intent is committed to the Raft log before the work has any effect, and removed by the same
 //! log entry that records the result. A conductor that takes over the node can therefore see which
@@ -21,19 +22,21 @@ pub struct Intent {
     pub kind: IntentKind,
     /// The conductor that holds the lock.
     pub holder: ConductorId,
-    /// The holder's session number.
+    /// The number of the holder's session (its right to manage nodes, which expires unless
+    /// renewed).
     pub incarnation: Incarnation,
     /// The node's epoch (its fencing number) when the holder took the lock.
     pub epoch: Epoch,
-    /// When it was opened, by the holder's wall clock; only for display.
+    /// When the lock was taken, by the holder's wall clock; only for display.
     pub since: WallMs,
-    /// The time limit in seconds, after which the node's conductor fails the work.
+    /// The time limit in seconds. After it, the node's conductor ends the work as failed.
     pub limit_s: u32,
-    /// The API request that asked for it.
+    /// The API request that started the work.
     pub request: Option<RequestId>,
-    /// The last BMC write that was announced, that is, stored here. No write is sent before its
-    /// announcement is committed to the Raft log. So a conductor that takes over can tell which BMC
-    /// session to end, and which command may have been executed.
+    /// The last BMC write (a command that changes the machine) that the holder was about to send. A
+    /// write is only sent after it has been stored here and committed to the Raft log. So a
+    /// conductor that takes over the node can tell which BMC session to end, and which command
+    /// might have been executed.
     pub write: Option<BmcWrite>,
 }
 
@@ -55,8 +58,8 @@ pub struct BmcWrite {
     pub session: BmcSession,
     /// The command.
     pub command: BmcCommand,
-    /// Whether the BMC accepted the write. Recorded only where a repetition would do harm
-    /// ([`BmcCommand::is_repeatable`]).
+    /// Whether the BMC accepted the write. Recorded only for commands that would do harm if sent
+    /// twice; see [`BmcCommand::is_repeatable`].
     pub accepted: bool,
 }
 
@@ -85,7 +88,7 @@ pub enum IntentKind {
     },
     /// A single BMC command other than a power change.
     Command(BmcCommand),
-    /// A change of the machine's networks and volumes alone.
+    /// A change of only the machine's networks and volumes, without a provision verb.
     #[serde(serialize_with = "Since::<2>::variant")]
     Connect(Rewiring),
 }
@@ -93,7 +96,8 @@ pub enum IntentKind {
 /// The reason to change a machine's networks and volumes outside of provision work.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Rewiring {
-    /// Work has failed or was aborted, and may have left the machine in any network.
+    /// An operation has failed or was aborted, and could have left the machine in the wrong
+    /// network.
     CleanUp,
     /// A VIF was attached to its instance.
     Attach,

@@ -9,14 +9,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The key of [`Jobs`] in the running step of a step list, so that the progress is removed from the
-/// record together with the list.
+/// The JSON key under which [`Jobs`] is stored in the running step, inside a list such as
+/// `driver_internal_info/clean_steps`. The progress is thus removed from the record together with
+/// that list.
 pub const KEY: &str = "bmc_jobs";
 
-/// Versions by component.
+/// Firmware versions by component name.
 pub type Versions = BTreeMap<String, String>;
 
-/// One file of a step.
+/// One firmware file that a step installs.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Update {
     #[serde(flatten)]
@@ -33,8 +34,8 @@ pub struct Update {
 /// A job in the list of a step.
 #[derive(Clone, Serialize, Deserialize)]
 pub enum PlannedJob {
-    /// A firmware update. Its `Job` is built only when it is sent, because it contains the URL of
-    /// the sending conductor.
+    /// A firmware update. Its `Job` is built only when it is sent, because the `Job` contains the
+    /// URL at which the sending conductor serves the file.
     Update(Update),
     /// Any other job, ready to be sent.
     Job(Job),
@@ -48,8 +49,8 @@ pub enum Stage {
     Fetch,
     /// The firmware versions before the update are being read.
     Look,
-    /// The job is to be sent. It is not sent if the node's lock already names it as its BMC
-    /// command, because it may have been sent before.
+    /// The job is to be sent. Each BMC command is recorded in the node's lock before it is sent. If
+    /// this job is already recorded there, it could have been sent before, and is not sent again.
     Send,
     /// The BMC's task for the job is being polled.
     Watch,
@@ -81,7 +82,8 @@ pub struct CurrentJob {
     pub is_confirmed: bool,
     /// Whether the machine was switched off for this job.
     pub was_restarted: bool,
-    /// The task of the file upload, once only the last bytes are left to send.
+    /// The task id of the firmware upload. It is set when only the file's last bytes are left to
+    /// send.
     pub upload: Option<Box<str>>,
 }
 
@@ -94,7 +96,7 @@ pub struct Jobs {
     pub current: CurrentJob,
     /// How often the transfer of the current job's file to the BMC has failed.
     pub failed_transfers: u8,
-    /// The paths of the volumes before the current job.
+    /// The Redfish paths of the RAID volumes that existed before the current job.
     pub volumes: Vec<Box<str>>,
 }
 
@@ -105,7 +107,7 @@ impl Jobs {
     }
 }
 
-/// Returns the steps of all flows in `driver_internal_info`.
+/// Returns all clean, deploy and service steps in `driver_internal_info`.
 fn all_steps(info: &Map<String, Value>) -> impl Iterator<Item = &Value> {
     let lists = Flow::ALL.map(|flow| info.get(&format!("{}_steps", flow.as_str())));
     let lists = lists.into_iter().flatten().filter_map(Value::as_array);

@@ -1,16 +1,18 @@
-//! The login state in a node record: refused logins, and the previous password (ADR 41).
+//! The state of BMC logins in a node record: the logins that the BMC refused, and the previous BMC
+//! password, which baton falls back to if a new password is refused (ADR 41).
 
 use crate::ids::{LogIndex, WallMs};
 use crate::json::Json;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The cluster feature level from which the login state is stored.
+/// The cluster feature level (version of the data format) from which the login state is stored.
 pub const LEVEL: u32 = 3;
 
-/// The limits on refused logins at one BMC, which keep it from locking the account. Each pair
-/// `(n, d)` allows at most `n` refusals within the time `auth_breaker_open / d`. With the default
-/// of 15 minutes, that is two refusals in 75 s and three in 15 minutes.
+/// The limits on refused logins at one BMC, which keep the BMC from locking the account. Each pair
+/// `(n, d)` allows at most `n` refusals within a window. The window's length is the configuration
+/// option `auth_breaker_open` divided by `d`. With that option's default of 15 minutes, the limits
+/// are two refusals in 75 s and three in 15 minutes.
 ///
 /// iDRAC and Supermicro lock the account after three refusals in at most 60 s, and GB200 after four
 /// in 600 s.
@@ -25,24 +27,25 @@ pub struct Logins {
     /// The times at which the BMC has refused a login, counting only those after its last accepted
     /// login. The newest is the last.
     pub refused: Vec<WallMs>,
-    /// The log entry that recorded the newest refusal.
+    /// The index of the Raft log entry that recorded the newest refusal.
     pub refused_index: LogIndex,
     /// The BMC's error message for the newest refusal.
     pub reason: Box<str>,
-    /// The password that `driver_info` had before, until the new one has worked.
+    /// The password that `driver_info` had before. It is kept until a login with the new password
+    /// succeeds.
     pub previous: Option<PreviousPassword>,
 }
 
 /// A password that was replaced in `driver_info`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PreviousPassword {
-    /// Its key in `driver_info` and its value. No response shows it.
+    /// A JSON object with the password under its `driver_info` key. No API response shows it.
     pub entry: Json,
     /// Which of the two passwords is used.
     pub stage: Stage,
     /// When the password in `driver_info` was last changed.
     pub since: WallMs,
-    /// The log entry of that change.
+    /// The index of the Raft log entry that changed the password.
     pub index: LogIndex,
 }
 
@@ -64,14 +67,16 @@ pub struct LoginReport {
     pub refused: Vec<WallMs>,
     /// Replaces [`Logins::reason`].
     pub reason: Box<str>,
-    /// The log index of the password change that `stage` refers to. A later change is not affected.
+    /// The Raft log index of the password change that `stage` refers to. If the password has been
+    /// changed again by now, `stage` is ignored.
     pub index: LogIndex,
-    /// `None` once the new password has worked.
+    /// The new value of `PreviousPassword::stage`; `None` after a login with the new password has
+    /// succeeded.
     pub stage: Option<Stage>,
 }
 
 impl LoginReport {
-    /// The report that changes nothing.
+    /// Returns a report with the current values of `logins`; applying it changes nothing.
     #[must_use]
     pub fn of(logins: Option<&Logins>) -> Self {
         let previous = logins.and_then(|logins| logins.previous.as_ref());
@@ -92,15 +97,16 @@ impl LoginReport {
     }
 }
 
-/// Returns the age of the time `at`, as an absolute difference. A refusal that was recorded by a
-/// clock far in the future thus counts as old, and does not block logins until then.
+/// Returns the absolute difference between `at` and `now`. If a wrong clock recorded a refusal far
+/// in the future, that refusal thus counts as old, and does not block logins until that future
+/// time.
 pub const fn age(at: WallMs, now: WallMs) -> Duration {
     Duration::from_millis(now.0.abs_diff(at.0))
 }
 
-/// Returns how long to wait until `BUDGET` allows one more refused login and still has room for
-/// `reserve` further ones; `None` if it does so now. `refused` has the times of past refusals, and
-/// `window` is `auth_breaker_open`.
+/// Returns how long to wait before the next login attempt; `None` if it may be made now. An attempt
+/// may be made when `BUDGET` has room for its refusal and for `reserve` further refusals. `refused`
+/// has the times of past refusals, and `window` is the option `auth_breaker_open`.
 #[must_use]
 pub fn budget_wait(
     refused: impl IntoIterator<Item = WallMs>,

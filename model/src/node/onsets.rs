@@ -1,5 +1,6 @@
-//! *Onsets*: the times at which the problems of a node began. They are updated whenever a Raft log
-//! entry changes the node, and a repeated failure does not change them.
+//! *Onsets*: the times at which a node's problems began (a fault, a refused BMC login, bad hardware
+//! health). The onsets are recomputed whenever a Raft log entry changes the node. If the same
+//! failure is recorded again, its onset stays the same.
 
 use super::record::{Fault, NodeRecord, Onsets};
 use crate::ids::WallMs;

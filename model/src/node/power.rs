@@ -13,7 +13,7 @@ pub enum PowerState {
     /// The machine is off.
     #[serde(rename = "power off")]
     Off,
-    /// The BMC itself reported an error until the retries were spent.
+    /// The BMC itself reported an error on every attempt, until no retry was left.
     #[serde(rename = "error")]
     Error,
 }
@@ -123,7 +123,8 @@ impl PowerRequest {
         }
     }
 
-    /// Whether the operating system takes part, which needs the longer default timeout.
+    /// Whether the machine's operating system has to shut itself down. Such a request needs the
+    /// longer default timeout.
     #[must_use]
     pub const fn is_soft(self) -> bool {
         matches!(self, Self::SoftOff | Self::SoftReboot)
@@ -159,10 +160,11 @@ impl fmt::Display for PowerRequest {
 pub enum Caller {
     /// A person or a tool.
     Operator,
-    /// Nova. baton refuses Nova's requests that would undo a power change it has not been told
-    /// about, but not if Nova requested that change itself.
+    /// Nova. If Nova has not been notified of a power change yet, baton refuses Nova's requests
+    /// that would undo the change. Changes that Nova requested itself are exempt.
     Compute,
-    /// The conductor of a parent or child node, as part of a request for that node.
+    /// The conductor of a parent or child node, while it carries out a request for that parent or
+    /// child.
     Relative,
 }
 
@@ -171,7 +173,8 @@ pub enum Caller {
 pub enum PowerCause {
     /// A request through the API.
     User,
-    /// Power sync found a difference, or corrected one.
+    /// Power sync found that the machine's power state differed from the recorded one, or corrected
+    /// such a difference.
     Sync,
     /// The BMC responded again after a power fault.
     Recovery,
@@ -179,12 +182,13 @@ pub enum PowerCause {
     Verify,
     /// A provisioning step.
     Step,
-    /// A request of the compute service itself.
+    /// A request of Nova.
     Compute,
-    /// The node was adopted: nothing changed, but Nova has not been notified of its state.
+    /// The node was adopted. Its power state did not change, but Nova has not been notified of that
+    /// state yet.
     Adoption,
-    /// A request for the other power state failed or was cut short. Its command could still take
-    /// effect later.
+    /// A request for the opposite power state failed or was interrupted. The BMC command of that
+    /// request could still take effect later.
     Unmet,
 }
 

@@ -112,7 +112,9 @@ pub enum ProvisionState {
     ServiceHold,
 }
 
-/// The trigger of a provision state transition: a user's verb, or an event of the node's work.
+/// The trigger of a provision state transition: a user's request (marked "User"), or an internal
+/// event (marked "Event") of the node's *work*, which is the running operation, such as a
+/// deployment.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum Verb {
     /// User: verify that the BMC responds, or return to `manageable`.
@@ -139,7 +141,7 @@ pub enum Verb {
     Unrescue,
     /// User: run service steps on an active machine.
     Service,
-    /// User: leave a hold.
+    /// User: continue from a hold state, such as `clean hold`.
     Unhold,
     /// Event: the work is done.
     Done,
@@ -346,7 +348,7 @@ impl ProvisionState {
         )
     }
 
-    /// States in which the work waits for something outside: a ramdisk, an asynchronous step, a
+    /// Whether the running operation waits in this state for a ramdisk, an asynchronous step or a
     /// user.
     #[must_use]
     pub const fn is_waiting(self) -> bool {
@@ -380,7 +382,8 @@ impl ProvisionState {
         )
     }
 
-    /// Whether the machine has a deployed instance, and no work on it is running.
+    /// Whether the machine has a deployed instance, and no operation such as a rescue or servicing
+    /// is running.
     #[must_use]
     pub const fn is_deployed(self) -> bool {
         matches!(
@@ -410,7 +413,7 @@ impl ProvisionState {
         )
     }
 
-    /// States in which the last work failed.
+    /// Whether the state shows that the last operation failed.
     #[must_use]
     pub const fn is_failed(self) -> bool {
         matches!(

@@ -16,9 +16,9 @@ impl NodeRecord {
         }
     }
 
-    /// Cancels the queued change when the node enters maintenance, because a technician may be
-    /// working on the machine. It runs when a Raft log entry is applied, so all versions of baton
-    /// must get the same result.
+    /// Cancels the queued change when the node enters maintenance, because a technician could be
+    /// working on the machine. This function runs when a Raft log entry is applied, so all versions
+    /// of baton must get the same result.
     pub(crate) fn update_queued(&mut self, old: &Self) {
         if let Some(queued) = self
             .queued

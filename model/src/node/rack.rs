@@ -8,7 +8,8 @@ use std::net::{IpAddr, Ipv6Addr};
 pub const UNKNOWN: &str = "unknown";
 
 impl NodeRecord {
-    /// The rack that an operator has set, else the address block of the BMC, else [`UNKNOWN`].
+    /// Returns the rack that an operator has set, or else the subnet of the BMC, or else
+    /// [`UNKNOWN`].
     #[must_use]
     pub fn rack(&self) -> Box<str> {
         let block = || Some(block_of(bmc_target(self).ok()?.ip()?).into());

@@ -1,5 +1,6 @@
 //! The state of a node's ramdisk and its deploy agent, stored in `driver_internal_info`. Any
-//! conductor can therefore serve the boot files, authenticate the agent, and continue the work.
+//! conductor can therefore serve the boot files, authenticate the agent, and continue the running
+//! operation. A *flow* is a sequence of steps: a cleaning, a deployment or a servicing.
 //!
 //! `agent_url`, `agent_version`, `agent_verify_ca` and `agent_secret_token` are Ironic's keys.
 //! `agent_boot` has the state that Ironic keeps in files and in memory.
@@ -33,11 +34,11 @@ pub type Randomness = [u64; 6];
 /// How the ramdisk gets into the machine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BootMethod {
-    /// As a virtual CD of the BMC.
+    /// As an ISO image in a virtual CD drive of the BMC.
     Media,
-    /// As the same ISO image, which the firmware fetches itself (UEFI HTTP boot).
+    /// As an ISO image that the firmware fetches itself (UEFI HTTP boot).
     Http,
-    /// Over the network: the machine fetches a script that is made for it.
+    /// By network boot: the machine fetches a boot script that baton generates for it.
     Network,
 }
 
@@ -80,13 +81,14 @@ pub fn boots_from_volume(node: &NodeRecord) -> bool {
         && !node.instance_info.to_map().contains_key("image_source")
 }
 
-/// Whether the instance runs from a medium or a volume, so that its deployment needs no agent.
+/// Whether the instance runs directly from a ramdisk, an ISO image or a volume, so that its
+/// deployment needs no agent.
 pub fn is_live(node: &NodeRecord) -> bool {
     node.interfaces.deploy == DeployInterface::Ramdisk || boots_from_volume(node)
 }
 
-/// Whether the machine could still be running a ramdisk, because one was booted and no work has
-/// shut it down since.
+/// Whether the machine could still be running a ramdisk: one was booted, and baton has not shut it
+/// down yet.
 pub fn is_left(node: &NodeRecord) -> bool {
     Ramdisk::of(node).is_some() || node.unfinished.ramdisk && PowerDriver::of(node).has_bmc()
 }
@@ -133,7 +135,7 @@ pub(crate) fn named_medium(node: &NodeRecord, is_rescue: bool) -> Option<(&'stat
     given("deploy_iso")
 }
 
-/// The operator's ISO image for the work that the node is in.
+/// Returns the URL of the ISO image that an operator has provided for the node's current operation.
 #[must_use]
 pub fn own_medium(node: &NodeRecord) -> Option<String> {
     named_medium(node, is_rescued(node)).map(|(_, url)| url)
@@ -157,7 +159,7 @@ pub struct Heartbeat {
     pub url: Box<str>,
     /// Its version.
     pub version: Box<str>,
-    /// The certificate of that address, PEM.
+    /// The TLS certificate of the agent's API, in PEM format.
     pub certificate: Option<Box<str>>,
 }
 
@@ -174,7 +176,7 @@ impl std::fmt::Debug for Heartbeat {
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Boot {
-    /// An unguessable part of the URLs of its files.
+    /// The unguessable part of the URLs of this boot's files.
     files_token: Box<str>,
     /// Boots for the same purpose, this one included.
     count: u32,
@@ -182,19 +184,20 @@ struct Boot {
     was_looked_up: bool,
     /// Steps that the agent has carried out.
     steps_run: u32,
-    /// The flow for which the agent's steps have been listed, and the version of that list.
+    /// The flow for which the agent has listed its steps, and the versions of the agent's hardware
+    /// managers at that time.
     listed: Option<(Flow, Json)>,
 }
 
-/// The ramdisk of a node. It exists from when the machine is about to boot it until its work is
-/// over.
+/// The ramdisk of a node. This state exists from just before the machine boots the ramdisk until
+/// the ramdisk is no longer needed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Ramdisk {
     boot: Boot,
     token: Box<str>,
     /// The URL of the agent, after its first heartbeat.
     pub url: Option<Box<str>>,
-    /// The certificate of that address.
+    /// The TLS certificate of the agent's API.
     pub certificate: Option<Box<str>>,
 }
 
@@ -271,10 +274,10 @@ impl Ramdisk {
 
     /// Returns the agent token to embed in an ISO image that baton builds.
     ///
-    /// Returns `None` if an agent has already fetched the token by a lookup. The machine has then
-    /// booted from the network, where the secret part of its file URLs is not protected. If the
-    /// node was switched to an ISO boot interface afterwards, anyone could download the image and
-    /// read the token.
+    /// Returns `None` if an agent has already fetched the token by a lookup. Such a machine has
+    /// booted from the network, where others can learn the secret part of its file URLs. If the
+    /// node's boot interface were then changed to one that boots ISO images, anyone who knows that
+    /// secret part could download the image and read the token.
     #[must_use]
     pub fn token_for_medium(&self, node: &NodeRecord) -> Option<&str> {
         (boots_iso(node) && !self.boot.was_looked_up).then_some(&self.token)
@@ -290,7 +293,8 @@ impl Ramdisk {
         self.boot.steps_run
     }
 
-    /// The version of the list of steps, if the list is known.
+    /// Returns the versions of the agent's hardware managers, if the agent has listed its steps for
+    /// `flow`.
     pub fn listed(&self, flow: Flow) -> Option<&Json> {
         let (known, version) = self.boot.listed.as_ref()?;
         (*known == flow).then_some(version)
@@ -348,7 +352,8 @@ impl Ramdisk {
         boot.write(info);
     }
 
-    /// `driver_internal_info` once the token was looked up.
+    /// Returns the node's `driver_internal_info`, updated to record that the agent has looked up
+    /// its token.
     #[must_use]
     pub fn after_lookup(&self, node: &NodeRecord) -> Json {
         let mut info = node.driver_internal_info.to_map();

@@ -2,8 +2,10 @@
 //! deciding which conductor manages the node.
 //!
 //! That conductor is called the node's *owner*, which is unrelated to Ironic's field `owner` (a
-//! project). An *intent* is the node's lock together with a description of the work that holds it.
-//! `Since::<N>` marks a field that feature level `N` has added to the stored format.
+//! project). *Work* is an operation that needs exclusive use of the node, such as a power change or
+//! a deployment. An *intent* is the node's lock together with a description of that work. The
+//! *feature level* is the version of the cluster's data format, and `Since::<N>` marks a field that
+//! level `N` has added.
 
 use super::detour::Detour;
 use super::held::Held;
@@ -84,7 +86,7 @@ pub struct Interfaces {
 }
 
 impl Interfaces {
-    /// Whether the volume targets of the node are for its instance to use.
+    /// Whether the node's storage interface makes the volume targets available to the instance.
     #[must_use]
     pub const fn has_volumes(&self) -> bool {
         matches!(
@@ -94,11 +96,11 @@ impl Interfaces {
     }
 }
 
-/// Limit of request ids that a node stores to recognise retries. The forwarding conductor retries a
-/// request within seconds, with the same id, if the owner failed before responding. In the
-/// meantime, as many other requests may have run as can wait for the lock
-/// (`QUEUE_MAX` in the engine). After a while without requests the ids are dropped, so most nodes
-/// store only one.
+/// The maximum number of request ids that a node stores to recognise retries. If the owner fails
+/// before it responds, the conductor that forwarded the request sends it again within seconds, with
+/// the same id. The id must still be stored then, although other requests can have run in between:
+/// up to `QUEUE_MAX` (in `baton-engine`), the number that can wait for the lock. After a while
+/// without requests the ids are dropped, so most nodes store only one.
 pub const REQUESTS_REMEMBERED: usize = 128;
 
 /// Where a recorded power state comes from: who recorded it last, when, and why.
@@ -106,7 +108,7 @@ pub const REQUESTS_REMEMBERED: usize = 128;
 pub struct PowerSource {
     /// The cause of the state.
     pub cause: PowerCause,
-    /// The conductor that saw it.
+    /// The conductor that observed the state.
     pub conductor: ConductorId,
     /// When it was recorded.
     pub at: WallMs,
@@ -157,14 +159,14 @@ impl RefusedLogin {
 pub struct Onsets {
     /// Since when the node has its `fault`.
     pub fault: Option<WallMs>,
-    /// Since when its BMC refuses the login.
+    /// Since when the node's BMC has been refusing the login.
     pub login: Option<WallMs>,
-    /// Since when it has its `health`, if that is a bad one.
+    /// Since when the node has had its current `health`, if that value indicates a problem.
     pub health: Option<WallMs>,
 }
 
-/// One managed machine as every conductor knows it. A new field is one line here; see
-/// [`crate::level`].
+/// The record of one managed machine, which is the same on every conductor. [`crate::level`]
+/// explains how to add a field.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct NodeRecord {
     /// `uuid`
@@ -173,26 +175,29 @@ pub struct NodeRecord {
     pub serial: u64,
     /// Grows with every change of this record.
     pub revision: Revision,
-    /// The fencing epoch; see [`Epoch`].
+    /// The fencing number: changes that are proposed with an older epoch are refused; see
+    /// [`Epoch`].
     pub epoch: Epoch,
-    /// The conductor and session that last acted as owner.
+    /// The conductor that last acted as the node's owner, and the number of its cluster session at
+    /// that time.
     pub acted: Option<(ConductorId, Incarnation)>,
-    /// The running work, which is the lock (`reservation`).
+    /// The node's lock (`reservation` in the API), with the work that holds it.
     pub intent: Option<Intent>,
     /// The id that the next intent gets.
     pub next_intent: IntentId,
     /// The API requests that were carried out last, the newest last; see [`REQUESTS_REMEMBERED`].
     pub requests: Vec<RequestId>,
-    /// The last BMC command of a previous lock holder, which could still be in flight. The BMC
-    /// session of that command is ended before any other command is sent.
+    /// The last BMC command of a previous lock holder, which could still be in flight. Before any
+    /// other command is sent, baton ends the BMC session of this one, so that it can no longer take
+    /// effect.
     pub unfenced: Option<BmcWrite>,
-    /// The host name of the conductor that an operator has pinned the node to. It owns the node
-    /// while it is up.
+    /// The host name of the conductor to which an operator has assigned (pinned) the node. That
+    /// conductor owns the node as long as the conductor is up.
     pub pin: Option<Box<str>>,
     /// Where `power_state` comes from.
     pub power_source: Option<PowerSource>,
-    /// Set if the BMC refused the login. No conductor retries for a long time, unless there is a
-    /// new `login_reason`.
+    /// Set if the BMC refused the login. All conductors then wait a long time before they try
+    /// again, unless `login_reason` changes.
     pub login_refused: Option<Box<RefusedLogin>>,
     /// The index of the last Raft log entry that gave a reason to try the BMC login again: the node
     /// was created, its credentials were set, its maintenance was ended, a user asked for work
@@ -202,13 +207,13 @@ pub struct NodeRecord {
     /// [`Tenancy`](crate::console::Tenancy).
     #[serde(default, with = "Since::<2>")]
     pub tenant_since: LogIndex,
-    /// When its problems began; see [`Onsets::of`].
+    /// When the node's problems began; see [`Onsets::of`].
     #[serde(default, with = "Since::<2>")]
     pub onsets: Option<Box<Onsets>>,
     /// The last critical entry in the event log of its BMC.
     #[serde(default, with = "Since::<2>")]
     pub log_alarm: Option<Box<LogAlarm>>,
-    /// The id of the object with its BIOS attribute registry.
+    /// The id of the object that holds the node's BIOS attribute registry.
     #[serde(default, with = "Since::<2>")]
     pub bios_registry: Option<Uuid>,
     /// The clean-up that remains after interrupted work.
@@ -221,7 +226,8 @@ pub struct NodeRecord {
     /// decision instead of switching it back.
     #[serde(default, with = "Since::<3>")]
     pub held: Option<Box<Held>>,
-    /// The power change that waits for its turn.
+    /// The power change that waits in a queue, because the machines of a rack are powered on one at
+    /// a time.
     #[serde(default, with = "Since::<3>")]
     pub queued: Option<Box<Queued>>,
     /// Refused logins, and the previous password of the BMC.
@@ -339,7 +345,8 @@ impl NodeRecord {
         self.logins.as_ref()?.previous.as_ref()
     }
 
-    /// When the password was changed, if the BMC still has the previous one.
+    /// Returns when the password in `driver_info` was changed, if the BMC still has the previous
+    /// password.
     #[must_use]
     pub fn relies_on_previous_password(&self) -> Option<WallMs> {
         let previous = self.previous_password()?;
@@ -401,17 +408,17 @@ impl NodeRecord {
         matches!(kind, Some(IntentKind::Provision { .. }))
     }
 
-    /// Whether the lock is held by work that waits for the machine. To users such a node is not
-    /// locked, as in Ironic.
+    /// Whether the lock is held by a provisioning operation in a waiting state, such as
+    /// `clean wait`. Users see such a node as unlocked, as in Ironic.
     #[must_use]
     pub fn waits_with_lock(&self) -> bool {
         self.provision_state.is_waiting() && self.has_provision_lock()
     }
 
-    /// Returns the lock if it keeps users from editing or deleting the node and its ports and other
-    /// objects. `level` is the cluster's feature level: from level 3 on, work that only waits for
-    /// the machine does not block edits. It is used when Raft log entries are applied, so all
-    /// versions of baton must get the same result.
+    /// Returns the lock if it keeps users from editing or deleting the node, its ports and its
+    /// other objects. `level` is the cluster's feature level. From level 3 on, an operation in a
+    /// waiting state, such as `clean wait`, does not block edits. This function runs when Raft log
+    /// entries are applied, so all versions of baton must get the same result.
     #[must_use]
     pub fn lock_against_edits(&self, level: u32) -> Option<&Intent> {
         let gives_way = level >= 3 && self.waits_with_lock();

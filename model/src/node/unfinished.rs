@@ -1,30 +1,33 @@
-//! The clean-up that remains after work on a node, such as a deployment, was interrupted. It is
-//! stored in the node record, so a conductor that takes over the node can finish it.
+//! The clean-up that remains after work on a node was interrupted. *Work* is an operation that
+//! locks the node, such as a deployment. The clean-up is stored in the node record, so a conductor
+//! that takes over the node can finish it.
 
 use super::provision::ProvisionState;
 use serde::{Deserialize, Serialize};
 
-/// The cluster feature level that adds [`Unfinished`]. Below it, only networks and volumes are
-/// cleaned up.
+/// The feature level (version of the cluster's data format) that adds [`Unfinished`]. At lower
+/// levels, only networks and volumes are cleaned up.
 pub const LEVEL: u32 = 3;
 
 /// The pending clean-up of a node. The default means that there is none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Unfinished {
-    /// Set if work that waits for the machine has released the node's lock so that a user's request
-    /// can run.
+    /// Set while an operation is suspended. The operation was waiting for the machine, and released
+    /// the node's lock so that a user's request can run.
     pub suspended: Option<Suspended>,
     /// The power change that the clean-up has to make.
     pub power: Option<PowerCleanup>,
     /// The clean-up has to eject the virtual medium.
     pub eject: bool,
-    /// The machine was last started to boot a ramdisk whose agent token has been revoked. The
-    /// current work on the node, or else the next one, has to shut that ramdisk down.
+    /// The machine was last started to boot a ramdisk, and the token of that ramdisk's agent has
+    /// been revoked. The current operation on the node has to shut the ramdisk down. If none is
+    /// running, the next operation has to.
     pub ramdisk: bool,
     /// The BMC could still be running a job, such as a firmware update. The flag is cleared when
     /// the node leaves maintenance.
     pub job: bool,
-    /// A former holder of the lock may still send requests to Neutron, Cinder or a switch.
+    /// Requests from a former holder of the node's lock could still reach Neutron, Cinder or a
+    /// network switch.
     pub late_requests: bool,
 }
 
@@ -40,9 +43,9 @@ pub enum Suspended {
 /// A power change after an abort.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum PowerCleanup {
-    /// End the ramdisk.
+    /// Shut the ramdisk down.
     Stop,
-    /// End the ramdisk, start the instance, and make the node `active`.
+    /// Shut the ramdisk down, start the instance, and make the node `active`.
     StartInstance,
 }
 
@@ -52,8 +55,9 @@ impl Unfinished {
     pub(crate) const fn enter(&mut self, state: ProvisionState) {
         self.suspended = None;
         if state.is_working() {
-            // The new work replaces a clean-up that has not run. If a virtual medium was still to
-            // be ejected, the new work has to shut down its ramdisk instead.
+            // The new operation replaces a clean-up that has not run. If a virtual medium was still
+            // to be ejected, the new operation instead has to shut down the ramdisk from that
+            // medium.
             self.ramdisk |= self.eject;
             (self.eject, self.power) = (false, None);
         } else if state.is_stable() {

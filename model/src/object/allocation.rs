@@ -17,22 +17,21 @@ use serde_json::{Map, Value};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The maximum number of nodes that are proposed for one allocation. A proposed node is only taken
-/// by another allocation if that one is applied in the milliseconds between the search and the
-/// commit. With sixteen nodes, it hardly ever happens that all are taken and a new search is
-/// needed.
+/// The maximum number of nodes that are proposed for one allocation. Another allocation can take a
+/// proposed node, but only in the milliseconds between the search and the commit. With sixteen
+/// nodes, it hardly ever happens that all are taken and a new search is needed.
 pub const CHOICES_MAX: usize = 16;
 
 /// See [`super::ObjectCommand::Allocate`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Allocate {
-    /// The allocation, undecided.
+    /// The allocation, without a node yet.
     pub object: Object,
-    /// Nodes that fitted, best first.
+    /// The nodes that matched during the search, best first.
     pub choices: Vec<NodeId>,
-    /// The allocation describes an instance that is on this node already.
+    /// Set for a backfilled allocation: the node on which its instance is already deployed.
     pub backfill: Option<NodeId>,
-    /// Why nothing fits, where `choices` is empty.
+    /// The reason why no node matches, if `choices` is empty.
     pub failure: Box<str>,
 }
 
@@ -101,7 +100,7 @@ pub(crate) struct Decided {
     pub(crate) node: Option<NodeRecord>,
 }
 
-/// Decides an allocation.
+/// Chooses the node for an allocation, or records that the allocation has failed.
 pub(crate) fn decide(
     state: &ClusterState,
     request: Allocate,

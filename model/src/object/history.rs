@@ -15,13 +15,14 @@ use serde_json::{Value, json};
 /// Most rows kept per node; the oldest go first. Ironic keeps 300 in its database.
 pub const ROWS_MAX: usize = 64;
 
-/// The maximum size of one node's history. Every conductor stores all histories, so 100,000 nodes
-/// with a full one take about 3 GiB on each. A row that ends a deployment takes up to 2,000 bytes,
-/// and the others about 400.
+/// The maximum size of one node's history. Every conductor stores the histories of all nodes, so
+/// 100,000 full histories take about 3 GiB per conductor. The row for the end of a deployment takes
+/// up to 2,000 bytes, and other rows about 400.
 pub(crate) const BYTES_MAX: usize = 32 << 10;
 
-/// Returns the history rows for a change of a record: one for a new error, for the start and the
-/// end of automatic maintenance (Ironic records neither), and for the end of work.
+/// Returns the history rows for a change of a node record. A row is written for a new error, for
+/// the end of an operation such as a deployment, and for the start and the end of automatic
+/// maintenance. Ironic records neither of the last two.
 pub(crate) fn rows(
     old: &NodeRecord,
     new: &NodeRecord,
@@ -60,8 +61,8 @@ pub(crate) fn rows(
     rows
 }
 
-/// Returns the row for a correction by power sync, so that operators can see who switched the
-/// machine.
+/// Returns the row for a machine that power sync has switched back to its recorded power state, so
+/// that operators can see who switched it.
 pub(crate) fn enforced(
     old: &NodeRecord,
     new: &NodeRecord,
@@ -170,9 +171,10 @@ fn row(
     row
 }
 
-/// Returns the `event_type` of the work that a node was doing at the Raft log position `place` (a
-/// `Position::serial`). If that work has ended, the type comes from the first history row that work
-/// has written from that position on. Otherwise it comes from the current provision state.
+/// Returns the `event_type` of the operation that was running on a node at the Raft log position
+/// `place` (a `Position::serial`). If the operation has ended, the type comes from the first
+/// history row at or after `place` that is not a `MONITORING` row. Otherwise the type comes from
+/// the current provision state.
 pub(crate) fn work_at(state: &ClusterState, node: &NodeRecord, place: u64) -> String {
     let before = (place << SERIAL_BITS).saturating_sub(1);
     let rows = state
@@ -187,7 +189,7 @@ pub(crate) fn work_at(state: &ClusterState, node: &NodeRecord, place: u64) -> St
         .unwrap_or_else(|| event_type(node.provision_state).to_owned())
 }
 
-/// The `event_type` of rows that do not come from work.
+/// The `event_type` of rows that do not come from an operation on the node.
 const MONITORING: &str = "monitoring";
 
 /// Returns Ironic's `event_type` of `node_history_record` for a state.

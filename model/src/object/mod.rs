@@ -30,16 +30,16 @@ use uuid::{Builder, Uuid};
 pub use store::Objects;
 
 /// The maximum size of an object's body. It is large enough for a runbook of a thousand steps, and
-/// small enough that sixty such objects fit into one piece of a Raft snapshot.
+/// small enough that sixty such objects fit into one chunk of a Raft snapshot.
 pub const BODY_BYTES_MAX: usize = 256 << 10;
 
 /// Most objects of one kind on one node. The largest machines have some forty network ports; this
 /// is six times that.
 pub const PER_NODE_MAX: usize = 256;
 
-/// An object's `serial` consists of the Raft log position of the proposal that created it, followed
-/// by this number of low bits, which count the objects of that proposal. Six bits allow 64 objects.
-/// An inspection creates the most: two history rows, three objects with its findings and about
+/// The number of low bits of an object's `serial` that number the objects created by one command.
+/// The high bits are the position of that command in the Raft log. Six bits allow 64 objects. An
+/// inspection creates the most objects: two history rows, three objects with its findings and about
 /// forty ports.
 pub(crate) const SERIAL_BITS: u32 = 6;
 
@@ -66,13 +66,15 @@ pub enum Kind {
     InspectionRule,
     /// One row of a node's history.
     History,
-    /// What an inspection found on a node; its id is the node's.
+    /// What an inspection found on a node. The object has the same id as the node.
     Inventory,
-    /// The BIOS settings of a node by name, as its BMC reported them; its id is the node's.
+    /// The BIOS settings of a node by name, as its BMC reported them. The object has the same id as
+    /// the node.
     Bios,
-    /// The firmware components of a node by their names; its id is the node's.
+    /// The firmware components of a node by name. The object has the same id as the node.
     Firmware,
-    /// What the running inspection of a node has stored; its id is the node's.
+    /// The data that the running inspection of a node has stored so far. The object has the same id
+    /// as the node.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
     Report,
     /// A BIOS attribute registry, shared by all nodes with the same `bios_registry`.
@@ -153,7 +155,7 @@ pub struct Object {
 }
 
 impl Object {
-    /// An object as it enters a proposal.
+    /// Creates an empty object, to be filled in and proposed to the Raft log.
     #[must_use]
     pub const fn new(kind: Kind, id: Uuid, created_at: WallMs) -> Self {
         Self {
@@ -237,7 +239,7 @@ impl Object {
     }
 }
 
-/// Something unique within a kind.
+/// A value that must be unique among the objects of one kind.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Key {
     /// By name.
@@ -246,7 +248,7 @@ pub(crate) enum Key {
     Address(Box<str>),
     /// By type and id of a connector.
     Connector(Box<str>, Box<str>),
-    /// By place among the volumes of a node.
+    /// By `boot_index` among the volume targets of a node.
     BootIndex(NodeId, i64),
 }
 
@@ -267,7 +269,7 @@ pub enum ObjectCommand {
     Create(Box<Object>),
     /// Node, name and body of an object are replaced.
     Replace {
-        /// The object as it is to be; its serial and times are kept.
+        /// The new version of the object. The stored serial and times are kept.
         object: Box<Object>,
         /// The revision that the editor read. The command is refused if the object has changed
         /// since.
@@ -280,7 +282,7 @@ pub enum ObjectCommand {
         /// Its id.
         id: Uuid,
     },
-    /// A new allocation, decided in the same entry.
+    /// Creates an allocation. Its node is chosen when the same Raft log entry is applied.
     Allocate(Box<allocation::Allocate>),
 }
 

@@ -2,9 +2,9 @@
 //!
 //! The Raft state machine clones the whole state for each snapshot, and applies no log entries
 //! meanwhile, so cloning must be fast. A node can have dozens of history rows, so objects (all
-//! records other than nodes) are by far the largest part of the state. This map splits them into
-//! parts, which the original and the clone share until one of the two changes a part. Cloning thus
-//! copies only pointers, and each part is copied later, when it is first changed.
+//! records other than nodes) are by far the largest part of the state. This map splits the objects
+//! into parts. The original map and its clone share a part until one of them changes that part.
+//! Cloning thus copies only pointers, and each part is copied later, when it is first changed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,8 @@ impl<K, V> Default for Parts<K, V> {
 }
 
 impl<K: Ord + Clone, V: Clone> Parts<K, V> {
-    /// Returns the index of the part for a UUID, from its low bits, which are random or sequential.
+    /// Returns the index of the part for a UUID. It uses the low bits of the UUID, which are random
+    /// or sequential and therefore evenly spread.
     fn place(of: Uuid) -> usize {
         let (_, low) = of.as_u64_pair();
         usize::try_from(low % PARTS as u64).unwrap_or(0)

@@ -40,7 +40,7 @@ pub fn check_command(state: &ClusterState, command: &Command) -> Result<(), Refu
     }
 }
 
-/// Refuses to change the owner of a node whose allocation has an owner (Ironic
+/// Refuses to change a node's `owner` project if the node's allocation has an `owner` too (Ironic
 /// `api/controllers/v1/node.py`, `patch`).
 fn check_owner(state: &ClusterState, edit: &EditNode) -> Result<(), Refused> {
     let is_new = |edit: &NodeEdit| matches!(edit, NodeEdit::Owner(Some(_)));
@@ -64,8 +64,8 @@ fn check_owner(state: &ClusterState, edit: &EditNode) -> Result<(), Refused> {
     Err(Refused::new(409, text))
 }
 
-/// Refuses a change to a port with a VIF, whose instance would lose its network (Ironic
-/// `conductor/manager.py`, `destroy_port`).
+/// Refuses a change to a port or port group with an attached VIF, because the instance would lose
+/// its network (Ironic `conductor/manager.py`, `destroy_port`).
 fn check_unused(state: &ClusterState, port: &Object, change: &str) -> Result<(), Refused> {
     if !matches!(port.kind, Kind::Port | Kind::Portgroup) {
         return Ok(());

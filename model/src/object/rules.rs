@@ -246,7 +246,7 @@ pub(crate) fn check_lock(state: &ClusterState, node: &NodeRecord) -> Result<(), 
     }
 }
 
-/// Requires the machine to be off, because a running machine may be using its volumes.
+/// Requires the machine to be off, because a running machine could be using its volumes.
 fn check_off(node: &NodeRecord, kind: Kind, change: &str) -> Result<(), Refusal> {
     if node.power_state == Some(PowerState::Off) {
         return Ok(());
@@ -321,7 +321,7 @@ pub(super) fn members(
         .filter(move |(_, body)| text(body, "portgroup_uuid") == Some(&group))
 }
 
-/// Checks that the group of a port exists, is on the same node and has the same physical network.
+/// Checks that a port's group exists, and has the same node and physical network as the port.
 fn check_group_of(state: &ClusterState, port: &Object) -> Result<(), Refusal> {
     let body = port.body.to_map();
     let Some(wanted) = text(&body, "portgroup_uuid") else {

@@ -1,11 +1,12 @@
-//! Runbooks: clean and service steps under a name, and the nodes that they are meant for.
+//! Runbooks, which are named lists of clean or service steps, and the check of which nodes a
+//! runbook suits.
 
 use super::Object;
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 
-/// Whether a runbook may run on a node: the node's traits contain the runbook's name or one of its
-/// traits.
+/// Whether a runbook is allowed on a node: the node's traits contain the runbook's name or one of
+/// the runbook's traits.
 #[must_use]
 pub fn suits(runbook: &Object, node: &NodeRecord) -> bool {
     let body = runbook.body.to_map();
@@ -15,7 +16,7 @@ pub fn suits(runbook: &Object, node: &NodeRecord) -> bool {
     names.any(|name| node.traits.iter().any(|known| **known == *name))
 }
 
-/// Its steps, in order.
+/// Returns the steps of a runbook, in order.
 #[must_use]
 pub fn steps(runbook: &Object) -> Vec<Value> {
     let body = runbook.body.to_map();

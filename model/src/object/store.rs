@@ -15,7 +15,7 @@ pub struct Objects {
     by_serial: BTreeMap<(Kind, u64), Uuid>,
     by_key: BTreeMap<(Kind, super::Key), Uuid>,
     by_node: Parts<(NodeId, Kind, u64), Uuid>,
-    /// Ports by the switch ports that they name.
+    /// The ports, indexed by the switch port in their `local_link_connection`.
     by_cable: BTreeSet<(Box<str>, Uuid)>,
 }
 
@@ -38,9 +38,10 @@ impl Objects {
         self.holder(kind, &super::Key::Address(address.into()))
     }
 
-    /// Returns the ports that name the same switch port as `port`, including `port` itself.
-    /// Operators can use any value as a placeholder for `switch_id`. So two ports with equal ids
-    /// but different `switch_info` count as connected to different switches.
+    /// Returns the ports whose `local_link_connection` names the same switch port as that of
+    /// `port`, including `port` itself. Operators can use any value as a placeholder for
+    /// `switch_id`. So two ports with the same `switch_id` but different `switch_info` count as
+    /// connected to different switches.
     pub(crate) fn with_same_cable(&self, port: &Object) -> impl Iterator<Item = &Arc<Object>> {
         let range = |cable: Box<str>| (cable.clone(), Uuid::nil())..=(cable, Uuid::max());
         let found = port.cable().map(|cable| self.by_cable.range(range(cable)));

@@ -1,4 +1,5 @@
-//! Rules of objects, through `apply`.
+//! Tests the rules for objects (all records other than nodes) by applying Raft log commands to the
+//! state.
 
 use super::allocation::Allocate;
 use super::vif::{ports_and_groups, vif_of};
@@ -364,8 +365,9 @@ fn history_keeps_errors_and_ends_within_its_bound() {
     assert_eq!(newest["conductor"], "one");
 }
 
-/// Older versions of baton keep the VIFs of a removed instance, so the VIFs are removed only from
-/// feature level 2, which all conductors must support.
+/// Older versions of baton keep the VIFs of a removed instance, and all conductors must get the
+/// same result. So the VIFs are removed only at feature level 2 or higher. The feature level is the
+/// version of the data format that all conductors support.
 #[test]
 fn an_instance_that_goes_takes_its_vifs_along() {
     let mut world = World::new();

@@ -8,7 +8,7 @@ use crate::state::ClusterState;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// The key of the VIF.
+/// The key of the VIF's id in `internal_info`.
 const VIF: &str = "tenant_vif_port_id";
 
 /// The VIF that uses a port or port group.

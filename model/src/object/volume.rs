@@ -26,7 +26,7 @@ const NAME_BYTES_MAX: usize = 223;
 pub struct Target {
     /// `volume_id`
     pub volume: Box<str>,
-    /// The projects whose rights apply when the volume is attached.
+    /// The projects whose volumes baton is allowed to attach for this target.
     pub tenant: Tenant,
     /// `boot_index`
     pub index: u64,
@@ -36,7 +36,7 @@ pub struct Target {
     pub properties: Secret<Json>,
 }
 
-/// The volume targets of a node, the one to boot from first.
+/// Returns the volume targets of a node, with the boot volume first.
 #[must_use]
 pub fn targets(state: &ClusterState, node: &NodeRecord) -> Vec<Target> {
     let all = state.objects().of_node(node.id, Kind::VolumeTarget, None);
@@ -84,10 +84,10 @@ pub fn connector(state: &ClusterState, node: NodeId) -> Map<String, Value> {
     all
 }
 
-/// Returns the volume connectors to delete when the node changes to `new`: those written by
-/// projects that are no longer its owner or lessee. Otherwise the next tenant's volumes would be
-/// exported to the initiators that a former project chose. While an instance is deployed, its
-/// connectors stay.
+/// Returns the volume connectors to delete when the node record changes to `new`. These are the
+/// connectors written by projects that are no longer the node's owner or lessee. If they stayed,
+/// the next tenant's volumes would be exported to the initiators that a former project chose.
+/// Nothing is deleted while an instance is deployed.
 pub(crate) fn former_connectors(state: &ClusterState, new: &NodeRecord) -> Vec<Uuid> {
     let is_vacant = |node: &NodeRecord| node.provision_state.is_vacant();
     let was_vacant = state.node(new.id).is_some_and(|old| is_vacant(old));
@@ -141,8 +141,8 @@ pub fn check(state: &ClusterState, node: &NodeRecord, provided: Provided) -> Res
 /// The iSCSI connection data of a volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Iscsi {
-    /// Each path to the volume, as a root path of RFC 4173. It has no spaces or characters that a
-    /// script would interpret.
+    /// Each path to the volume, in the `root-path` format of RFC 4173. A path has no spaces and no
+    /// characters that a script would interpret.
     pub paths: Vec<String>,
     /// User and password of CHAP.
     pub login: Option<Secret<(String, String)>>,

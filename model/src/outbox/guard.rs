@@ -1,15 +1,16 @@
-//! The race guard, which keeps Nova from undoing a power change that it has not been notified of.
+//! The race guard, which keeps Nova from undoing a power change before Nova has been notified of
+//! that change.
 //!
-//! Nova periodically compares its records with the machines and enforces its own state. If that
-//! happened between a power change and the delivery of the event that reports it, Nova would undo
-//! the change. Two measures prevent that:
+//! Nova periodically compares its records with the machines and enforces the power state that it
+//! has recorded. If Nova did so between a power change and the delivery of the event that reports
+//! the change, it would undo the change. Two measures prevent that:
 //!
 //! - Nova is shown the previous state until the event is delivered ([`state_shown_to_nova`]).
 //! - Every conductor notes on its own clock when it learned of an undelivered change. For a limited
-//!   time from then, it refuses Nova's requests for the opposite state.
+//!   time from then, the conductor refuses Nova's requests for the opposite state.
 //!
 //! Changes that Nova expects are not guarded ([`is_expected`]). For example, a user must be able to
-//! stop a server as soon as it is deployed.
+//! stop a server right after its deployment has powered it on.
 
 use crate::env::Mono;
 use crate::node::power::{PowerCause, PowerRequest, PowerState};
@@ -24,9 +25,9 @@ use uuid::Uuid;
 /// Nova hands the event to another of its processes, which takes a moment to record it.
 pub const SETTLING: Duration = Duration::from_secs(5);
 
-/// Whether Nova requested the work that made this change. Nova deploys, rescues and removes
-/// instances itself, and expects the resulting power changes. Service steps are requested by
-/// operators.
+/// Whether Nova requested the operation that made this power change. Nova deploys, rescues and
+/// removes instances itself, and expects the resulting power changes. It does not expect those of
+/// service steps, which operators request.
 #[must_use]
 pub fn is_expected(state: &ClusterState, event: &OutboxEvent) -> bool {
     event.cause == PowerCause::Step
@@ -36,10 +37,10 @@ pub fn is_expected(state: &ClusterState, event: &OutboxEvent) -> bool {
         })
 }
 
-/// Returns the power state to show to Nova until it receives `event`. If Nova saw the change first,
-/// it would record the new state, undo the change, and ignore the event as redundant
-/// (`compute/manager.py`, `_sync_instance_power_state` and
-/// `_is_state_valid_for_power_update_event`).
+/// Returns the power state to show to Nova until Nova receives `event`; `None` if there is nothing
+/// to hide. If Nova saw the new state before the event, it would record that state, undo the
+/// change, and ignore the event as redundant (`compute/manager.py`, `_sync_instance_power_state`
+/// and `_is_state_valid_for_power_update_event`).
 #[must_use]
 pub fn state_shown_to_nova(state: &ClusterState, event: &OutboxEvent) -> Option<PowerState> {
     let is_unexpected =
@@ -47,14 +48,14 @@ pub fn state_shown_to_nova(state: &ClusterState, event: &OutboxEvent) -> Option<
     event.before.filter(|_| is_unexpected)
 }
 
-/// A power change that Nova has not processed yet, and that its request contradicts.
+/// A power change that Nova has not processed yet, and that a request from Nova would undo.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Contradiction {
     /// The state that the machine went to.
     pub state: PowerState,
     /// The cause of the change.
     pub cause: PowerCause,
-    /// How long ago this conductor learned of it.
+    /// How long ago this conductor learned of the change.
     pub age: Duration,
 }
 
@@ -124,7 +125,7 @@ impl RaceGuard {
         }
     }
 
-    /// Clears the guard after the whole state was replaced.
+    /// Clears the guard after the whole replicated state was replaced.
     pub fn reset(&mut self) {
         *self = Self::default();
     }

@@ -1,6 +1,6 @@
-//! The replicated records of power events, which tell Nova that a machine was switched: the newest
-//! event of each instance, and its outcome. A *dead letter* is an event that could not be delivered
-//! and waits for an operator.
+//! The replicated records of power events, which tell Nova that a machine was powered on or off. A
+//! record holds the newest event of an instance and the outcome of its delivery. A *dead letter* is
+//! an event that could not be delivered and waits for an operator.
 //!
 //! There is one record per instance, so waiting events, dead letters and delivered events together
 //! are bounded by the number of instances. A record is deleted when its instance has left the node
@@ -18,15 +18,16 @@ use uuid::Uuid;
 /// becomes a dead letter of its instance, so memory is bounded and no event is lost silently.
 pub const WAITING_MAX: usize = 200_000;
 
-/// The maximum number of events that one command names. At 32 bytes each, its Raft log entry stays
-/// far below the store's limit of 64 KiB.
+/// The maximum number of events that one command in the Raft log refers to. At 32 bytes per event,
+/// the log entry stays far below the store's limit of 64 KiB.
 pub const NAMED_MAX: usize = 1000;
 
 /// The newest power change of an instance, and the status of its delivery to Nova.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OutboxEvent {
     /// The position of the change in the Raft log (`Position::serial`). A newer event has a higher
-    /// one, so a late acknowledgement of an old event cannot be mistaken for one of the new event.
+    /// position, so a late acknowledgement of an old event cannot be mistaken for an
+    /// acknowledgement of the new event.
     pub seq: u64,
     /// The machine.
     pub node: NodeId,
@@ -38,14 +39,14 @@ pub struct OutboxEvent {
     pub cause: PowerCause,
     /// When it changed, by the wall clock of the node's conductor.
     pub at: WallMs,
-    /// The conductor session that could have a request to Nova in flight for this instance. Before
-    /// another session sends the event, it has to record itself here and wait until such a request
-    /// has ended.
+    /// The conductor that could have a request to Nova in flight for this instance, identified by
+    /// its cluster session. Any other session that wants to send the event must first record itself
+    /// here, and then wait until such a request has ended.
     pub sender: Session,
     /// The delivery status.
     pub status: EventStatus,
-    /// Whether a request of `sender` for the instance may still be in flight, although the outcome
-    /// of this event is known.
+    /// Whether a request from `sender` to Nova could still be in flight for this instance, although
+    /// the outcome of this event is known.
     pub in_doubt: bool,
     /// The state that Nova had recorded before the change.
     #[serde(with = "Since::<2>")]
@@ -77,11 +78,12 @@ pub enum EventStatus {
 /// How certain it is that Nova has recorded a delivered event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Delivery {
-    /// Nova accepted the event, and no read-back checked it.
+    /// Nova accepted the event, and baton did not read the server's state back to check it.
     Accepted,
     /// Nova accepted the event, and its record of the server matched afterwards.
     Confirmed,
-    /// Nova accepted the event each time, but its record of the server still differed at the end.
+    /// Nova accepted the event each time it was sent, but Nova's record of the server still
+    /// differed after the last attempt.
     Unconfirmed,
 }
 
@@ -102,7 +104,7 @@ impl Delivery {
 pub enum DeadReason {
     /// Nova's status code for the last attempt.
     Code(u16),
-    /// [`WAITING_MAX`] others were waiting.
+    /// [`WAITING_MAX`] other events were already waiting.
     NoRoom,
 }
 

@@ -1,5 +1,5 @@
 //! The settings and statistics of the outbox, which holds the power events that Nova has not
-//! received yet.
+//! received yet. A power event tells Nova that a machine was powered on or off.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,18 +14,19 @@ pub struct OutboxSettings {
     /// How long an event waits for others to join its batch. Short compared with the minutes after
     /// which Nova would act on the old state.
     pub batch_wait: Duration,
-    /// Limit of concurrent requests, which concern different instances. Four requests of 200 events
-    /// drain 100,000 events in 15 s if Nova takes 100 ms per request.
+    /// The limit of concurrent requests. No instance is in two of them at once. Four concurrent
+    /// requests of 200 events each deliver 100,000 events in 15 s if Nova takes 100 ms per request.
     pub requests_max: usize,
     /// The first backoff after a failure; it doubles.
     pub backoff_min: Duration,
     /// The longest backoff, and so the longest delay after Nova has recovered.
     pub backoff_max: Duration,
-    /// How long to wait before sending an event that another conductor could have sent. That
-    /// conductor's request can still arrive for the request timeout plus the rest of the time for
-    /// which that conductor was allowed to act.
+    /// How long to wait before sending an event that the node's previous conductor could have sent
+    /// too. That conductor could start a request for as long as it was allowed to act, and the
+    /// request can then be in flight until its timeout. The wait covers both periods.
     pub handover_wait: Duration,
-    /// How long after a 200 the server's power state is read back; `None` trusts the 200.
+    /// How long after Nova's status 200 the server's power state is read back from Nova. With
+    /// `None`, the status is trusted and nothing is read back.
     pub read_back: Option<Duration>,
     /// How often an event is sent again if the state that is read back from Nova still differs.
     pub repeats_max: u32,
@@ -46,31 +47,31 @@ impl Default for OutboxSettings {
     }
 }
 
-/// The notifier's statistics for the nodes that this conductor owns.
+/// The delivery statistics for the power events of the nodes that this conductor manages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OutboxStats {
     /// Undelivered events.
     pub depth: usize,
-    /// How long the oldest of them has been known here.
+    /// How long this conductor has known of the oldest undelivered event.
     pub oldest: Duration,
     /// Events in requests that are in flight.
     pub in_flight: usize,
     /// Requests sent.
     pub requests: u64,
-    /// Events that the service took.
+    /// Events that Nova accepted.
     pub accepted: u64,
     /// Events that Nova rejected permanently.
     pub rejected: u64,
     /// Events whose delivery attempt failed.
     pub failed: u64,
-    /// Events that were sent again since the server's recorded state still differed.
+    /// Events that were sent again because the server's state in Nova still differed.
     pub repeated: u64,
     /// Numbers of events by result: Nova's status code for the event (`200`), or the failure of its
     /// whole request (`HTTP 503`, `timeout`).
     pub results: BTreeMap<Box<str>, u64>,
     /// Why the last request failed; kept until one succeeds.
     pub last_error: Option<Box<str>>,
-    /// How long nothing is sent after that failure.
+    /// How long nothing is sent after the failure in `last_error`.
     pub pause: Duration,
     /// The current maximum number of events per request. It is lower than `batch_max` after Nova
     /// has responded with HTTP 413.

@@ -9,7 +9,8 @@ use std::sync::Arc;
 /// One message.
 #[derive(Clone, Debug)]
 pub struct Message {
-    /// Its routing key, and the name of the queue that keeps it until somebody listens.
+    /// The routing key. It is also the name of the queue that keeps the message until a consumer
+    /// reads it.
     pub queue: String,
     /// JSON.
     pub body: String,
@@ -18,8 +19,8 @@ pub struct Message {
 /// Publishes messages. Whether to try again is decided by the caller.
 pub trait Broker: Send {
     /// Connects if necessary, and publishes the messages in order, within a bounded time. Returns
-    /// how many the broker rejected; it accepted the others. After an error, which is a text for
-    /// operators, any of them may have arrived.
+    /// the number of messages that the broker rejected; it accepted the others. An error is a text
+    /// for operators. After an error, it is unknown which of the messages have arrived.
     fn publish<'a>(&'a mut self, batch: &'a [Message]) -> BoxFuture<'a, Result<usize, String>>;
 }
 

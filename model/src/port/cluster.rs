@@ -33,7 +33,8 @@ pub enum ProposeError {
 /// Proposes commands to the Raft log from any member. The implementation finds the leader and
 /// retries, within a bounded time.
 pub trait Proposer: Send + Sync {
-    /// Proposes `command` and waits until it is applied here, so that a read that follows sees it.
+    /// Proposes `command` and waits until this conductor has applied it, so that a later read sees
+    /// the change.
     fn propose(&self, command: Command) -> BoxFuture<'_, Result<Reply, ProposeError>>;
 
     /// Waits until everything that was committed before the call is applied here (a linearizable
@@ -41,9 +42,9 @@ pub trait Proposer: Send + Sync {
     fn barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>>;
 }
 
-/// Receives, in log order, the records that each applied entry changed. Implementations must only
-/// record them and return, because they are called on the state machine's own task. After a
-/// snapshot was installed, `reset` signals that anything may have changed.
+/// Is told, in log order, which records each applied Raft log entry has changed. Implementations
+/// must only note the changes and return, because they are called on the state machine's own task.
+/// After a snapshot was installed, `reset` signals that anything could have changed.
 pub trait ChangeSink: Send + Sync {
     /// A proposal in the entry at `index` touched these records.
     fn applied(&self, index: LogIndex, changes: &[Change]);
@@ -89,11 +90,11 @@ pub struct MemberReport {
     /// The last log index known to be on this member's disk. Only the leader knows it for other
     /// members.
     pub matched: Option<LogIndex>,
-    /// Milliseconds since the last message from it. The leader gets messages from all members; the
-    /// others mostly from the leader.
+    /// Milliseconds since the last message from this member. The leader gets messages from all
+    /// members; other members get messages mostly from the leader.
     pub heard_ms: Option<u64>,
-    /// The highest feature level (version of the log format) that the member supports, if a message
-    /// from it was ever received. The leader knows it for all members.
+    /// The highest feature level (version of the log format) that the member supports; `None` if no
+    /// message from the member was ever received. The leader knows the levels of all members.
     #[serde(skip)]
     pub feature_level: Option<u32>,
 }
@@ -123,14 +124,14 @@ pub struct ClusterReport {
     pub intruder: Option<Intruder>,
 }
 
-/// A conductor of another cluster. Both clusters may command the same machines.
+/// A conductor of another cluster. The two clusters could be sending commands to the same machines.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Intruder {
     /// Its cluster.
     pub cluster: Uuid,
     /// Its host name.
     pub host: Box<str>,
-    /// Milliseconds since it called.
+    /// Milliseconds since it last contacted this conductor.
     pub heard_ms: u64,
 }
 
@@ -147,7 +148,8 @@ pub enum ChangeError {
     /// The change is invalid or unsafe. A retry does not help.
     #[error("{0}")]
     Refused(Box<str>),
-    /// The cluster could not be reached or did not confirm it in time; it may have been made.
+    /// The cluster could not be reached, or did not confirm the change in time. The change could
+    /// still have been made.
     #[error("{0}")]
     Unavailable(Box<str>),
 }
@@ -174,10 +176,11 @@ pub trait Members: Send + Sync {
 /// Lets this conductor leave its cluster. Implemented by `baton-cluster`; the code that runs the
 /// process performs the departure.
 pub trait Departure: Send + Sync {
-    /// Begins: the process hands its nodes over, is removed from the cluster, and ends.
+    /// Begins the departure: the process hands its nodes over, is removed from the cluster, and
+    /// exits.
     ///
     /// # Errors
-    /// [`ChangeError::Refused`] if it is the only conductor.
+    /// [`ChangeError::Refused`] if this is the only conductor.
     fn leave(&self) -> Result<(), ChangeError>;
 }
 

@@ -26,7 +26,8 @@ pub struct ItemResult(pub u16);
 /// What the compute service records of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerPower {
-    /// The power state, and whether a task is running, during which the service drops power events.
+    /// The server's power state, and whether a task is running on the server. Nova drops power
+    /// events during a task.
     Known {
         /// The state; `None` for those that are neither on nor off.
         state: Option<PowerState>,
@@ -71,7 +72,7 @@ impl fmt::Display for UnavailableCause {
 /// and a duplicate does no harm.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ComputeError {
-    /// It could not be reached or was busy (connection, time-out, 409, 429, 502, 503, 504).
+    /// Nova could not be reached or was busy (connection, time-out, 409, 429, 502, 503, 504).
     #[error("could not send power events to Nova: {reason}")]
     Unavailable {
         /// The kind of failure.
@@ -81,8 +82,7 @@ pub enum ComputeError {
         /// The delay before a retry, if Nova sent one (`Retry-After`).
         retry_after: Option<Duration>,
     },
-    /// It failed on the request as a whole in a way that one of the events may have caused (400,
-    /// 404, 413, 500).
+    /// Nova rejected the whole request, possibly because of one event in it (400, 404, 413, 500).
     #[error("Nova rejected a batch of power events (HTTP {code}): {reason}")]
     Batch {
         /// The status.
@@ -139,7 +139,7 @@ pub trait Compute: Send + Sync {
     ) -> BoxFuture<'a, Result<Vec<ServerPower>, ComputeError>>;
 }
 
-/// Queries of the notifier, served from memory.
+/// Queries about the delivery of power events. The notifier answers them from memory.
 pub trait Notifier: Send + Sync {
     /// Returns the power change that Nova's `request` would undo, if Nova has not yet processed the
     /// event about that change.

@@ -1,5 +1,6 @@
 //! The interfaces of a serial console on the conductor of a node: requests of users, and the
-//! terminal that the BMC session connects to.
+//! terminal that the BMC session connects to. The console's *history* is its stored past output,
+//! and a *tenant* is the current user of the machine.
 
 use super::BoxFuture;
 use crate::console::Excerpt;
@@ -14,9 +15,10 @@ pub const KEYS_MAX: usize = 4096;
 /// A reader's position in the console output.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Cursor {
-    /// A random id of the stream, new for each tenant and on each conductor.
+    /// A random id of the output stream. It changes when the machine gets a new tenant or the node
+    /// moves to another conductor.
     pub stream: u64,
-    /// The position in its history.
+    /// The position in the stream's history.
     pub position: u64,
 }
 
@@ -25,10 +27,10 @@ pub struct Cursor {
 pub enum ConsoleRequest {
     /// Return the URL of the console's TCP port.
     Url,
-    /// Return the output after the cursor, waiting a few seconds for some. Without a cursor of this
-    /// stream, return the last screens.
+    /// Return the output after the cursor; if there is none yet, wait a few seconds for it. If the
+    /// cursor is missing or belongs to another stream, return the last few screens of output.
     Read(Option<Cursor>),
-    /// The kept lines that contain this text.
+    /// Return the lines of the history that contain this text.
     Search(String),
     /// Send keystrokes to the machine.
     Type {
@@ -48,7 +50,8 @@ pub enum ConsoleRequest {
 /// A request to update or read the copy of a console's past output that another conductor keeps.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CopyRequest {
-    /// `tenant_since` of the node: no text passes from one tenant to another.
+    /// `tenant_since` of the node. It identifies the tenant, so that one tenant's output never
+    /// reaches the next tenant.
     pub tenant: LogIndex,
     /// The position up to which the conductor that receives the text already has the output.
     pub position: u64,
@@ -70,19 +73,19 @@ pub enum ConsoleResponse {
         /// Why there is no session with the BMC now.
         problem: Option<String>,
     },
-    /// The oldest line first.
+    /// The matching lines, oldest first.
     Search(Vec<(WallMs, String)>),
-    /// The keys are queued for the BMC.
+    /// The keystrokes are queued for the BMC.
     Type,
-    /// What the copy has after the position, if that was asked for.
+    /// The text in the copy after the requested position, if the request was a read.
     Copy(Option<Excerpt>),
-    /// Its URL, or why there is none.
+    /// The URL of the BMC's viewer, or the reason why there is none.
     Viewer(Result<String, String>),
 }
 
 /// The receiver of a serial console's output and the source of its input.
 pub trait Terminal: Send + Sync {
-    /// Reports that the session has begun, or why it could not.
+    /// Reports that the console session with the BMC has begun, or why it could not begin.
     fn connected(&self, outcome: Result<(), &BmcError>);
 
     /// The BMC shows the screen of the machine at this URL.
@@ -91,7 +94,8 @@ pub trait Terminal: Send + Sync {
     /// Receives output of the machine.
     fn printed(&self, bytes: &[u8]);
 
-    /// Waits for keystrokes, and returns at most `bytes_max`. Dropping the future loses none.
+    /// Waits for keystrokes, and returns at most `bytes_max` bytes. No keystroke is lost if the
+    /// future is dropped.
     fn typed(&self, bytes_max: usize) -> BoxFuture<'_, Vec<u8>>;
 
     /// Whether this terminal may disconnect another user of the serial console. A BMC allows only

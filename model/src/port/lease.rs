@@ -1,6 +1,7 @@
-//! Traits for the *lease*: the time for which this conductor may act on machines without renewing
-//! its session at the Raft leader. The lease is checked right before a call is sent to a machine.
-//! Implemented by the code that holds the conductor's session.
+//! Traits for the *lease*, the time for which this conductor is allowed to act on machines. The
+//! conductor extends the lease by renewing its *session*, its right to manage nodes, at the Raft
+//! leader. The lease is checked right before a call is sent to a machine. The code that renews the
+//! session implements these traits.
 
 use crate::ids::{Epoch, NodeId};
 use crate::machine::Call;

@@ -18,8 +18,9 @@ pub trait Machines: Send + Sync {
     /// Makes one call. It ends within `budget`, including all retransmissions, handshakes and
     /// re-logins; dropping the future abandons it.
     ///
-    /// A command is sent only in the session that [`Call::Send`] names. [`BmcError::SessionOver`]
-    /// means that the session is known to have ended and that the command had no effect.
+    /// A command is sent only in the BMC session that [`Call::Send`] names.
+    /// [`BmcError::SessionOver`] means that this BMC session is known to have ended and that the
+    /// command had no effect.
     fn call<'a>(
         &'a self,
         target: &'a BmcTarget,
@@ -34,7 +35,7 @@ pub trait Machines: Send + Sync {
         Box::pin(async {})
     }
 
-    /// Connects a VNC client to the screen of the machine until one of them leaves. The client
+    /// Connects a VNC client to the screen of the machine until either side disconnects. The client
     /// needs no password.
     fn vnc<'a>(
         &'a self,
@@ -47,6 +48,6 @@ pub trait Machines: Send + Sync {
     /// Ends the open session with this BMC, if there is one, and drops the cached data about it.
     fn forget<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, ()>;
 
-    /// Logs out of every session within `budget`, for a graceful stop.
+    /// Logs out of every BMC session within `budget`, for a graceful shutdown of the conductor.
     fn close<'a>(&'a self, budget: Duration) -> BoxFuture<'a, ()>;
 }

@@ -6,33 +6,34 @@ use crate::ids::NodeId;
 use crate::json::Json;
 use crate::machine::{ProvisionError, Tenant};
 
-/// A network card of a machine, or several that work as one.
+/// A NIC of a machine, or a group of NICs that work as one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Card {
-    /// Its MAC address. A group of cards may have none, and then uses the address of its VIF.
+    /// The MAC address. A group of NICs can lack one, and then uses the address of its VIF.
     pub address: Option<Box<str>>,
     /// The switch ports that it is connected to (`local_link_connection`).
     pub links: Vec<Json>,
-    /// How several work together (`local_group_information`).
+    /// How the NICs of a group work together (`local_group_information`).
     pub group: Option<Json>,
     /// `physical_network`
     pub physical_network: Option<Box<str>>,
 }
 
-/// A network for the ramdisk of the deploy agent, and the cards that it may use there.
+/// A network for the ramdisk of the deploy agent, and the NICs that the ramdisk can use in that
+/// network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RamdiskNetwork {
     /// Name or id.
     pub network: Box<str>,
-    /// The projects whose rights apply when the network is used.
+    /// The projects whose networks baton is allowed to use here.
     pub tenant: Tenant,
     /// Ids of its security groups.
     pub security_groups: Vec<Box<str>>,
-    /// The cards that get an IP address. One of them has to work.
+    /// The NICs that get an IP address. At least one of them has to work.
     pub cards: Vec<Card>,
-    /// Further cards, which are connected without an IP address if that is possible.
+    /// Further NICs, which are connected without an IP address if that is possible.
     pub extra_cards: Vec<Card>,
-    /// How many addresses a card gets in a subnet with stateful DHCPv6.
+    /// How many addresses a NIC gets in a subnet with stateful DHCPv6.
     pub dhcpv6_addresses: usize,
 }
 
@@ -41,9 +42,9 @@ pub struct RamdiskNetwork {
 pub struct Vif {
     /// Its id in the network service.
     pub id: Box<str>,
-    /// The card that it uses.
+    /// The NIC that the VIF uses.
     pub card: Card,
-    /// Whether the machine is to be in its network now.
+    /// Whether the machine should be connected to the VIF's network now.
     pub is_wanted: bool,
 }
 
@@ -54,7 +55,7 @@ pub struct NetworkBoot {
     pub script: Box<str>,
     /// The server from which firmware without iPXE loads iPXE: a host without brackets.
     pub server: Box<str>,
-    /// The file there.
+    /// The iPXE binary to load from `server`.
     pub loader: Loader,
 }
 
@@ -92,7 +93,8 @@ pub type IsNode<'a> = &'a (dyn Fn(NodeId) -> bool + Send + Sync);
 
 /// A service that connects machines. Each call ends within a bounded time.
 pub trait Networks: Send + Sync {
-    /// Establishes the desired connections. Idempotent, and leaves alone what another node uses.
+    /// Establishes the desired connections. It is idempotent, and does not change anything that
+    /// another node uses.
     fn connect<'a>(
         &'a self,
         connection: Connection,

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 /// A request to a node's owner. Sent between conductors; append variants only.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum NodeRequest {
-    /// `PUT …/states/power`; checked by the API for everything that needs no lock.
+    /// `PUT …/states/power`. The API has already made all checks that do not need the node's lock.
     Power {
         /// The requested power change.
         request: PowerRequest,
@@ -42,13 +42,13 @@ pub enum NodeRequest {
     SyncNow,
     /// Return the owner's in-memory state of the node.
     Inspect,
-    /// Make a call to the machine, without waiting for the lock.
+    /// Make a call to the machine, without waiting for the node's lock.
     Ask(Call),
     /// A heartbeat of the deploy agent.
     Heartbeat(Heartbeat),
-    /// A progress message while the machine boots or is written to, such as
-    /// `10.0.0.5 fetched the image: 40 %`. If an earlier message starts with the same text up to
-    /// the colon, the new one replaces it.
+    /// A progress message while the machine boots or its image is written, such as
+    /// `10.0.0.5 fetched the image: 40 %`. If an earlier message has the same text before the
+    /// colon, the new message replaces it.
     Seen(Box<str>),
     /// Connect a running instance to the networks of its VIFs.
     #[serde(serialize_with = "Since::<2>::variant")]
@@ -56,8 +56,8 @@ pub enum NodeRequest {
     /// Use the serial console; waits for no lock.
     #[serde(serialize_with = "Since::<2>::variant")]
     Console(ConsoleRequest),
-    /// An operator's power request and its timeout in seconds, as part of a bulk action: a start or
-    /// reboot is queued, and waits for its turn in the rack.
+    /// An operator's power request and its timeout in seconds, as part of a bulk action. A power-on
+    /// or reboot is queued, because the machines of a rack are powered on one at a time.
     #[serde(serialize_with = "Since::<3>::variant")]
     PacedPower((PowerRequest, Option<u32>)),
     /// Check whether the receiving conductor can reach the BMC of a node that another conductor
@@ -69,7 +69,8 @@ pub enum NodeRequest {
 /// The owner's response to a request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum NodeResponse {
-    /// The work has its lock in the Raft log and will run, or nothing had to be done: 202.
+    /// The operation's lock is committed in the Raft log and the operation will run, or nothing had
+    /// to be done: 202.
     Accepted,
     /// The work is done: 204.
     Done,
@@ -88,10 +89,10 @@ pub enum NodeResponse {
 /// The result of probing a BMC on behalf of another conductor.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub enum ProbeResult {
-    /// It could not make the call.
+    /// The probing conductor could not make the call.
     #[default]
     Unknown,
-    /// It has read the power state.
+    /// The probing conductor has read the power state.
     Read,
     /// The BMC has refused the login.
     Refused(RefusedLogin),
@@ -120,13 +121,15 @@ pub struct NodeLive {
     pub waiting_for: Option<Box<str>>,
     /// Requests waiting for the lock.
     pub queued: u32,
-    /// How often in a row power sync has failed, since this conductor owns the node.
+    /// The number of consecutive failures of power sync since this conductor became the node's
+    /// owner.
     pub sync_failures: u32,
     /// The last error of a BMC call.
     pub bmc_error: Option<Box<str>>,
     /// Round-trip time of the last read, in microseconds.
     pub rtt_us: Option<u64>,
-    /// The recent actions and observations, the oldest first.
+    /// The node's timeline: recent actions of its owner and observations of the machine, the oldest
+    /// first.
     pub timeline: Vec<(WallMs, Box<str>)>,
 }
 
@@ -136,7 +139,7 @@ pub const PRINTS: &str = "the machine prints";
 /// The prefix of timeline entries with the reason for failed work.
 pub const FAILED: &str = "failed";
 
-/// Work on a node that has ended, as its owner saw it.
+/// A finished operation on a node, such as a deployment, as the node's owner observed it.
 #[derive(Clone, Debug)]
 pub struct EndedWork {
     /// The node.
@@ -156,7 +159,7 @@ pub struct EndedWork {
 /// Why a request was not taken.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum NodeError {
-    /// A rule of the API.
+    /// The request violates a rule of the API.
     #[error(transparent)]
     Refused(#[from] Refused),
     /// This conductor does not own the node (any more). Contains the owner, if it is known.

@@ -14,7 +14,8 @@ use std::time::Duration;
 pub struct Forwarded {
     /// The node.
     pub node: NodeId,
-    /// The request's id; the owner carries out each id once.
+    /// The request's id. The owner carries out a request only once, even if it receives the same id
+    /// again.
     pub id: RequestId,
     /// The request itself.
     pub request: NodeRequest,
@@ -50,8 +51,8 @@ pub trait Peers: Send + Sync {
         limit: Duration,
     ) -> BoxFuture<'_, Result<Result<NodeResponse, NodeError>, PeerCallError>>;
 
-    /// Requests the power report of the conductor `of`. `worst` is the number of nodes to list
-    /// whose power state has gone unconfirmed the longest.
+    /// Requests the power report of the conductor `of`. The report lists the `worst` nodes whose
+    /// power state has gone unconfirmed the longest.
     fn power_report(
         &self,
         of: ConductorId,
@@ -59,8 +60,8 @@ pub trait Peers: Send + Sync {
         limit: Duration,
     ) -> BoxFuture<'_, Result<PowerReportResult, PeerCallError>>;
 
-    /// Sets the handler for incoming requests; only the first call has an effect. Until then, peers
-    /// get the response that this conductor is starting.
+    /// Sets the handler for incoming requests; only the first call has an effect. Until a handler
+    /// is set, peers get the response that this conductor is starting.
     fn set_handler(&self, handler: Arc<dyn PeerHandler>);
 }
 

@@ -26,7 +26,8 @@ pub struct PoolReport {
     /// The numbers of calls in flight: first those to healthy BMCs, then those to BMCs that did not
     /// respond to their last call.
     pub in_flight: [u64; 2],
-    /// Jobs waiting, by priority: users, recovery, sync.
+    /// The numbers of waiting jobs, by priority: users' requests, recovery from power faults, power
+    /// sync.
     pub waiting: [u64; 3],
     /// The number of BMCs about which the pool keeps state.
     pub bmcs: u64,
@@ -42,7 +43,7 @@ pub struct PoolReport {
     pub slowest: Vec<SlowNode>,
 }
 
-/// A BMC that refuses the login and is left alone.
+/// A BMC that refuses the login, and that baton therefore does not call for a while.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RefusedBmc {
     /// The node that submitted the last job.

@@ -1,4 +1,4 @@
-//! The provisioning port: the parts of a deployment that do not involve the BMC.
+//! The traits for the parts of a deployment that do not involve the BMC.
 
 use super::BoxFuture;
 use crate::machine::{CallResponse, ProvisionCall, ProvisionError};
@@ -23,7 +23,8 @@ pub trait Drives: Send + Sync {
     /// within a second.
     fn check(&self, drive: Value) -> BoxFuture<'static, Result<(), Box<str>>>;
 
-    /// Returns the value to store in the record of `node` for a checked drive: the drive itself, or
-    /// its address in an object store. A retry may succeed after an error. Ends within a minute.
+    /// Returns the value to store in the record of `node` for a config drive that has passed
+    /// `check`: the drive itself, or its address in an object store. After an error, a retry can
+    /// succeed. Ends within a minute.
     fn keep(&self, node: Arc<NodeRecord>, drive: Value) -> BoxFuture<'_, Result<Value, Box<str>>>;
 }

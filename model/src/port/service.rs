@@ -26,7 +26,7 @@ pub struct NoAccess {
 
 /// A login at one service.
 pub trait Service: Send + Sync {
-    /// Returns a currently valid access. `refused` is an earlier one that the service rejected
-    /// before its expiry. Ends within a bounded time.
+    /// Returns the service's address and a currently valid token. `refused` is an earlier result
+    /// whose token the service rejected before it expired. Ends within a bounded time.
     fn access(&self, refused: Option<Access>) -> BoxFuture<'_, Result<Access, NoAccess>>;
 }

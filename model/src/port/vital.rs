@@ -1,10 +1,10 @@
-//! Supervises the tasks that a conductor cannot run without.
+//! Supervises the *vital* tasks: those that a conductor cannot run without.
 //!
 //! Suppose one such task ended, for example the scheduler of BMC calls, while the process kept
-//! running. The process would keep renewing its session in the cluster, so no other conductor would
-//! take over the nodes that it neglects. Every vital task therefore runs inside [`Vitals::keep`],
-//! which reports the task's end and so makes the process exit. The cluster then gives the nodes to
-//! other conductors within a second.
+//! running. The process would keep telling the Raft leader that it is alive, so no other conductor
+//! would take over the nodes that it neglects. Every vital task therefore runs inside
+//! [`Vitals::keep`], which reports the task's end and so makes the process exit. The cluster then
+//! gives the nodes to other conductors within a second.
 
 use crate::planted::planted;
 use std::future::Future;
@@ -21,7 +21,8 @@ struct Inner {
 }
 
 impl Vitals {
-    /// Creates a supervisor that passes each end to `report`, which makes the process exit.
+    /// Creates a supervisor that calls `report` when a vital task ends. `report` has to make the
+    /// process exit.
     #[must_use]
     pub fn new(report: impl Fn(String) + Send + Sync + 'static) -> Self {
         Self(Arc::new(Inner {
@@ -82,7 +83,7 @@ mod tests {
     use std::sync::Mutex;
     use std::task::{Context, Poll, Waker};
 
-    /// Polls once, as a runtime does, and drops what panicked.
+    /// Polls the future once and then drops it, as a runtime does with a task that has panicked.
     fn run(life: impl Future<Output = ()>) {
         let mut life = Box::pin(life);
         let poll = || life.as_mut().poll(&mut Context::from_waker(Waker::noop()));

@@ -15,21 +15,23 @@ pub struct Attachments {
     pub node: NodeId,
     /// Its instance.
     pub instance: Option<uuid::Uuid>,
-    /// The identifiers of the machine for the storage, such as `initiator`.
+    /// The identifiers by which the storage system knows the machine, such as `initiator`.
     pub connector: Json,
     /// The ids of the volumes, each with the tenant on whose behalf it is used.
     pub volumes: Vec<(Box<str>, Tenant)>,
 }
 
-/// How volumes are reached, by their ids: the same as `properties` of a volume target.
+/// The connection data of each volume, by volume id, in the format of a volume target's
+/// `properties`.
 pub type Exports = BTreeMap<Box<str>, Secret<Json>>;
 
 /// A service that gives machines access to volumes. Each call ends within a bounded time.
 pub trait Volumes: Send + Sync {
-    /// Establishes the desired attachments. Those that Nova has made for the instance are left to
-    /// Nova.
+    /// Establishes the desired attachments. Attachments that Nova has made for the instance are
+    /// left to Nova.
     fn attach(&self, attachments: Attachments) -> BoxFuture<'_, Result<(), ProvisionError>>;
 
-    /// How the machine reaches what was attached for it by [`Volumes::attach`].
+    /// Returns the connection data of the volumes that [`Volumes::attach`] has attached to the
+    /// machine.
     fn exports(&self, node: NodeId) -> BoxFuture<'_, Result<Exports, ProvisionError>>;
 }

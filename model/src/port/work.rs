@@ -1,6 +1,6 @@
-//! Decisions about work on nodes, such as a deployment, that crates other than `baton-engine` need.
-//! `baton-engine` implements them. They are behind a trait so that a change in the engine does not
-//! rebuild the crates that use them.
+//! The rules for *work* (operations on a node, such as a deployment) that crates other than
+//! `baton-engine` need. `baton-engine` implements the rules. They are behind a trait so that a
+//! change in the engine does not rebuild the crates that use them.
 
 use super::node::NodeRequest;
 use crate::command::{BreakLock, NodeChange};
@@ -25,8 +25,8 @@ pub trait WorkRules: Sync {
         allows_unmanaged: bool,
     ) -> Result<(), Refused>;
 
-    /// Returns the command that breaks the lock of a node and ends its work; `None` if the node is
-    /// not locked.
+    /// Returns the command that removes the lock of a node by force and ends the operation that
+    /// holds it; `None` if the node is not locked.
     fn break_lock(
         &self,
         state: &ClusterState,
@@ -34,9 +34,11 @@ pub trait WorkRules: Sync {
         reason: &str,
     ) -> Option<BreakLock>;
 
-    /// Returns the changes that fail the work which was running when a backup was made.
+    /// Returns the changes to make after a backup is restored. They mark the operation that was
+    /// running at the time of the backup as failed.
     fn end_after_restore(&self, node: &NodeRecord, error: &str) -> Vec<NodeChange>;
 
-    /// Whether any remaining step of this flow needs the deploy agent.
+    /// Whether any remaining step of `flow` (a cleaning, deployment or servicing) needs the deploy
+    /// agent.
     fn needs_agent_again(&self, node: &NodeRecord, flow: Flow) -> bool;
 }

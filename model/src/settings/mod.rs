@@ -1,4 +1,5 @@
-//! The settings that the engine obeys. `baton-config` builds them from the configuration.
+//! The settings that `baton-engine` uses for its decisions. `baton-config` builds them from the
+//! configuration.
 
 mod node;
 mod pool;

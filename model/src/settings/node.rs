@@ -17,7 +17,7 @@ pub struct NodeSettings {
     pub sync_retries_max: u32,
     /// `force_power_state_during_sync`
     pub force: bool,
-    /// The limits that keep power sync from switching many machines, or broken ones.
+    /// The limits that keep power sync from powering many machines, or faulty machines, on or off.
     pub safeguards: Safeguards,
     /// `enable_health_monitoring`
     pub health: bool,
@@ -40,7 +40,7 @@ pub struct NodeSettings {
     pub notify: bool,
     /// `automated_clean`
     pub automated_clean: bool,
-    /// `node_history`; gates the clearing of `last_error` by power sync, as in Ironic.
+    /// `node_history`. As in Ironic, power sync clears `last_error` only if this is set.
     pub node_history: bool,
     /// How long a node may wait for its ramdisk or for an asynchronous step.
     pub waits: WaitLimits,
@@ -48,7 +48,7 @@ pub struct NodeSettings {
     pub inspection: InspectionOptions,
     /// Delay of every call of the fake power interface (`[fake]power_delay`).
     pub fake_delay: RandomDelay,
-    /// How often a change of the boot device is tried.
+    /// How many times a change of the boot device is tried, and the pause between attempts.
     pub boot_tries: BootTries,
     /// The concurrency limits, and the maximum duration of a `wait` step.
     pub limits: Limits,
@@ -73,8 +73,9 @@ pub struct NodeSettings {
 /// The limits of power sync; see `[conductor]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Safeguards {
-    /// `power_corrections_max` and `power_corrections_window`. `None` without `power_sync_brake`:
-    /// then every machine is corrected at once, as in Ironic.
+    /// `power_corrections_max` and `power_corrections_window`: how many machines power sync may
+    /// switch back to their recorded power state within a time window. `None` if `power_sync_brake`
+    /// is off. Every machine is then switched back immediately, as in Ironic.
     pub limit: Option<Limit>,
     /// `power_on_interval_ms`
     pub start_interval: Duration,
@@ -112,8 +113,8 @@ impl RandomDelay {
     /// Maps a uniformly random number to a delay.
     #[must_use]
     pub fn sample(self, random: u64) -> Duration {
-        /// The resolution of the random number. About two million steps are finer than any timer
-        /// that uses the delay.
+        /// The resolution of the random number. With about two million steps, one step is shorter
+        /// than the resolution of any timer that uses the delay.
         const STEPS: u32 = 1 << 21;
         let step = u32::try_from(random % u64::from(STEPS)).unwrap_or(0);
         let left = f64::from(STEPS - step) / f64::from(STEPS);
@@ -151,7 +152,7 @@ impl BootTries {
     }
 }
 
-/// Limits of work; see `[conductor]`.
+/// The limits of cleaning, deployment and `wait` steps; see `[conductor]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// `max_conductor_wait_step_seconds`

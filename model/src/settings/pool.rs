@@ -14,17 +14,19 @@
 
 use std::time::Duration;
 
-/// The factor by which the timeout of the first call to a BMC is longer. That call makes four
+/// The factor by which the timeout is multiplied for the first call to a BMC. That call makes four
 /// requests to a Redfish BMC (service root, session, systems and power state), and a slow BMC takes
 /// more than a second for each.
 pub const FIRST_CONTACT: u32 = 3;
 
-/// How the pool paces. The defaults suit a management network of a few racks up to 100,000 BMCs.
+/// The rate limits and timeouts of the pool. The defaults suit management networks from a few racks
+/// up to 100,000 BMCs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolSettings {
-    /// The concurrency limit after the start, and after a period without any response. With 128
-    /// concurrent logins of 50 ms each, the 5,000 machines of a takeover are read in two seconds.
-    /// Each BMC gets only one call, so each switch port carries just a few packets.
+    /// The concurrency limit after the conductor starts, and after a period in which no BMC
+    /// responded. With 128 concurrent logins of 50 ms each, a takeover of 5,000 machines reads them
+    /// all in two seconds. Each BMC gets only one call, so each switch port carries just a few
+    /// packets.
     pub limit_initial: usize,
     /// The lowest concurrency limit. With 8 calls of 5 ms each, the pool still makes 1,600 reads a
     /// second.
@@ -47,7 +49,7 @@ pub struct PoolSettings {
     /// Calls to suspect BMCs in flight per address block, so that a dead rack is probed gently.
     pub block_suspects_max: usize,
     /// The limit of waiting jobs in total. A conductor manages up to 100,000 nodes, each with one
-    /// read waiting, and a burst of 10,000 requests on top must fit.
+    /// read waiting. The queue must hold these reads plus a burst of 10,000 requests.
     pub queue_max: usize,
     /// Jobs waiting per BMC. A node submits one job at a time, so 8 allows for a chassis with eight
     /// nodes behind one BMC.
@@ -57,8 +59,8 @@ pub struct PoolSettings {
     pub bmcs_max: usize,
     /// The limit of packets per second, as estimated with `packets_warm` and `packets_cold`.
     /// 100,000 small packets per second are 100 Mbit/s, a tenth of a gigabit uplink. On slower
-    /// links, the concurrency limit adapts. The default allows 8,000 reads with a login per second,
-    /// as needed after a takeover.
+    /// links, the concurrency limit adapts. A read that includes a login takes 12 packets, so the
+    /// default allows about 8,000 such reads per second, as needed after a takeover.
     pub packets_per_second: u64,
     /// The burst size of the token bucket that enforces `packets_per_second`. The default is one
     /// second's worth, which a takeover needs. The concurrency limit still bounds the calls in
@@ -70,8 +72,8 @@ pub struct PoolSettings {
     /// 1 to 4, privilege) and two for the call itself.
     pub packets_cold: u64,
     /// How long after a response the pool expects the BMC session to be still open. An idle IPMI
-    /// session expires after 60 s (IPMI 2.0 §6.12.15), and baton's client ends it ten seconds
-    /// earlier.
+    /// session expires after 60 s (IPMI 2.0 §6.12.15), and baton's client closes the session ten
+    /// seconds before that.
     pub warm_for: Duration,
     /// Least time between the end of one power command and the next one at the same IPMI BMC
     /// (`[ipmi]min_command_interval`, Ironic's default).
@@ -86,8 +88,8 @@ pub struct PoolSettings {
     /// The lower bound for a read timeout that is derived from the BMC's measured round-trip time.
     /// It allows for three retransmissions.
     pub read_timeout_min: Duration,
-    /// The lowest timeout of a read that begins with an IPMI login. A login whose packet was lost
-    /// starts over after two seconds, and may do so twice.
+    /// The lowest timeout of a read that begins with an IPMI login. If a packet of the login is
+    /// lost, the login starts over after two seconds. The timeout allows for two such restarts.
     pub login_timeout_min: Duration,
     /// The upper bound for a read timeout that is derived from the BMC's measured round-trip time.
     /// It is doubled if the read begins with a login. A slower BMC counts as dead for power sync.
@@ -100,15 +102,15 @@ pub struct PoolSettings {
     /// settings, an inspection. Ironic gives each single request 60 s, and a machine with 40 drives
     /// takes 150 requests.
     pub walk_timeout: Duration,
-    /// The lowest timeout of a probe through an open breaker. A BMC that is known to be slower gets
-    /// its learned timeout.
+    /// The lowest timeout of a probe while the circuit breaker is open. A BMC that is known to be
+    /// slower gets the timeout that is derived from its measured round-trip time.
     pub probe_timeout: Duration,
     /// A job with less time than this until its deadline is rejected, because its timeout would be
     /// meaningless.
     pub left_min: Duration,
-    /// The number of consecutive timeouts that open the circuit breaker. If 5 % of attempts are
-    /// lost, a call with four attempts fails in 1 of 160,000 cases (0.05^4). So three timeouts in a
-    /// row are practically never caused by packet loss.
+    /// The number of consecutive timeouts that open the circuit breaker. A call sends its packet up
+    /// to four times. At 5 % packet loss, all four are lost in 1 of 160,000 calls (0.05^4). So
+    /// three timeouts in a row are practically never caused by packet loss.
     pub open_after: u32,
     /// The first backoff of an open breaker; it doubles with every failed probe.
     pub probe_backoff_min: Duration,
@@ -116,19 +118,20 @@ pub struct PoolSettings {
     /// It is below Ironic's `power_failure_recovery_interval` of 300 s, so a recovery read always
     /// reaches the BMC.
     pub probe_backoff_max: Duration,
-    /// Least time between users' probes through an open breaker.
+    /// While a circuit breaker is open, a user's job can be let through as a probe. This is the
+    /// minimum time between two such probes.
     pub user_probe_interval: Duration,
     /// How long an auth breaker stays open without new credentials. Common BMC lockouts last 5 to
-    /// 10 minutes and start again with every try.
+    /// 10 minutes, and every login attempt restarts that period.
     pub auth_backoff: Duration,
     /// The pause after a "busy" response without `Retry-After`.
     pub busy_pause: Duration,
     /// Longest pause that a BMC may ask for.
     pub busy_pause_max: Duration,
-    /// Keeps less urgent jobs from starving: of this number of jobs that are started, one is a less
+    /// Keeps less urgent jobs from starving: one in every `guard_every` started jobs is a less
     /// urgent job, if any is waiting. With the default of 8, power sync still gets an eighth of the
-    /// calls under a flood of users' requests. At 2,000 calls per second, that reads 100,000 nodes
-    /// in 7 minutes.
+    /// calls under a flood of users' requests. At 2,000 calls per second, that is 250 reads per
+    /// second, or 100,000 nodes in 7 minutes.
     pub guard_every: u64,
     /// What was learned about a BMC is dropped after this long without a job.
     pub forget_after: Duration,
@@ -178,7 +181,7 @@ impl Default for PoolSettings {
 
 impl PoolSettings {
     /// Returns the settings clamped to ranges in which the pool makes progress. The configuration
-    /// is validated elsewhere; this only keeps a mistake from stopping the fleet.
+    /// is validated elsewhere; the clamping only keeps a mistake from stopping all calls to BMCs.
     #[must_use]
     pub fn clamped(mut self) -> Self {
         self.limit_min = self.limit_min.max(1);

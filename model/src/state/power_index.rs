@@ -1,7 +1,7 @@
 //! Two indexes that are derived from the node records. One has the nodes that wait in their rack's
-//! queue to be powered on. The other has the nodes that the *brake* has stopped: baton does not
-//! switch them back to their expected power state, because too many machines needed that within a
-//! short time.
+//! queue to be powered on. The other has the nodes that the *brake* has stopped. Normally, baton
+//! switches a machine back to its expected power state. The brake suspends this when too many
+//! machines are in the wrong state within a short time.
 
 use super::ClusterState;
 use crate::ids::NodeId;
@@ -21,8 +21,9 @@ pub(super) struct PowerIndex {
     braked: BTreeSet<NodeId>,
 }
 
-/// Returns the node's position in its rack's queue. While a node is locked for other work, it is
-/// left out so that it does not block the queue. It gets its old position back afterwards.
+/// Returns the node's position in its rack's queue. While a node is locked for another operation,
+/// it has no position, so that it does not block the queue. The node gets its old position back
+/// afterwards.
 fn queue_position(node: &NodeRecord) -> Option<QueuePosition> {
     let queued = node.queued.as_ref().filter(|_| !node.is_locked())?;
     Some((queued.rack.clone()?, queued.serial, node.id))
@@ -45,8 +46,8 @@ impl PowerIndex {
 }
 
 impl ClusterState {
-    /// Whether the brake is engaged. It is as long as any node that the brake has stopped still
-    /// awaits an operator's decision.
+    /// Whether the brake is engaged. The brake stays engaged while any node that it has stopped
+    /// still awaits an operator's decision.
     #[must_use]
     pub fn is_braked(&self) -> bool {
         !self.power.braked.is_empty()

@@ -1,5 +1,5 @@
-//! Tracks which machine is in which network of the simulated Neutron. Keeps a journal of all
-//! changes, and lets a test hold back one request and release it later.
+//! Tracks which machine is in which network of the simulated Neutron. Keeps a list of these changes
+//! (the *journal*), and lets a test hold back one request and release it later.
 //!
 //! A held request simulates a request that is delayed in the network, or whose sender was paused
 //! right before sending it. Neutron executes such a request no matter how late it arrives.
@@ -140,7 +140,7 @@ impl Bindings {
         response
     }
 
-    /// Holds the next request of this kind.
+    /// Holds back the next request that matches `hold`.
     pub(super) fn hold(&mut self, hold: Hold) {
         self.hold = Some(hold);
     }

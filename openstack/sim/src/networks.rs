@@ -51,7 +51,7 @@ impl Networks {
         made["port"]["id"].as_str().unwrap_or_default().to_owned()
     }
 
-    /// Returns a pair of host and network name for each network in which a port is bound to a host.
+    /// Returns the host and the network name of every bound port, without duplicates.
     pub(super) fn bound(&self) -> BTreeSet<(String, String)> {
         let of = |port: &Map<String, Value>| {
             let host = port["binding:host_id"].as_str()?;
@@ -129,7 +129,7 @@ impl Networks {
         network
     }
 
-    /// Creates a subnet or segment, or shows the one of this id.
+    /// Creates a subnet or segment if `id` is `None`. Otherwise returns the one with that id.
     fn create_or_show(&mut self, kind: &str, id: Option<Uuid>, body: &Value) -> NeutronResponse {
         let (key, is_new) = (kind.trim_end_matches('s'), id.is_none());
         let id = id.unwrap_or_else(|| self.next_id());
@@ -215,7 +215,8 @@ impl Networks {
         self.store(200, id, port)
     }
 
-    /// Stores a port and responds with `status`, unless its network has its MAC address already.
+    /// Stores a port and responds with `status`, unless another port in the same network has the
+    /// same MAC address.
     fn store(&mut self, status: u16, id: Uuid, mut port: Map<String, Value>) -> NeutronResponse {
         let is_same = |(other, known): (&Uuid, &Map<String, Value>)| {
             *other != id

@@ -134,7 +134,7 @@ impl Simulator {
         change(&mut self.shared.state().faults);
     }
 
-    /// Calls `read` with the ledger of received events.
+    /// Calls `read` with the ledger, which records the received power events.
     pub fn ledger<R>(&self, read: impl FnOnce(&Ledger) -> R) -> R {
         read(&self.shared.state().ledger)
     }
@@ -290,7 +290,7 @@ async fn handle(shared: &Shared, sender: IpAddr, request: Request<Incoming>) -> 
     })
 }
 
-// --- Identity -----------------------------------------------------------------------------------
+// --- Identity ------------------------------------------------------------------------------------
 
 async fn body(request: Request<Incoming>) -> Option<Bytes> {
     let body = Limited::new(request.into_body(), BODY_BYTES_MAX);
@@ -342,7 +342,7 @@ async fn identity(shared: &Shared, path: &str, request: Request<Incoming>) -> Re
     issued
 }
 
-// --- Networks -----------------------------------------------------------------------------------
+// --- Networks ------------------------------------------------------------------------------------
 
 /// Handles a request to the network service. Returns `None` if a test holds the request back, to
 /// have it executed later.
@@ -379,7 +379,7 @@ async fn networks(
     Some(reply)
 }
 
-// --- Events -------------------------------------------------------------------------------------
+// --- Events --------------------------------------------------------------------------------------
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -470,7 +470,7 @@ fn apply_event(state: &mut State, request: u64, event: &Event) -> u16 {
     200
 }
 
-// --- Control ------------------------------------------------------------------------------------
+// --- Control -------------------------------------------------------------------------------------
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

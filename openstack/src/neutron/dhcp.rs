@@ -7,9 +7,10 @@ use crate::rest::text;
 use baton_model::port::network::{Loader, NetworkBoot};
 use serde_json::{Value, json};
 
-/// Name and IP version of each DHCP option that baton sets. The boot file (67 in IPv4, 59 in IPv6)
-/// is the boot script for a client that is iPXE, and the iPXE binary for any other client. 66, 150
-/// and `server-ip-address` are three ways to name the TFTP server. 60 is the vendor class.
+/// Name and IP version of each DHCP option that baton sets. The boot file (option 67 in IPv4, 59 in
+/// IPv6) is the boot script if the client is iPXE, and the iPXE binary for any other client.
+/// Options 66, 150 and `server-ip-address` are three ways to name the TFTP server. Option 60 is the
+/// vendor class.
 const OPTIONS: [(&str, u8); 8] = [
     ("tag:ipxe,67", 4),
     ("tag:!ipxe,67", 4),
@@ -48,7 +49,8 @@ fn value(boot: &NetworkBoot, name: &str, version: u8) -> Option<String> {
 pub(super) fn changes(port: &Value, boot: Option<&NetworkBoot>) -> Vec<Value> {
     let has = || port["extra_dhcp_opts"].as_array().into_iter().flatten();
     if boot.is_none() && !has().any(|one| text(&one["opt_value"]).ends_with("/boot.ipxe")) {
-        // baton did not set the port's options, so they belong to its user.
+        // The port has no URL of baton's boot script, so its options come from its user and must
+        // stay.
         return Vec::new();
     }
     let change = |(name, version): (&str, u8)| {

@@ -8,8 +8,8 @@ use baton_model::port::network::{Card, Connection, RamdiskNetwork};
 use serde_json::{Value, json};
 
 impl Rewiring<'_> {
-    /// Creates the ports of the ramdisk, and deletes those that are not wanted (any more). Returns
-    /// the ports that have an IP address.
+    /// Creates the ports of the ramdisk, and deletes existing ramdisk ports that `request` does not
+    /// ask for. Returns the ports that have an IP address.
     pub(super) async fn connect_ramdisk(&self) -> Result<Vec<Value>, ProvisionError> {
         let (mut network, mut cards) = (Value::Null, Vec::new());
         if let Some(wanted) = &self.request.ramdisk {
@@ -67,8 +67,9 @@ impl Rewiring<'_> {
         }
     }
 
-    /// Gives a port `count` addresses in its subnet with stateful DHCPv6. Firmware, iPXE and
-    /// ramdisk identify themselves differently, so each takes a lease of its own.
+    /// If the port's subnet uses stateful DHCPv6, gives the port `count` addresses there. The
+    /// firmware, iPXE and the ramdisk identify themselves differently to the DHCP server, so each
+    /// of them takes its own lease.
     async fn add_addresses(&self, port: Value, count: usize) -> Result<Value, ProvisionError> {
         let mut all = port["fixed_ips"].as_array().cloned().unwrap_or_default();
         let Some(first) = all.iter().find(|ip| text(&ip["ip_address"]).contains(':')) else {

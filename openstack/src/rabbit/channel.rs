@@ -154,8 +154,8 @@ impl Confirms {
     }
 }
 
-/// Receives the server's confirms and refusals. The library drops it when the channel or the
-/// connection ends.
+/// Receives the server's confirms and refusals. The AMQP library drops this callback when the
+/// channel or the connection ends.
 struct Callback(watch::Sender<Confirms>);
 
 impl Callback {

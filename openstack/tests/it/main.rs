@@ -1,5 +1,5 @@
-//! The client against the simulator, against a real Keystone, and against the schema that Nova
-//! publishes.
+//! Tests of the clients against the OpenStack simulator, against a real Keystone, and against the
+//! schema that Nova publishes.
 
 #![expect(
     clippy::unwrap_used,

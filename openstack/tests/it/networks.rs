@@ -1,4 +1,4 @@
-//! Machines in the networks of the simulated network service.
+//! Tests of how `NeutronClient` connects machines to networks, against the simulated Neutron.
 
 use super::simulator;
 use baton_config::sections::NeutronSection;

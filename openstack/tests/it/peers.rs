@@ -14,7 +14,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Returns the Python interpreter in the directory of `tool`, which has the tool's packages.
+/// Returns the Python interpreter that is installed next to `tool`. That interpreter can import the
+/// tool's packages.
 fn python(tool: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).find(|dir| dir.join(tool).is_file());
@@ -42,8 +43,8 @@ impl Drop for Keystone {
 }
 
 impl Keystone {
-    /// A Keystone over SQLite in `dir`, whose catalog names `compute` as the compute service of
-    /// region `one`.
+    /// Starts a Keystone with an SQLite database in `dir`. Its catalog has the URL `compute` as the
+    /// compute service of region `one`.
     fn start(dir: &Path, compute: &str) -> Self {
         let mut child = Command::new(python("keystone-manage"))
             .arg(script("run_keystone.py"))
@@ -161,7 +162,8 @@ async fn requests_and_answers_fit_the_schema_that_nova_publishes() {
         timeout: Duration::from_secs(60),
         ..NovaSection::default()
     };
-    // The script returns 400 if the schema rejects the request, and code 404 for every third event.
+    // The script responds with 400 if the schema rejects the request. Otherwise it gives every
+    // third event, starting with the first, the code 404.
     let results = client(&nova).power_update(&batch(0..7), &|| true).await;
     drop(child.kill());
     drop(child.wait());

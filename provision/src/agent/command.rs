@@ -73,12 +73,12 @@ pub enum Command {
 }
 
 impl Command {
-    /// Builds the command that makes a partition image bootable from the response to
-    /// [`Self::GetPartitionUuids`]. Returns `None` if the agent has written a whole disk.
+    /// Builds the command that makes a partition image bootable. `uuids` is the response to
+    /// [`Self::GetPartitionUuids`]. Returns `None` if the agent has written a whole-disk image.
     ///
     /// # Errors
-    /// The root partition has no UUID. Given an empty UUID, the agent would run the programs of any
-    /// partition that lacks a label.
+    /// The root partition has no UUID. Given an empty UUID, the agent would take any partition
+    /// without a label for the root partition, and run programs from it.
     pub fn boot_partitions(
         uuids: &Map<String, Value>,
         mode: BootMode,
@@ -104,7 +104,6 @@ impl Command {
             Self::InstallBootloader { .. } => "image.install_bootloader".into(),
             Self::GetPartitionUuids => "standby.get_partition_uuids".into(),
             Self::Sync => "standby.sync".into(),
-            // Despite its name, this command only reboots.
             Self::Lockdown => "system.lockdown".into(),
             Self::FinalizeRescue { .. } => "rescue.finalize_rescue".into(),
             Self::GetHardwareInfo => "poll.get_hardware_info".into(),
@@ -192,11 +191,12 @@ impl fmt::Display for Command {
 
 /// The arguments of the step `deploy.write_image` for an image that this conductor serves.
 ///
-/// The config drive is passed as a URL, because the agent repeats the step's arguments in every
-/// list of commands, and a drive can have 64 MiB.
+/// The config drive is passed as a URL, because it can be as large as 64 MiB, and the agent repeats
+/// the step's arguments every time it lists its commands.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteImage {
-    /// Names the image in the agent's messages and, if it is not streamed, its file in `/tmp`.
+    /// The name of the image in the agent's messages. If the image is not streamed, this is also
+    /// the name of its file in `/tmp`.
     pub id: Box<str>,
     /// The URL from which the agent downloads the image.
     pub url: Box<str>,

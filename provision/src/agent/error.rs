@@ -10,7 +10,7 @@ pub struct AgentError {
     pub node: NodeId,
     /// The URL from the agent's heartbeat.
     pub address: Box<str>,
-    /// The command, with its step.
+    /// The command that was attempted, including the name of its step, if any.
     pub attempted: Box<str>,
     /// The cause of the failure.
     pub trouble: AgentErrorKind,
@@ -23,8 +23,8 @@ impl AgentError {
         matches!(self.trouble, AgentErrorKind::Busy(_))
     }
 
-    /// Whether it is unknown if the agent has started the command, because the response was lost.
-    /// The agent's list of commands has the answer.
+    /// Whether the response was lost, so that it is unknown if the agent has started the command.
+    /// The agent's list of commands shows whether it has.
     #[must_use]
     pub const fn is_unsure(&self) -> bool {
         matches!(self.trouble, AgentErrorKind::Lost { .. })

@@ -3,8 +3,8 @@
 //!
 //! Each call sends one command. The caller decides how often to poll and what a failure means for
 //! the machine. A command that is not idempotent is never retried if the request could have reached
-//! the agent. The caller can find out whether it did from the agent's list of commands
-//! (`GET /v1/commands`).
+//! the agent. The agent's list of commands (`GET /v1/commands`) tells the caller whether the
+//! request arrived.
 
 mod command;
 mod error;
@@ -34,7 +34,8 @@ use tokio_rustls::TlsConnector;
 /// Maximum size of a response, except for logs. The agent's list of commands repeats the arguments
 /// of each step, but in real deployments it is still only 10 KB.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
-/// Maximum size of a response with logs. An archive of a ramdisk's whole journal has 0.1 to 5 MiB.
+/// Maximum size of a response with logs. An archive of a ramdisk's whole systemd journal has 0.1 to
+/// 5 MiB.
 const LOGS_BYTES_MAX: usize = 64 << 20;
 /// Timeout for the TCP connection and the TLS handshake. Both normally take milliseconds. The
 /// timeout allows for three lost packets in a row, which TCP resends after 1 + 2 + 4 = 7 s.
@@ -151,8 +152,8 @@ impl AgentClient {
         }
     }
 
-    /// Returns all commands since the agent was started, the newest last. An empty list means that
-    /// it was just started.
+    /// Returns all commands that the agent has received since it started, the newest last. An empty
+    /// list means that the agent has just started.
     ///
     /// # Errors
     /// No usable response arrived.

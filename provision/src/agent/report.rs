@@ -15,7 +15,7 @@ const MESSAGE_CHARS_MAX: usize = 2000;
 /// An entry of the agent's list of commands. The list is lost when the agent restarts.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CommandReport {
-    /// The agent's id of this run.
+    /// The id that the agent has given to this execution of the command.
     pub id: Box<str>,
     /// The command name without the prefix that names the agent's extension, such as
     /// `execute_deploy_step`.
@@ -33,8 +33,8 @@ pub enum CommandState {
     Succeeded(Value),
     /// It failed, for the reason given.
     Failed(CommandFailure),
-    /// The step was not run, because the agent's hardware managers have changed since they listed
-    /// it. List the steps again.
+    /// The step was not run, because the agent's hardware managers have changed since the agent
+    /// listed its steps. The caller has to request the list again.
     VersionMismatch,
 }
 
@@ -116,8 +116,8 @@ impl CommandReport {
         }
     }
 
-    /// Returns the step that this command executed, or `None` for a running or failed command,
-    /// because the agent reports the step only with the result. A running or failed command is the
+    /// Returns the step that this command executed. Returns `None` for a running or failed command,
+    /// because the agent reports the step only together with the result. Such a command is the
     /// newest in the agent's list, because the agent runs one command at a time.
     #[must_use]
     pub fn step(&self, kind: Flow) -> Option<Json> {
@@ -146,9 +146,9 @@ impl CommandReport {
         Some(AgentSteps { steps, version })
     }
 
-    /// The identifiers of `get_partition_uuids`, such as `root uuid` and
-    /// `efi system partition uuid`, and the `partitions` that the agent has made; empty ones are
-    /// left out.
+    /// Parses the result of `get_partition_uuids`: identifiers such as `root uuid` and
+    /// `efi system partition uuid`, and the `partitions` that the agent has created. Empty values
+    /// are left out.
     #[must_use]
     pub fn partition_uuids(&self) -> Option<Map<String, Value>> {
         let mut uuids = self.result()?.as_object()?.clone();

@@ -1,8 +1,9 @@
-//! TLS for connections to an agent: version 1.3 only, pinned to the certificate from its heartbeat.
+//! TLS for connections to a deploy agent: version 1.3 only, and pinned to the certificate that the
+//! agent sent in its heartbeat.
 //!
-//! The agent generates that certificate when it starts. Its dates come from the unreliable clock of
-//! a freshly booted machine, and its name is meaningless, so the only check is a byte-for-byte
-//! comparison.
+//! The agent generates that certificate when it starts. The certificate's dates come from the
+//! unreliable clock of a freshly booted machine, and the name in it is meaningless. The only check
+//! is therefore a byte-for-byte comparison with the pinned certificate.
 
 use baton_config::tls::CheckedBy;
 use rustls::pki_types::pem::PemObject as _;

@@ -1,7 +1,9 @@
-//! A FAT file system with a few small files: the EFI system partition of a boot medium.
+//! Writes a FAT file system with a few small files: the EFI system partition of a bootable ISO
+//! image.
 //!
-//! Source: Microsoft's FAT specification 1.03. FAT16 with one sector per cluster, names in capitals
-//! as 8.3; firmware and GRUB compare names without regard to case.
+//! Source: Microsoft's FAT specification 1.03. The format is FAT16 with one sector per cluster.
+//! File names are stored in the 8.3 form and in upper case, which works because firmware and GRUB
+//! ignore case when they compare names.
 
 #![expect(
     clippy::cast_possible_truncation,
@@ -13,7 +15,7 @@ const SECTOR: usize = 512;
 /// of the specification).
 const CLUSTERS_MIN: usize = 4085;
 const CLUSTERS_MAX: usize = 65_524;
-/// Entries of the root folder, which has a fixed size: one sector.
+/// Number of directory entries in the root folder, which has a fixed size of one sector.
 const ROOT_ENTRIES: usize = SECTOR / ENTRY;
 const ENTRY: usize = 32;
 /// Special values in the allocation table: the media descriptor and the end of a chain.
@@ -27,7 +29,7 @@ pub(super) enum Entry<'a> {
 }
 
 struct Writer {
-    /// The clusters, from number 2 on.
+    /// The content of the data clusters. FAT numbers them starting at 2.
     data: Vec<u8>,
     /// The allocation table: the next cluster for each cluster.
     chains: Vec<u16>,
@@ -99,8 +101,9 @@ impl Writer {
         Some(first)
     }
 
-    /// Returns the directory entries of a folder. `own` is the folder's cluster, which its
-    /// subfolders refer to as `..`; the root has none.
+    /// Stores the files and subfolders in `entries`, and returns the folder's directory entries.
+    /// `own` is the folder's cluster, or `None` for the root folder. Subfolders refer to that
+    /// cluster as `..`.
     fn folder(&mut self, entries: &[Entry<'_>], own: Option<u16>, parent: u16) -> Option<Vec<u8>> {
         let mut records = Vec::new();
         if let Some(own) = own {
@@ -119,7 +122,8 @@ impl Writer {
                     )
                 }
                 Entry::Folder(name, entries) => {
-                    // One cluster holds 14 entries besides `.` and `..`.
+                    // Reserve one cluster for the subfolder. It has room for 14 entries besides `.`
+                    // and `..`.
                     let first = self.store(&[0; SECTOR])?;
                     let children = self.folder(entries, Some(first), own.unwrap_or(0))?;
                     let start = (usize::from(first) - 2) * SECTOR;

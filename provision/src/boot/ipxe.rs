@@ -7,9 +7,10 @@
 use super::parameters::{BootMethod, Parameters};
 use baton_model::object::volume::Iscsi;
 
-/// The first script, whose URL every machine gets from DHCP. It requests the machine's own script
-/// and sends the MAC address of every network card, because the card that booted is not always
-/// registered as a port of the node. iPXE leaves the addresses of absent cards empty.
+/// The first script, whose URL every machine gets from DHCP. The script requests the machine's own
+/// script and sends the MAC addresses of all NICs, because the NIC that the machine booted from is
+/// not always registered as a port of the node. For a NIC that does not exist, iPXE sends an empty
+/// address.
 pub(crate) const FIRST: &str = "\
 #!ipxe
 set tries:int32 0
@@ -77,8 +78,8 @@ fn escaped(line: &str) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Returns the command that sets `name` to `value` in hex, so that iPXE interprets none of its
-/// characters.
+/// Returns the iPXE command that sets `name` to `value`. The value is written in hex, so that iPXE
+/// interprets none of its characters.
 fn set(name: &str, value: &str) -> String {
     let bytes: Vec<_> = value.bytes().map(|byte| format!("{byte:02x}")).collect();
     if bytes.is_empty() {
@@ -103,8 +104,8 @@ pub(crate) fn volume_script(initiator: &str, volumes: &[Iscsi]) -> String {
             volume.paths.join(" ")
         );
     }
-    // Reboot instead of trying the next boot device: the local disk does not belong to the
-    // instance.
+    // If booting from the volume fails, reboot instead of trying the next boot device, because the
+    // local disk does not belong to the instance.
     script
         + "sanboot --drive 0x80 ||\n:failed\necho Could not boot from the volume; rebooting\nsleep 10\nreboot\n"
 }

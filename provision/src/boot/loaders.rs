@@ -1,15 +1,15 @@
-//! The boot loaders of a CD: ISOLINUX for BIOS, GRUB for UEFI.
+//! The boot loaders of a virtual CD: ISOLINUX for BIOS, GRUB for UEFI.
 //!
-//! Both are read from the host, from the configured paths or from where distributions install them.
-//! The EFI system partition is either built here from GRUB (and shim, if available), or is an image
-//! that the operator made for Ironic.
+//! Both are read from the conductor's host, either from the configured paths or from where Linux
+//! distributions install them. The EFI system partition is either built here from GRUB (and shim,
+//! if available), or is an image that the operator made for Ironic.
 
 use super::fat::{self, Entry};
 use bytes::Bytes;
 use std::fs;
 use std::path::Path;
 
-/// Largest loader; GRUB with all its modules has 4 MiB.
+/// Maximum size of a boot loader file. GRUB with all its modules has 4 MiB.
 const LOADER_BYTES_MAX: u64 = 64 << 20;
 
 /// Paths of ISOLINUX and its required module on Debian and SUSE, Fedora, and Arch.
@@ -58,8 +58,8 @@ const GRUB: &[(&str, Option<&str>)] = &[
     ("/usr/lib/grub/x86_64-efi/monolithic/gcdx64.efi", None),
 ];
 
-/// Configuration for a GRUB that reads the file next to its binary. It loads the real configuration
-/// from the CD.
+/// The `grub.cfg` in the EFI system partition, for GRUB builds that look for their configuration
+/// next to their binary. This file only loads the real configuration from the CD.
 const CHAIN_CONFIG: &str =
     "search --no-floppy --file --set=root /boot/grub/baton.cfg\nconfigfile /boot/grub/baton.cfg\n";
 

@@ -1,8 +1,8 @@
 //! The boot medium: an ISO image with kernel, ramdisk and boot loaders for both BIOS and UEFI.
 //!
-//! Kernel and ramdisk are read from the conductor's image cache on disk. The rest is built in
-//! memory and is identical on every conductor, so a BMC can continue reading the medium from
-//! another conductor.
+//! Kernel and ramdisk are read from the conductor's image cache on disk. The rest of the image is
+//! built in memory and is identical on every conductor. A BMC that began reading the medium from
+//! one conductor can therefore read the remainder from another.
 
 use super::loaders::Loaders;
 use super::parameters::{BootMethod, Parameters};
@@ -10,7 +10,8 @@ use crate::iso::{BootFiles, Content, Extents, Iso, IsoFile};
 use crate::store::Stored;
 use std::sync::Arc;
 
-/// The label that the agent looks for (`ironic_python_agent/utils.py`, `copy_config_from_vmedia`).
+/// The ISO volume label that the deploy agent looks for (`ironic_python_agent/utils.py`,
+/// `copy_config_from_vmedia`).
 const LABEL: &str = "VMEDIA_BOOT_ISO";
 /// The label of a medium that contains network data for the ramdisk. Glean, cloud-init and the
 /// agent look for it (Ironic `images.py`, `_label`).
@@ -30,7 +31,7 @@ const GRUB_CONFIGS: [&str; 3] = [
 /// ahead, and some fail when they reach the last sector.
 const PADDING: u32 = 150;
 
-/// Lays out a medium. The error is a message for the user.
+/// Assembles the ISO image from its files. The error is a message for the user.
 pub(super) fn build(
     loaders: &Loaders,
     kernel: Arc<Stored>,

@@ -31,8 +31,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Largest kernel or ramdisk. Ramdisks have 70 to 600 MiB; a machine must hold them in memory
-/// twice.
+/// Maximum size of a kernel or ramdisk. Ramdisks have 70 to 600 MiB, and a machine needs twice a
+/// ramdisk's size in memory.
 const FILE_BYTES_MAX: u64 = 2 << 30;
 /// Size of the copy buffer.
 const BUFFER_BYTES: usize = 256 << 10;
@@ -138,8 +138,8 @@ impl BootPreparer {
         }
     }
 
-    /// Returns a kernel or ramdisk from the store, downloading it if necessary. Each call checks a
-    /// web server for a newer version.
+    /// Returns a kernel or ramdisk from the store, downloading it if necessary. If the file comes
+    /// from a web server, each call asks that server for a newer version.
     pub(crate) async fn file(&self, file: &BootFile) -> Result<Arc<Stored>, BootError> {
         let begin = || -> BoxFuture<'static, _> {
             let (this, file) = (self.clone(), file.clone());
@@ -160,7 +160,7 @@ impl BootPreparer {
             .map_err(|reason| BootError::Medium(reason.into()))
     }
 
-    /// The iPXE script for files in `folder`.
+    /// Returns the iPXE script that boots the kernel and ramdisk in `folder`.
     pub(crate) fn script(folder: &str, parameters: &Parameters) -> Result<String, BootError> {
         ipxe::script(folder, parameters).map_err(|reason| BootError::Medium(reason.into()))
     }

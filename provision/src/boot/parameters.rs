@@ -11,12 +11,13 @@ const CHARS_MAX: usize = 2047;
 pub struct Parameters {
     /// `kernel_append_params` of the node or of the configuration.
     pub append: Box<str>,
-    /// The URL of the API as machines reach it, for the agent's lookup.
+    /// The URL at which machines reach the API. The agent looks up its node there.
     pub api_url: Box<str>,
     /// The URL to which the agent sends its inventory, if it should send one.
     pub inspection_url: Option<Box<str>>,
-    /// The agent token. Set only for ISO images, whose URL only the BMC gets; otherwise the agent
-    /// receives it with its first lookup.
+    /// The agent token. It is set only when the machine boots from an ISO image, because only the
+    /// BMC learns the URL of that image. Otherwise the agent receives the token in the response to
+    /// its first lookup.
     pub token: Option<Secret<Box<str>>>,
     /// `network_data` of the node, for networks without DHCP. Only a virtual medium can carry it.
     pub network_data: Json,
@@ -39,7 +40,7 @@ impl Parameters {
             add("ipa-inspection-callback-url", url);
         }
         if method == BootMethod::Network {
-            // iPXE substitutes the MAC address of the card that it booted from.
+            // iPXE replaces `${mac}` with the MAC address of the NIC that the machine booted from.
             add("BOOTIF", "${mac}");
         } else {
             add("boot_method", "vmedia");

@@ -1,8 +1,8 @@
-//! Connects a machine to its networks and volumes, but only while the requesting work holds the
-//! node's lock.
+//! Connects a machine to its networks and volumes, but only while the operation that asks for the
+//! connection holds the node's lock.
 //!
-//! "Work" is an operation that needs exclusive use of a node, such as a deployment. Its lock is the
-//! `intent` in the node record.
+//! Such an operation, for example a deployment, needs exclusive use of the node; the code calls it
+//! "work". The lock is the field `intent` of the node record.
 
 use super::{Inner, volumes};
 use crate::switch::Machine;
@@ -16,12 +16,13 @@ use baton_model::object::Kind;
 use baton_model::state::ClusterState;
 use std::time::Duration;
 
-/// Interval for checking that the work still holds its lock. The interval is shorter than the time
-/// that the next work needs to take the lock and send its first request, so the old work stops
-/// sending before the new one starts.
+/// How often to check that the operation still holds the node's lock. The next operation needs
+/// longer than this interval to take the lock and send its first request. The old operation
+/// therefore stops sending requests before the new one starts.
 const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Refuses to put a switch port into a network while another node uses it.
+/// Refuses to connect the machine to a network if another node is using one of the machine's switch
+/// ports.
 fn check_cables(
     state: &ClusterState,
     node: &NodeRecord,
@@ -44,8 +45,9 @@ fn check_cables(
 }
 
 impl Inner {
-    /// Connects the machine to the `wanted` network. Stops sending requests as soon as the work has
-    /// lost its lock, because further requests could undo changes that the next work makes.
+    /// Connects the machine to the `wanted` network. Stops sending requests as soon as the current
+    /// operation has lost the node's lock, because further requests could undo the changes of the
+    /// next operation.
     pub(super) async fn connect(
         &self,
         node: &NodeRecord,

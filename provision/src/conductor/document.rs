@@ -1,8 +1,8 @@
-//! The node document for the agent: every field that the API shows, under the same name, without
-//! secrets.
+//! The node document, which describes a node to its deploy agent. It has every field that the API
+//! shows, under the same name, but no secrets.
 //!
 //! Ironic also sends the whole node (`agent_client.py`, `node.as_dict(secure=True)`), and
-//! site-specific hardware managers may read any field.
+//! site-specific hardware managers can read any field.
 
 use baton_config::sections::DeploySection;
 use baton_model::hardware::Slot;
@@ -95,7 +95,8 @@ pub(super) fn of(node: &NodeRecord, deploy: &DeploySection) -> Json {
     Json::from_map(&all)
 }
 
-/// The agent reads these options from `driver_internal_info` (`hardware.py`).
+/// Returns the disk erase options, which the agent reads from `driver_internal_info`
+/// (`hardware.py`).
 fn erasing(deploy: &DeploySection) -> Map<String, Value> {
     let options = json!({
         "agent_enable_ata_secure_erase": deploy.enable_ata_secure_erase,

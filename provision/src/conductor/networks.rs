@@ -1,5 +1,7 @@
-//! Derives from the records of a node the networks that its machine must be in. The names of
-//! networks are those of Ironic's `[neutron]`.
+//! Derives from the records of a node the networks that its machine must be in. Network names such
+//! as `cleaning_network` are the options of Ironic's configuration section `[neutron]`.
+//!
+//! A `Card` is a NIC or a bond of NICs, which Ironic calls a port or a port group.
 
 use baton_config::Config;
 use baton_config::sections::{NeutronSection, PxeSection};
@@ -48,7 +50,8 @@ fn card(state: &ClusterState, node: &NodeRecord, attachment: &Object) -> Card {
                 card.physical_network = card.physical_network.or(network);
             }
         }
-        // Neutron's drivers look for `bond_miimon`, and Linux calls it `miimon`.
+        // Add the prefix `bond_` to the bonding options. For example, Neutron's drivers look for
+        // `bond_miimon`, whereas Linux calls the option `miimon`.
         let properties = body.get("properties").and_then(Value::as_object);
         let properties = properties.into_iter().flatten().map(|(key, value)| {
             let prefix = if key.starts_with("bond") { "" } else { "bond_" };
@@ -65,9 +68,9 @@ fn card(state: &ClusterState, node: &NodeRecord, attachment: &Object) -> Card {
     card
 }
 
-/// Returns the ramdisk's network for the node's provision state, the tenant who chose that network,
-/// and the security groups for it. A network in the node's `driver_info` takes precedence over the
-/// configuration.
+/// Returns the network that the ramdisk uses in the node's current provision state, the tenant who
+/// chose that network, and the network's security groups. A network in the node's `driver_info`
+/// takes precedence over the configuration.
 fn network_of(
     options: &NeutronSection,
     node: &NodeRecord,
@@ -174,7 +177,8 @@ impl Neutron {
         let vifs = ports_and_groups(state, node.id).filter_map(|place| {
             let id: Box<str> = vif_of(place)?.into();
             let is_wanted = match rewiring {
-                // Leave the other VIFs alone, so that a broken one cannot block the detach.
+                // When one VIF is being detached, leave the other VIFs alone, so that a broken VIF
+                // cannot block the detach.
                 Some(Rewiring::Detach(vif)) => (*vif == id).then_some(false)?,
                 _ => has_instance,
             };
@@ -210,7 +214,7 @@ impl Neutron {
                     dhcpv6_addresses: self.options.dhcpv6_stateful_address_count.into(),
                 })
             }
-            // A flat network needs no extra ports for the ramdisk.
+            // With the `flat` network interface, the ramdisk needs no Neutron ports of its own.
             None if is_flat => None,
             None => {
                 return Err(
@@ -232,9 +236,9 @@ impl Neutron {
         })
     }
 
-    /// Returns the cards of the ramdisk that get an IP address, and those that are connected
-    /// without one. A ramdisk that does not boot over PXE may use any card (Ironic
-    /// `add_ports_to_network`).
+    /// Returns two lists of NICs for the ramdisk's network: the NICs that get an IP address, and
+    /// the NICs that are connected without an address. A ramdisk that does not boot over PXE is
+    /// allowed to use any NIC (Ironic `add_ports_to_network`).
     fn ramdisk_cards(
         &self,
         state: &ClusterState,
@@ -259,7 +263,7 @@ impl Neutron {
         if cards.is_empty() {
             return Err("the node has no port that may boot from the network (pxe_enabled)");
         }
-        // Neutron cannot configure the switch for a card without link information.
+        // Neutron cannot configure the switch for a NIC without `local_link_connection`.
         others.retain(|card| !card.links.is_empty());
         Ok((cards, others))
     }

@@ -1,8 +1,8 @@
-//! [`Records`]: derives from the node records which files a machine may fetch, and the node
-//! document for its agent.
+//! [`Records`]: derives two things from the node records: the files that a machine is allowed to
+//! fetch, and the description of the node that is sent to the deploy agent (the node document).
 //!
 //! An `Attempt` describes the files for one boot of the agent's ramdisk. The URLs of these files
-//! contain a key, a token that grants access to them.
+//! contain a key, a token that grants access to the files.
 
 use super::{document, volumes};
 use crate::agent::NodeDocument;
@@ -30,8 +30,9 @@ use serde_json::Value;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The URL key of the boot files for discovery, in place of the key of a node's `Attempt`. All
-/// machines without a node share this key, which is safe because these files contain no secrets.
+/// The key in the URLs of the boot files for discovery. A machine that is being discovered has no
+/// node yet, and thus no key of its own. All such machines share this key, which is safe because
+/// these files contain no secrets.
 const DISCOVERY: &str = "discovery";
 
 /// The configuration options for deployments.
@@ -66,7 +67,7 @@ impl Records {
             .filter(|_| node.interfaces.storage == StorageInterface::Cinder)
     }
 
-    /// The node that has a port with one of these addresses.
+    /// Returns the node that has a port with one of these MAC addresses.
     fn node_of(&self, macs: &[Box<str>]) -> Option<Arc<NodeRecord>> {
         let state = self.state.read();
         macs.iter().find_map(|mac| {
@@ -94,8 +95,9 @@ impl Records {
             };
             match (text(&key), default) {
                 (None, Some(default)) => Ok(default.clone()),
-                // An operator's own ISO image contains both files, so they are never fetched from
-                // this conductor.
+                // If the node boots an operator's own ISO image, the image's URL serves as a
+                // placeholder. The image contains kernel and ramdisk, so the machine never fetches
+                // them from this conductor.
                 (text, _) => {
                     BootFile::parse(text.or(own_medium(node).as_deref()).unwrap_or_default())
                         .map_err(|reason| format!("driver_info/{key}: {reason}"))
@@ -124,8 +126,8 @@ impl Records {
             parameters: Parameters {
                 append: append.into(),
                 api_url: self.options.files_url.clone(),
-                // Include the node's UUID, because the node may not have ports yet to identify it
-                // by.
+                // Put the node's UUID into the URL, because the node possibly has no ports yet, and
+                // then cannot be found by MAC address.
                 inspection_url: is_inspection.then(|| {
                     let url = &self.options.files_url;
                     format!("{url}/v1/continue_inspection?node_uuid={}", node.id).into()
@@ -139,8 +141,8 @@ impl Records {
         })
     }
 
-    /// Returns the boot data for a machine without a node: the agent, which then reports the
-    /// inventory.
+    /// Returns the boot data for a machine without a node, or `None` if discovery is off. The
+    /// machine boots the agent, which then reports the hardware inventory.
     fn discovery(&self) -> Option<Attempt> {
         let options = &self.options;
         let url = &options.files_url;
@@ -182,8 +184,9 @@ impl Records {
 }
 
 /// Returns the URL keys that grant access to the image and the config drive. The agent's own key is
-/// derived from the agent token, so every conductor can compute it. `level` is the cluster's
-/// feature level, which rises only after all conductors have been upgraded.
+/// derived from the agent token, so every conductor can compute the key. `level` is the cluster's
+/// feature level: the version of its data format, which rises only after all conductors have been
+/// upgraded.
 fn agent_keys(node: &NodeRecord, level: u32) -> Vec<Secret<Box<str>>> {
     let is_deployment = Flow::of(node.provision_state) == Some(Flow::Deploy);
     let Some(ramdisk) = Ramdisk::of(node).filter(|_| is_deployment) else {

@@ -1,5 +1,6 @@
-//! Runs steps in the deploy agent. The agent's list of commands shows which steps it has started,
-//! so no step runs twice, even if another conductor takes over.
+//! Runs deploy, clean and service steps in the deploy agent. The agent keeps a list of the commands
+//! that it has received, which shows the steps that it has started. baton reads that list first, so
+//! no step runs twice, even if another conductor takes over the node.
 
 use super::{Inner, agent};
 use crate::agent::{Agent, Command, CommandFailure, CommandReport, CommandState, WriteImage};
@@ -13,9 +14,10 @@ use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
 use serde_json::Value;
 
-/// Maximum number of times that a step is started, if it keeps failing to download its image or
-/// keeps finding changed hardware managers. Within each run, the agent itself also tries a download
-/// ten times, provided that it can reach the conductor.
+/// Maximum number of times that a step is started. A step is started again if it fails to download
+/// its image, or if the agent reports that its hardware managers have changed. Within each run of
+/// the step, the agent itself also tries a download ten times, provided that it can reach the
+/// conductor.
 const TRIES_MAX: usize = 3;
 
 /// The step that writes an image.
@@ -32,10 +34,10 @@ const DOWNLOAD_ERRORS: [&str; 3] = [
     "CommandExecutionError",
 ];
 
-/// The text with which the details of the agent's `DeploymentError` begin if the download of the
-/// config drive failed (`partition_utils.py`, `get_configdrive`). This happens if the serving
-/// conductor has died, or if the access key in the URL has changed because the cluster enabled
-/// newer features after an upgrade.
+/// The start of the details in the agent's `DeploymentError` when the agent could not download the
+/// config drive (`partition_utils.py`, `get_configdrive`). The download fails if the conductor that
+/// serves the drive has died. It also fails if the access key in the URL has changed, which happens
+/// when the cluster enables newer features after an upgrade.
 const NO_CONFIG_DRIVE: &str = "Can't download the configdrive";
 
 /// The next action for a step.
@@ -43,11 +45,11 @@ const NO_CONFIG_DRIVE: &str = "Can't download the configdrive";
 enum StepDecision<'a> {
     /// Start the step.
     Begin,
-    /// List the steps again, because the hardware managers have changed.
+    /// Ask the agent for its list of steps again, because its hardware managers have changed.
     List,
     /// Report the state of this run of the step.
     Report(&'a CommandReport),
-    /// The agent's list lacks earlier steps, so the agent was restarted.
+    /// The agent's list of commands lacks earlier steps, so the agent was restarted.
     AgentRestarted,
     /// The agent ran a different step at this position in the sequence of steps, because it
     /// received a delayed request from the node's previous conductor.
@@ -81,9 +83,10 @@ impl<'a> StepDecision<'a> {
     }
 }
 
-/// Returns the runs of the step at position `number`: the commands after the first `number`
-/// successful ones, up to and including the next success. Returns `None` if fewer than `number`
-/// commands have succeeded.
+/// Returns the runs of the step at position `number`. The first `number` successful commands in
+/// `steps` complete the earlier steps. The commands after them, up to and including the next
+/// success, are the runs of this step. Returns `None` if fewer than `number` commands have
+/// succeeded.
 fn tries<'a>(
     steps: impl Iterator<Item = &'a CommandReport>,
     number: usize,
@@ -105,8 +108,8 @@ fn is_download_failure(name: &str, failure: &CommandFailure) -> bool {
         && (DOWNLOAD_ERRORS.contains(&&*failure.kind) || failure.details.contains(NO_CONFIG_DRIVE))
 }
 
-/// Whether `result` belongs to a step other than `name` (`ironic_python_agent/extensions/clean.py`,
-/// and the same for the other flows).
+/// Whether `result` belongs to a step other than `name`. The agent names the step in the result,
+/// under `clean_step` (`ironic_python_agent/extensions/clean.py`), `deploy_step` or `service_step`.
 fn is_of_other_step(name: &str, result: &Value) -> bool {
     let keys = Flow::ALL.map(|flow| format!("{}_step", flow.as_str()));
     let mut steps = keys.iter().filter_map(|key| result[key].as_object());
@@ -185,7 +188,8 @@ impl Inner {
                 };
                 return match self.client.run(&agent, &command).await {
                     Ok(_) => Ok(is_running()),
-                    // The next call sees in the list of commands whether the step was started.
+                    // The next call of this method sees in the agent's list of commands whether the
+                    // step was started.
                     Err(error) if error.is_unsure() || error.is_busy() => {
                         Err(ProvisionError::transient(error.to_string()))
                     }
@@ -318,8 +322,9 @@ impl Inner {
     }
 
     /// Returns the UUID of the root file system for the boot loader. For a software RAID, Ironic
-    /// takes it from the user or from Glance (`agent.py`, `configure_local_boot`), because the
-    /// agent has only the identifier of the disk and would install nothing.
+    /// takes the UUID from the user or from Glance (`agent.py`, `configure_local_boot`). The agent
+    /// itself knows only the identifier of the disk, and with that identifier it would install no
+    /// boot loader.
     async fn root(
         &self,
         node: &NodeRecord,
@@ -351,8 +356,8 @@ impl Inner {
     }
 
     /// Saves the agent's logs after a successful operation, if configured. The logs are collected
-    /// only once, when the agent is no longer needed, because the agent would repeat them in every
-    /// later list of commands.
+    /// only once, when the agent is no longer needed. They are the result of a command, so the
+    /// agent would send them again whenever baton reads the list of commands.
     async fn save_logs_at_the_end(&self, node: &NodeRecord, flow: Flow, agent: &Agent) {
         if self.records.options.collect == CollectLogs::Always
             && !self.work_rules.needs_agent_again(node, flow)
@@ -417,8 +422,8 @@ mod tests {
                 StepDecision::Begin,
                 "{kind}"
             );
-            // Other steps can fail with the same errors, but are not retried because they may have
-            // changed something.
+            // Steps other than `WRITE_IMAGE` can fail with the same errors, but are not retried,
+            // because they could already have changed something.
             let other = StepDecision::of(&broken, 1, "deploy.inject_files");
             assert_eq!(other, StepDecision::Report(&broken[1]));
             let often = [done(), failed(kind), failed(kind), failed(kind)];

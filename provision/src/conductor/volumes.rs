@@ -27,7 +27,8 @@ pub(super) async fn connect(
         // Keep the volumes attached after a failed rebuild, because the previous operating system
         // could still be writing to them.
         Network::Nothing if node.provision_state != ProvisionState::DeployFailed => Vec::new(),
-        // A node that runs its agent in a stable state (fast track) has no instance.
+        // The node is in a stable provision state and still runs its agent (fast track). Such a
+        // node has no instance, so it needs no volumes.
         Network::Ramdisk if node.provision_state.is_stable() => Vec::new(),
         Network::Nothing | Network::Ramdisk => return Ok(()),
     };
@@ -44,7 +45,8 @@ pub(super) async fn connect(
         volumes,
     };
     match cinder.attach(attachments).await {
-        // A node without volumes also works in a cloud without Cinder.
+        // Ignore the error if the node has no volumes, so that such a node also works in a cloud
+        // without Cinder.
         Err(error) if error.is_final && targets.is_empty() => {
             tracing::warn!(node = %node.id, %error, "could not look for volumes that are still attached");
             Ok(())

@@ -1,5 +1,5 @@
-//! Checksums as users give them: in upper or lower case, with the algorithm named or implied by the
-//! length.
+//! Checksums as users give them: hexadecimal digits in upper or lower case. The algorithm is either
+//! named or implied by the number of digits.
 
 use data_encoding::HEXLOWER;
 use sha2::Digest as _;
@@ -17,7 +17,7 @@ pub enum Algorithm {
 }
 
 impl Algorithm {
-    /// All, the weakest first.
+    /// All algorithms, the weakest first.
     pub(super) const ALL: [Self; 3] = [Self::Md5, Self::Sha256, Self::Sha512];
 
     /// Returns the name as used by `image_os_hash_algo` and Python's hashlib.

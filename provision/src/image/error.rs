@@ -107,13 +107,13 @@ pub(super) fn invalid(key: &'static str, reason: &str) -> ImageError {
 }
 
 impl ImageError {
-    /// Whether a server has refused the login.
+    /// Whether a server has refused baton's credentials (HTTP 401).
     pub(super) fn is_unauthorized(&self) -> bool {
         matches!(self, Self::Web(error) if error.status == Some(401))
     }
 
-    /// Whether the error is transient, so that a retry may succeed. Requests to image servers were
-    /// already retried.
+    /// Whether the error is transient, so that a retry could succeed. Errors of image servers do
+    /// not count as transient, because the HTTP client has already retried those requests.
     #[must_use]
     pub const fn is_transient(&self) -> bool {
         matches!(

@@ -3,7 +3,8 @@
 //! Without this check, a server that answers every request with a login page would get that page
 //! written to a disk as if it were the image.
 
-/// Number of leading bytes needed to detect every format. The signature of Btrfs ends at 65,608.
+/// Number of leading bytes needed to detect every format. The last signature is that of Btrfs,
+/// which ends at byte 65,608.
 pub(super) const HEAD_BYTES: usize = 68 << 10;
 
 /// Whether an image is a whole disk or one partition (`image_type`).
@@ -11,7 +12,7 @@ pub(super) const HEAD_BYTES: usize = 68 << 10;
 pub(crate) enum ImageType {
     /// A disk: it has its own partitions and boot loader.
     WholeDisk,
-    /// A partition, which the agent makes.
+    /// The content of one partition. The deploy agent creates the partition for it.
     Partition,
 }
 
@@ -20,7 +21,7 @@ pub(crate) enum ImageType {
 pub(super) enum Format {
     /// A disk with a GUID partition table.
     Gpt,
-    /// A disk with another partition table.
+    /// A disk with a partition table other than GPT.
     Mbr,
     /// An ISO 9660 file system that also has a partition table, as installers and live systems do.
     Iso,
@@ -31,7 +32,7 @@ pub(super) enum Format {
 }
 
 impl Format {
-    /// The name in `permitted_image_formats`, and in the store.
+    /// Returns the format's name, as used in `permitted_image_formats` and in the image cache.
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Gpt => "gpt",
@@ -46,13 +47,13 @@ impl Format {
         all.into_iter().find(|format| format.name() == name)
     }
 
-    /// Whether this format matches the `image_disk_format` in `declared`. Every format that is
-    /// written byte for byte counts as `raw`.
+    /// Whether this format matches `declared`, the user's `image_disk_format`. Every format that is
+    /// written to the disk byte for byte counts as `raw`.
     pub(super) fn is_declared_as(self, declared: &str) -> bool {
         declared == self.name() || declared == "raw" && self != Self::Qcow2
     }
 
-    /// Whether `permitted_image_formats` allows it.
+    /// Whether `permitted_image_formats` allows this format.
     pub(super) fn is_permitted(self, permitted: &[Box<str>]) -> bool {
         permitted
             .iter()
@@ -169,7 +170,8 @@ mod tests {
         super::detect(head, ImageType::WholeDisk)
     }
 
-    /// Returns zeros with each of `marks` at its offset.
+    /// Returns the first bytes of a file: all zeros, except for each signature in `marks` at its
+    /// offset.
     fn head(marks: &[(usize, &[u8])]) -> Vec<u8> {
         let mut head = vec![0; HEAD_BYTES];
         for (at, mark) in marks {

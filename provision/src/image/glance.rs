@@ -1,4 +1,4 @@
-//! [`Glance`]: images that are named by their ID or name in OpenStack's image service.
+//! [`Glance`]: finds images by ID or name in OpenStack's image service.
 //!
 //! Uses Glance's API v2: `GET /v2/images/{id}` returns the metadata of an image, and
 //! `GET /v2/images/{id}/file` its data.
@@ -17,7 +17,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Largest description of an image; usual ones have 2 KB, and a property has up to 64 KB.
+/// Maximum size of an image's metadata. It usually has 2 KB, but a single property can have up to
+/// 64 KB.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum number of images with the same name in one listing. For each of them, baton possibly
@@ -67,7 +68,7 @@ struct Member {
     status: Box<str>,
 }
 
-/// An image that may be fetched.
+/// An image that was found in Glance and that the tenant is allowed to use.
 pub(crate) struct LocatedImage {
     /// The image's URL, checksum and format, in the same form as for an image that the user
     /// describes in `instance_info`.
@@ -80,8 +81,8 @@ pub(crate) struct LocatedImage {
 }
 
 impl Glance {
-    /// Creates a client for `service`. `options` are those for image servers, adjusted for a
-    /// service that the operator trusts.
+    /// Creates a client for `service`. `options` are the HTTP options for image servers, which the
+    /// caller has adjusted because the operator trusts this service.
     #[must_use]
     pub fn new(service: Arc<dyn Service>, options: WebOptions) -> Self {
         Self {
@@ -90,7 +91,7 @@ impl Glance {
         }
     }
 
-    /// Looks up an image on behalf of `tenant`, the project that named it.
+    /// Looks up an image on behalf of `tenant`, the project that requested the image.
     pub(super) async fn find(
         &self,
         image: &GlanceImage,
@@ -103,7 +104,7 @@ impl Glance {
             tenant,
         };
         match lookup.find(image).await {
-            // A token can be revoked before it expires.
+            // Log in again and retry, because a Keystone token can be revoked before it expires.
             Err(error) if error.is_unauthorized() => {
                 let access = &self.access(Some(access.clone())).await?;
                 Lookup { access, ..lookup }.find(image).await
@@ -141,8 +142,8 @@ impl Lookup<'_> {
         if *record.status != *"active" {
             return Err(refuse(format!("its status is {}", record.status)));
         }
-        // The tenant is empty if an operator or Nova has named the image, and both are allowed to
-        // use every image.
+        // `tenant` is empty if an operator or Nova has requested the image. Operators and Nova are
+        // allowed to use every image.
         let is_free = self.tenant.0.is_empty() || *record.visibility == *"community";
         if !is_free && !self.is_for(&record).await? {
             return Err(refuse(
@@ -216,11 +217,13 @@ impl Lookup<'_> {
         Ok((next.is_none() && images.len() <= SAME_NAME_MAX).then_some(images))
     }
 
-    /// Lists only the public images with this name, and those of `tenant` and of baton's own
-    /// project. This is the fallback if the unfiltered listing is too long: with an administrator's
-    /// login, that listing includes all projects, so any project could fill it with images of the
-    /// same name. Shared images are left out, because Glance cannot list the images that are shared
-    /// with another project.
+    /// Lists the images with this name that are public, or that belong to `tenant` or to baton's
+    /// own project.
+    ///
+    /// This is the fallback if the unfiltered listing is too long. With an administrator's login,
+    /// the unfiltered listing includes the images of all projects, so any project could fill it
+    /// with images of the same name. The fallback leaves out shared images, because Glance cannot
+    /// list the images that are shared with a project other than baton's.
     async fn list_public_and_owned(&self, name: &str) -> Result<Option<Vec<Record>>, WebError> {
         let mut filters = vec!["&visibility=public".to_owned()];
         let owners = self.tenant.0.iter().chain(&self.access.project);
@@ -300,8 +303,8 @@ impl Record {
     }
 }
 
-/// Returns the URL of `path` below `/v2/images`. The catalog URL may or may not end with the
-/// version.
+/// Returns the URL of `path` below `/v2/images`. Glance's URL in the Keystone catalog can be with
+/// or without a trailing `/v2`.
 fn address(access: &Access, path: &str) -> Result<WebAddress, WebError> {
     let base = access.url.trim_end_matches('/');
     let base = base.strip_suffix("/v2").unwrap_or(base);

@@ -1,9 +1,10 @@
 //! [`GzipWriter`]: compresses a disk image so that runs of zeros, which make up most of a disk,
-//! cost almost nothing.
+//! take almost no time.
 //!
-//! The content is compressed in independent pieces of 1 MiB. A piece of zeros is therefore
-//! compressed once and reused, and several pieces are compressed in parallel. Together they form
-//! one ordinary gzip file (RFC 1952), which the agent's HTTP library decompresses.
+//! The content is compressed in independent pieces of 1 MiB. An all-zero piece is therefore
+//! compressed only once and then reused, and several pieces can be compressed in parallel. Together
+//! the pieces form one ordinary gzip file (RFC 1952), which the deploy agent's HTTP library
+//! decompresses.
 
 use crc32fast::Hasher as Crc32;
 use data_encoding::HEXLOWER;
@@ -18,9 +19,10 @@ const PIECE_BYTES: usize = 1 << 20;
 /// if the source delivered data faster than four cores can compress it, and only local files do
 /// that.
 const PIECES: usize = 4;
-/// Fixed head: deflate, no name, no time, fastest compression, any system (RFC 1952 §2.3).
+/// The gzip header, which is always the same: deflate, no file name, no timestamp, fastest
+/// compression, unknown operating system (RFC 1952 §2.3).
 const HEAD: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 4, 255];
-/// A last block without content (RFC 1951 §3.2.4).
+/// An empty final block, which ends the deflate stream (RFC 1951 §3.2.4).
 const END: [u8; 5] = [1, 0, 0, 0xff, 0xff];
 
 /// Compresses its input into `out`, and computes the checksum of the uncompressed content.
@@ -44,7 +46,7 @@ struct Packed {
 pub(super) struct Content {
     /// Uncompressed size.
     pub(super) bytes: u64,
-    /// Its SHA-256, in lower-case digits.
+    /// SHA-256 of the uncompressed content, in lower-case hex.
     pub(super) sha256: Box<str>,
 }
 
@@ -166,7 +168,7 @@ mod tests {
             HEXLOWER.encode(&Sha256::digest(content)).into()
         );
         let mut unpacked = Vec::new();
-        // Checks the CRC and the size too.
+        // The decoder also verifies the CRC and the size in the gzip trailer.
         flate2::read::GzDecoder::new(&packed[..])
             .read_to_end(&mut unpacked)
             .unwrap();

@@ -1,5 +1,5 @@
-//! The import of an image into the store: verifies, compresses and stores it. Must run on a thread
-//! that may block.
+//! Imports an image into the store, the conductor's image cache on disk: verifies, compresses and
+//! saves the image. The import must run on a thread that is allowed to block.
 
 use super::ImageRules;
 use super::checksum::{Algorithm, Checksum, Digester};
@@ -81,8 +81,8 @@ impl ImageImport {
     fn take_raw(&self, source: impl Read, format: Format) -> Result<Arc<Stored>, ImageError> {
         let packing = self.store.draft().and_then(GzipWriter::new);
         let mut packing = packing.map_err(|error| self.stopped(&error))?;
-        // If the expected checksum is a SHA-256, reuse the one that `GzipWriter` computes anyway.
-        // Computing it a second time would take as long as the compression.
+        // If the expected checksum is a SHA-256, compare it with the SHA-256 that `GzipWriter`
+        // computes anyway. Hashing the image a second time would take as long as the compression.
         let expected = self.expected.as_ref();
         if expected.is_none_or(|expected| expected.algorithm == Algorithm::Sha256) {
             self.copy(source, &mut packing, |_| ())?;
@@ -106,8 +106,9 @@ impl ImageImport {
         let file = original.reader().map_err(|error| self.stopped(&error))?;
         let mut disk =
             Qcow2::open(file, self.rules.bytes_max).map_err(|reason| self.refused(&reason))?;
-        // Only the agent can convert zstd images, and only the conductor can convert images with
-        // subclusters. For the rest, `force_raw` decides.
+        // Decide whether to store the qcow2 file unconverted, so that the deploy agent converts it
+        // to raw. Only the agent can convert zstd images, and only the conductor can convert images
+        // with subclusters. For all other images, `force_raw` decides.
         if disk.header.is_zstd || !self.rules.force_raw && !disk.header.is_extended {
             let label = Label {
                 key: self.key.clone(),
@@ -146,7 +147,7 @@ impl ImageImport {
         draft.keep(label).map_err(|error| self.stopped(&error))
     }
 
-    /// Copies the source and compares its checksum.
+    /// Copies the source to `to`, and compares the source's checksum with the expected one.
     fn copy_checked(
         &self,
         source: impl Read,
@@ -221,8 +222,8 @@ impl ImageImport {
     }
 }
 
-/// Checks that the format matches the declared one and is permitted. The error text is worded to
-/// complete the sentence "The image is ...".
+/// Checks that `format` matches the format that the user declared, and is permitted. The error text
+/// is worded to complete the sentence "The image is ...".
 pub(super) fn check_format(
     format: Format,
     declared: Option<&str>,

@@ -57,8 +57,9 @@ impl Layout {
             return Err(invalid("ephemeral_format", reason));
         }
         if layout.preserve_ephemeral && layout.ephemeral_mb == 0 {
-            // The agent identifies partitions by position, and would mistake the partition to be
-            // preserved for another one.
+            // The agent identifies partitions by their position on the disk. Without an ephemeral
+            // partition in the layout, the agent would mistake the partition to be preserved for
+            // another one.
             let reason = "it needs the ephemeral_gb of the last deployment";
             return Err(invalid("preserve_ephemeral", reason));
         }

@@ -5,12 +5,13 @@
 
 use super::checksum::{Algorithm, Checksum};
 
-/// Finds the checksum of the file with one of these `paths`. There are several paths if the URL was
-/// redirected.
+/// Finds an image's checksum in `text`, the content of a checksum file. `paths` are the paths of
+/// the image; there are several if its URL was redirected.
 ///
-/// The same name may occur in several folders, so the line whose name shares the most trailing
-/// components with the path wins. In a list with a single file, the name need not match. If the
-/// file is listed with several algorithms, `wanted` is used, or else the strongest.
+/// The same file name can occur in several folders, so the line whose name shares the most trailing
+/// components with one of `paths` wins. If `text` lists only one file, the name need not match. If
+/// the image is listed with several algorithms, `wanted` is used, or the strongest algorithm if
+/// `wanted` is `None`.
 pub(super) fn find(
     text: &str,
     paths: &[String],
@@ -84,11 +85,11 @@ fn read_line(line: &str) -> Option<(Checksum, &str)> {
         .split_once(char::is_whitespace)
         .and_then(|(digits, name)| Some((name, Checksum::parse(digits)?)))
     {
-        // Try `digits name` before the other forms, because a name may contain anything, including
-        // their syntax.
+        // Try `digits name` before the other line forms, because a file name can contain any
+        // characters and could look like one of those forms.
         found
     } else if let Some((head, tail)) = line.rsplit_once('=') {
-        // `SHA256 (name) = digits`, and without spaces as openssl prints it.
+        // The form `SHA256 (name) = digits`, or the same without spaces, as openssl prints it.
         let name = head.split_once('(')?.1.trim_end().strip_suffix(')')?;
         (name, Checksum::parse(tail.trim())?)
     } else {

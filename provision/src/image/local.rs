@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 /// Directories that are forbidden regardless of `file_url_allowed_paths`, because they contain
-/// devices or information about the conductor's host.
+/// either devices or information about the conductor's host.
 const NEVER: &[&str] = &["/dev", "/sys", "/proc", "/boot", "/etc", "/run"];
 
 /// Opens an image. The error is the same whether a forbidden file exists or not.
@@ -38,7 +38,8 @@ pub(crate) fn open(path: &Path, allowed: &[PathBuf]) -> Result<File, String> {
     let file = rustix::fs::open(&real, flags, Mode::empty())
         .map_err(|error| io::Error::from(error).to_string())?;
     let file = File::from(file);
-    // A component of the path may have been replaced by a symbolic link since the check.
+    // Verify which file was opened, because a component of the path could have been replaced by a
+    // symbolic link after the check above.
     let opened = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()));
     if opened.is_ok_and(|opened| opened != real) {
         return Err(forbidden());
@@ -93,7 +94,8 @@ mod tests {
             assert_eq!(try_open(&path), Err(refusal.clone()), "{}", path.display());
         }
         assert!(try_open(&inside).is_err());
-        // A file below `/dev` that belongs to this test.
+        // A file below `/dev` is refused, even if its folder is listed as allowed. The test creates
+        // its own file there.
         let device = tempfile::tempdir_in("/dev/shm").unwrap();
         fs::write(device.path().join("a"), "a").unwrap();
         let allowed = [device.path().to_owned()];

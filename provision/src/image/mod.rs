@@ -1,13 +1,13 @@
 //! Disk images: located, verified, converted and compressed once for all machines that need them.
 //!
 //! `ImageSpec` is the user's description of an image and never changes. [`Image`] is the result on
-//! this conductor: a compressed file with its own checksum, which the agent writes to a disk byte
-//! for byte.
+//! this conductor: a compressed file with its own checksum. The deploy agent decompresses that file
+//! and writes the content to a disk byte for byte.
 //!
-//! The file is kept in the store, the conductor's cache on disk. Its key there consists of the
-//! image's checksum and its `Scope`, which says who may use the cached copy. The URL is not part of
-//! the key, so the machines of one project share one download even if they name different mirrors
-//! or signed URLs.
+//! The file is kept in the store, the conductor's cache on disk. The file's key in the store
+//! consists of the image's checksum and a `Scope`, which says who is allowed to use the cached
+//! copy. The URL is not part of the key, so the machines of one project share one download even if
+//! they name different mirrors or signed URLs.
 
 mod checksum;
 mod compression;
@@ -51,7 +51,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-/// Largest checksum file; that of a whole distribution has 100 KB.
+/// Maximum size of a checksum file. The checksum file of a whole Linux distribution has 100 KB.
 const LISTING_BYTES_MAX: usize = 4 << 20;
 
 /// The configured limits and options for images.
@@ -116,13 +116,15 @@ impl Image {
         }
     }
 
-    /// For a partition image, the partitions of the node that it was prepared for.
+    /// For a partition image, returns the partition sizes of the node for which the image was
+    /// prepared.
     #[must_use]
     pub const fn layout(&self) -> Option<&Layout> {
         self.layout.as_ref()
     }
 
-    /// Returns the name of the content in URLs, which does not depend on the scope.
+    /// Returns the name of the image in download URLs. Unlike the key in the store, this name does
+    /// not depend on the `Scope`.
     #[must_use]
     pub fn key(&self) -> &str {
         &self.name
@@ -140,7 +142,8 @@ impl Image {
         self.stored.label().bytes
     }
 
-    /// `disk_format` for the agent: `raw`, or `qcow2` for an image that it unpacks itself.
+    /// Returns `disk_format` for the agent: `raw`, or `qcow2` for an image that the agent has to
+    /// convert itself.
     #[must_use]
     pub fn disk_format(&self) -> &'static str {
         match self.stored.label().coding {
@@ -172,8 +175,8 @@ pub struct Images {
 }
 
 impl Images {
-    /// Creates a preparer that keeps images in `store`. They come from `web`, Glance, registries or
-    /// local files.
+    /// Creates a preparer that keeps images in `store`. The images come from `web`, Glance,
+    /// container registries or local files.
     #[must_use]
     pub fn new(
         web: Web,
@@ -193,9 +196,9 @@ impl Images {
         }
     }
 
-    /// Returns the image of a node: immediately if it is in the store, otherwise after it has been
-    /// downloaded, verified and compressed. Concurrent calls for the same image share one download,
-    /// which is cancelled when the last of them is dropped.
+    /// Returns the image of a node: immediately if the image is in the store, otherwise after it
+    /// has been downloaded, verified and compressed. Concurrent calls for the same image share one
+    /// download, which is cancelled when the futures of all these calls have been dropped.
     ///
     /// # Errors
     /// See [`ImageError`]. All callers that share a download get the same error.
@@ -268,9 +271,9 @@ impl Images {
 
     /// Returns an authenticated client and the URL for a kernel or ramdisk in Glance.
     pub(crate) async fn find_boot_file(&self, id: Uuid) -> Result<(Web, WebAddress), ImageError> {
-        // Look up the image with the rights of no project, so that only an image available to all
-        // projects is found. Otherwise anybody who is allowed to change a node could use another
-        // project's private image as a boot file.
+        // Look up the image without the rights of any particular project, so that only an image
+        // available to all projects is found. Otherwise anybody who is allowed to change a node
+        // could use another project's private image as a boot file.
         let found = self
             .find_in_glance(&GlanceImage::Id(id), &Tenant::nobody())
             .await?;
@@ -280,7 +283,8 @@ impl Images {
         }
     }
 
-    /// Looks up the Glance image that a node names, with the rights of the project that named it.
+    /// Looks up a node's image in Glance, with the rights of the project that set the node's
+    /// `image_source`.
     pub(crate) async fn find_for_node(
         &self,
         image: &GlanceImage,
@@ -351,13 +355,14 @@ impl Images {
         self.check_declared(spec, Image { name, ..image })
     }
 
-    /// An image that is in the store.
+    /// Returns the image with this key, if it is in the store.
     pub(crate) fn find(&self, key: &str) -> Option<Image> {
         self.store.get(key).map(Image::new)
     }
 
-    /// Checks the declared format again, because the image may have been stored for another request
-    /// that declared it correctly.
+    /// Checks the format that this request declares against the stored image. The check during the
+    /// import is not enough, because the image could have been imported for another request, which
+    /// declared the right format.
     fn check_declared(&self, spec: &ImageSpec, image: Image) -> Result<Image, ImageError> {
         let declared = spec.format.as_deref();
         let format = Format::of_name(&image.stored.label().kind).unwrap_or(Format::Mbr);
@@ -382,7 +387,8 @@ impl Images {
         if found.is_err()
             && let ImageSource::Web(image) = &spec.source
         {
-            // A URL such as `…/latest` may redirect to the name that is in the checksum file.
+            // Follow the image's redirects and search again. A URL such as `…/latest` can redirect
+            // to the file name that the checksum file lists.
             let mut paths = self.web.get(image, true).await?.paths;
             paths.dedup();
             found = listing::find(&text, &paths, algorithm);

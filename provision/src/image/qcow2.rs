@@ -1,9 +1,9 @@
 //! [`Qcow2`]: reads the content of a qcow2 image sequentially.
 //!
-//! The source is QEMU's `docs/interop/qcow2.txt`. Only the image file itself is read. An image that
-//! refers to a backing file or an external data file is refused, because that would be a file of
-//! the conductor. Whatever the tables contain, a read needs at most two clusters of memory and the
-//! reader terminates.
+//! The format is specified in QEMU's `docs/interop/qcow2.txt`. Only the image file itself is read.
+//! An image that refers to a backing file or an external data file is refused, because the
+//! reference would name a file on the conductor's host. Even if the image's tables are damaged or
+//! malicious, a read needs at most two clusters of memory and the reader terminates.
 
 #![deny(clippy::indexing_slicing)]
 
@@ -14,14 +14,14 @@ use std::io::{self, Read, Seek, SeekFrom};
 const L1_BYTES_MAX: u64 = 32 << 20;
 /// Cluster sizes that QEMU allows, as powers of two.
 const CLUSTER_BITS: std::ops::RangeInclusive<u32> = 9..=21;
-/// Mask of the file offset of a cluster or table in an entry.
+/// The bits of a table entry that hold the file offset of a cluster or of a second-level table.
 const OFFSET_MASK: u64 = 0x00ff_ffff_ffff_fe00;
 /// Bit of a second-level entry: the cluster is compressed.
 const COMPRESSED: u64 = 1 << 62;
-/// Bit of a second-level entry: the cluster reads as zeros, whatever is in it.
+/// Bit of a second-level entry: the cluster reads as zeros, regardless of the data stored for it.
 const ZEROS: u64 = 1;
-/// The first of the incompatible feature bits: reference counts may be wrong, which does not matter
-/// for reading.
+/// The first of the header's incompatible feature bits. It means that reference counts could be
+/// wrong, which does not matter for reading.
 const DIRTY: u64 = 1;
 const CORRUPT: u64 = 1 << 1;
 const EXTERNAL_DATA: u64 = 1 << 2;
@@ -45,7 +45,8 @@ pub(super) struct Qcow2<R> {
     /// The cached second-level table. `l2_for` is its index in the first-level table.
     l2: Vec<u64>,
     l2_for: Option<u64>,
-    /// The last compressed cluster, decompressed. `unpacked_for` is its cluster number on the disk.
+    /// The content of the compressed cluster that was decompressed most recently. `unpacked_for` is
+    /// that cluster's number on the virtual disk.
     unpacked: Vec<u8>,
     unpacked_for: Option<u64>,
     position: u64,
@@ -122,8 +123,8 @@ impl<R: Read + Seek> Qcow2<R> {
         1 << self.header.cluster_bits
     }
 
-    /// Reads a table of big-endian numbers. It must be inside the file, so a small file cannot
-    /// cause a large allocation.
+    /// Reads a table of big-endian numbers. The table must lie inside the file, so that a small
+    /// file cannot cause a large allocation.
     fn table(&mut self, offset: u64, bytes: u64) -> io::Result<Vec<u64>> {
         if offset
             .checked_add(bytes)
@@ -190,7 +191,7 @@ impl<R: Read + Seek> Qcow2<R> {
         let status = inflate
             .decompress_vec(&packed, &mut self.unpacked, FlushDecompress::Finish)
             .map_err(|error| damaged(&error.to_string()))?;
-        // The data may go on after the cluster is full.
+        // Discard any decompressed data beyond the size of one cluster.
         self.unpacked.truncate(cluster);
         if self.unpacked.len() < cluster {
             let what = if status == Status::StreamEnd {

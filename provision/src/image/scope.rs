@@ -1,9 +1,9 @@
-//! [`Scope`]: the set of users that share a download.
+//! [`Scope`]: the set of API users that share a download of a disk image.
 //!
 //! A checksum is not secret, so knowing the checksum must not give access to a cached image. Each
-//! scope must therefore download an image from its own source once. A scope never waits for the
-//! download of another scope, and never gets the error of such a download. The image cache still
-//! keeps equal content only once.
+//! scope must therefore download an image once itself, from the URL that its users gave. A scope
+//! never waits for the download of another scope, and never gets the error of such a download. Even
+//! so, the image cache keeps only one copy of equal content.
 
 use crate::signing::sha256_hex;
 use crate::web::WebAddress;
@@ -15,12 +15,12 @@ use serde_json::json;
 pub(super) struct Scope(Option<String>);
 
 impl Scope {
-    /// For a local file without a checksum, which is opened at each deployment.
+    /// The scope for a local file without a checksum. Such a file is opened at each deployment.
     pub(super) const OPERATOR: Self = Self(None);
 
-    /// Returns the scope for an image that a user described by URL and checksum. It consists of the
-    /// project that set the URL, and of the node's owner and lessee, because either of these
-    /// projects could have set the checksum.
+    /// Returns the scope for an image that a user described by URL and checksum. The scope consists
+    /// of three projects: the one that set the URL, the node's owner, and the node's lessee. Owner
+    /// and lessee are included because either could have set the checksum.
     pub(super) fn of_projects(node: &NodeRecord) -> Self {
         let tenant = authors::of_image(node).0;
         let is_operator = tenant.is_empty() && node.owner.is_none() && node.lessee.is_none();
@@ -32,8 +32,8 @@ impl Scope {
         Self(Some(file.path()))
     }
 
-    /// Returns the store key of the image with this name. Keys in the operator's scope are the
-    /// plain names, for compatibility with released versions.
+    /// Returns the key in the image cache for the image with this name. In the operator's scope the
+    /// key is just the name, for compatibility with released versions of baton.
     pub(super) fn key(&self, name: &str) -> Box<str> {
         match &self.0 {
             None => name.into(),

@@ -1,8 +1,8 @@
 //! [`ImageRequest`]: the image that a user requests, parsed from `instance_info` and validated
 //! without any network request.
 //!
-//! `instance_info` is never modified. Ironic writes the converted image's checksum and the
-//! redirect's target back into it, which makes the next rebuild fail.
+//! baton never modifies `instance_info`. Ironic does: it writes back the checksum of the converted
+//! image and the URL to which the download was redirected, and that makes the next rebuild fail.
 
 use super::ImageRules;
 use super::checksum::{Algorithm, Checksum};
@@ -23,8 +23,8 @@ use uuid::Uuid;
 pub(crate) enum ImageRequest {
     /// A URL or file, with the checksum and format that the user gives.
     Described(ImageSpec),
-    /// An image in Glance, which provides its checksum and format, and its type unless the user
-    /// gives one.
+    /// An image in Glance. Glance provides the checksum and the format. It also provides the image
+    /// type, unless the user gives one.
     Glance(GlanceImage, Option<ImageType>),
     /// An image in a container registry, which provides its checksum.
     Registry(Reference, ImageType),
@@ -41,7 +41,8 @@ impl GlanceImage {
     /// Maximum length of a name in Glance.
     const NAME_CHARS_MAX: usize = 255;
 
-    /// Parses an ID or name. Returns `None` for other URLs and for paths.
+    /// Parses the ID or name of an image, with or without `glance://`. Returns `None` for other
+    /// URLs and for paths.
     fn read(source: &str) -> Option<Self> {
         let is_bare = !source.contains(":/") && !source.starts_with('/');
         let name = source
@@ -113,7 +114,8 @@ impl ImageRequest {
     /// Reads the keys `image_*` of `instance_info`.
     ///
     /// # Errors
-    /// A key is missing, invalid or not supported yet. The messages are Ironic's where it has one.
+    /// A key is missing, invalid or not supported yet. Where Ironic has the same error, the message
+    /// is Ironic's.
     pub(crate) fn read(
         node: NodeId,
         instance_info: &Json,

@@ -2,7 +2,8 @@
 
 use super::{SECTOR, SectorSpan};
 
-/// Platforms of El Torito and of UEFI (UEFI 2.10 §13.3.2.1).
+/// The platform IDs in the boot catalog. El Torito defines the ID for BIOS, and UEFI 2.10 §13.3.2.1
+/// the ID for UEFI.
 const BIOS: u8 = 0;
 const UEFI: u8 = 0xef;
 
@@ -42,7 +43,7 @@ impl BootFiles<'_> {
                 let sum = words.fold(0, u16::wrapping_add);
                 head[28..30].copy_from_slice(&sum.wrapping_neg().to_le_bytes());
             } else {
-                // The last section, with one entry.
+                // The header of the last section of the catalog. The section has one entry.
                 (head[0], head[1], head[2]) = (0x91, *platform, 1);
             }
             catalog.extend(head);
@@ -53,7 +54,7 @@ impl BootFiles<'_> {
     }
 }
 
-/// An entry that boots without emulating a floppy.
+/// Builds a catalog entry that boots the file at `place` without emulating a floppy.
 fn entry(platform: u8, place: SectorSpan) -> [u8; 32] {
     let sectors = match platform {
         // The firmware loads only the first four 512-byte sectors of ISOLINUX, which then loads the
@@ -70,7 +71,8 @@ fn entry(platform: u8, place: SectorSpan) -> [u8; 32] {
     entry
 }
 
-/// The boot record volume descriptor (El Torito, figure 7).
+/// Builds the boot record volume descriptor (El Torito, figure 7), which points to the sector
+/// `catalog`.
 pub(super) fn record(catalog: u32) -> Vec<u8> {
     let mut sector = vec![0; SECTOR];
     sector[..7].copy_from_slice(b"\0CD001\x01");
@@ -79,7 +81,8 @@ pub(super) fn record(catalog: u32) -> Vec<u8> {
     sector
 }
 
-/// Returns ISOLINUX patched with the table of its own location (`mkisofs -boot-info-table`).
+/// Returns a copy of ISOLINUX with the boot info table filled in, as `mkisofs -boot-info-table`
+/// does. The table tells ISOLINUX where on the CD its own file is.
 pub(super) fn with_info_table(loader: &[u8], descriptor: u32, place: SectorSpan) -> Vec<u8> {
     let mut loader = loader.to_vec();
     let mut sum: u32 = 0;

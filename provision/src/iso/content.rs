@@ -1,4 +1,5 @@
-//! [`Extents`]: a large virtual file with random access, assembled from buffers and stored files.
+//! [`Extents`]: a large virtual file with random access, assembled from buffers in memory and files
+//! on disk.
 
 use super::SECTOR;
 use crate::store::Stored;
@@ -100,8 +101,8 @@ pub(crate) struct Reader {
 impl Read for Reader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let (at, Extents { sections, bytes }) = (self.position, &self.extents);
-        // Find the last section that starts at or before the position. Past its end, the gap reads
-        // as zeros.
+        // Find the last section that starts at or before the position. If the position is past the
+        // end of that section, it is in a gap, which reads as zeros.
         let next = sections.partition_point(|section| section.start <= at);
         let piece = next.checked_sub(1).and_then(|last| sections.get(last));
         let piece = piece.filter(|piece| at < piece.start + piece.content.bytes());

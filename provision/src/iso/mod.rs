@@ -1,12 +1,12 @@
 //! A small writer of ISO 9660 file systems, for config drives and boot media.
 //!
-//! The result is an [`Extents`]: the few sectors of metadata, and references to the files
-//! themselves. A boot medium of 500 MB therefore needs only some KB of memory and supports random
-//! access. It has the same bytes on every conductor, because nothing in it depends on the time or
-//! the host.
+//! The result is an [`Extents`], a virtual file that consists of a few sectors of metadata and of
+//! references to the contained files. A boot medium of 500 MB therefore needs only a few KB of
+//! memory and supports random access. The medium has the same bytes on every conductor, because
+//! nothing in it depends on the time or the host.
 //!
 //! Sources: ECMA-119 (ISO 9660), the Joliet specification, SUSP and RRIP 1.10 (Rock Ridge), El
-//! Torito 1.0.
+//! Torito 1.0. Section numbers without a source refer to ECMA-119.
 
 #![expect(
     clippy::cast_possible_truncation,
@@ -25,7 +25,7 @@ use tree::{Naming, Tree};
 
 /// Size of a sector.
 pub(super) const SECTOR: usize = 2048;
-/// The first volume descriptor (ECMA-119 §6.2.1).
+/// The sector of the first volume descriptor (ECMA-119 §6.2.1).
 const FIRST_DESCRIPTOR: u32 = 16;
 /// 2000-01-01 00:00:00 UTC, in the formats of §8.4.26.1 and §9.1.5. A fixed date keeps the image
 /// reproducible.
@@ -43,11 +43,11 @@ pub(crate) struct IsoFile {
 pub(crate) struct Iso<'a> {
     /// The volume label, at most 16 characters.
     pub(crate) label: &'a str,
-    /// The files. No two paths may differ only in case or in special characters.
+    /// The files. Paths that differ only in case or in special characters are not allowed.
     pub(crate) files: Vec<IsoFile>,
     /// The boot loaders among `files`, for a bootable medium.
     pub(crate) boot: Option<BootFiles<'a>>,
-    /// Number of empty sectors at the end, because drives read ahead.
+    /// Number of empty sectors at the end of the image. CD drives read ahead, past the last file.
     pub(crate) padding: u32,
 }
 
@@ -67,7 +67,8 @@ impl Iso<'_> {
             Tree::new(&paths, Naming::Joliet)?,
         ];
 
-        // One descriptor for each of the two trees, the terminator, and the boot record if any.
+        // One volume descriptor for each of the two directory trees, one terminator, and one boot
+        // record if the medium is bootable.
         let descriptors = 3 + u32::from(self.boot.is_some());
         let mut next = Cursor(FIRST_DESCRIPTOR + descriptors);
         let catalog = self.boot.as_ref().map(|_| next.take(SECTOR));
@@ -135,7 +136,7 @@ impl Iso<'_> {
     }
 }
 
-/// The next free sector.
+/// Allocates sectors in order. It holds the number of the next free sector.
 struct Cursor(u32);
 
 impl Cursor {

@@ -1,4 +1,4 @@
-//! Tests the writer's output, partly by reading it with other programs.
+//! Tests the ISO 9660 writer, partly by reading its output with other programs.
 
 #![expect(clippy::cast_possible_truncation, reason = "the files are small")]
 
@@ -57,7 +57,8 @@ fn names_that_would_be_one_are_refused() {
     assert!(iso(vec![file(&"a".repeat(65), "")]).is_err());
 }
 
-/// Uses enough files for a folder of several sectors, and checks both Rock Ridge and Joliet names.
+/// Uses so many files that a folder's directory records fill several sectors, and checks both Rock
+/// Ridge and Joliet names.
 #[test]
 fn other_programs_find_every_file() {
     let names: Vec<String> = (0..60)

@@ -1,8 +1,8 @@
-//! [`Tree`]: the directory tree of a file system, in one of its two naming schemes.
+//! [`Tree`]: the directory tree of an ISO 9660 file system, in one of two naming schemes.
 //!
-//! The plain tree has short upper-case names, with the real names in Rock Ridge entries, which
-//! Linux and GRUB read. The Joliet tree has the real names in UCS-2, for Windows. Both trees point
-//! to the same files.
+//! Each file system has two trees. The plain tree has short upper-case names, and keeps the real
+//! names in Rock Ridge entries, which Linux and GRUB read. The Joliet tree has the real names in
+//! UCS-2, for Windows. Both trees point to the same files.
 
 use super::{SECTOR, SHORT_DATE, SectorSpan, both16, both32};
 
@@ -221,7 +221,8 @@ impl<'a> Tree<'a> {
         records
     }
 
-    /// The record of the root in the volume descriptor: without Rock Ridge.
+    /// Returns the root folder's directory record for the volume descriptor. This record has no
+    /// Rock Ridge entries.
     pub(super) fn root_record(&self) -> Vec<u8> {
         plain_record(&[0], self.folders[0].place, true)
     }
@@ -245,7 +246,8 @@ impl<'a> Tree<'a> {
                 record.extend(b"SP\x07\x01\xbe\xef\x00");
                 record.extend(b"ER\x12\x01\x0a\x00\x00\x01RRIP_1991A");
             }
-            // Mode, links, owner, group: readable by all.
+            // The Rock Ridge entry `PX`: POSIX mode, link count, owner and group. Every file is
+            // readable by all users.
             record.extend(b"PX\x24\x01");
             let (mode, links) = if is_folder {
                 (0o040_555, 2)

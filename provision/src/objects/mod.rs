@@ -19,9 +19,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use swift::Swift;
 
-/// Timeout for all requests of one upload. An API client waits during the upload, and HTTP proxies
-/// time out after a minute. To finish within this timeout, the largest config drive needs a speed
-/// of 3 MB/s.
+/// Total timeout for all requests of one upload. An API client waits during the upload, and HTTP
+/// proxies in front of the API time out after a minute. The largest config drive has about 90 MB in
+/// base64, so its upload needs a speed of 3 MB/s to finish in time.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The login at an OpenStack service, and the TLS configuration for it.
@@ -55,8 +55,8 @@ impl Container {
         S3::new(options, name).map(Self::S3)
     }
 
-    /// Stores an object. Swift deletes it after `lifetime`, unless that is zero; in S3 the rules of
-    /// the bucket decide.
+    /// Stores an object. Swift deletes the object after `lifetime`, or never if `lifetime` is zero.
+    /// S3 ignores `lifetime`; there the bucket's lifecycle rules decide.
     pub(crate) async fn put(
         &self,
         name: &str,
@@ -111,7 +111,7 @@ fn in_time<T>(
     }
 }
 
-/// The time for names and signatures.
+/// Returns the wall-clock time, for use in object names and URL signatures.
 pub(crate) fn now(clock: &dyn Clock) -> Timestamp {
     let millis = i64::try_from(clock.wall().0).unwrap_or_default();
     Timestamp::from_millisecond(millis).unwrap_or_default()

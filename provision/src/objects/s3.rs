@@ -1,5 +1,5 @@
-//! [`S3`]: a folder in a bucket. Each request is a presigned address (AWS Signature Version 4,
-//! query parameters).
+//! [`S3`]: a folder in an S3 bucket. Each request uses a presigned URL (AWS Signature Version 4,
+//! with the signature in the query parameters).
 
 use super::remedy;
 use crate::net::{escape, printable};
@@ -72,7 +72,8 @@ impl S3 {
         if status.is_success() {
             return Ok(());
         }
-        // Report only the error code, because the rest may repeat the signature.
+        // Report only the error code, because the rest of the response could repeat the request's
+        // signature.
         let refusal = response.read(REFUSAL_BYTES_MAX).await.unwrap_or_default();
         let refusal = String::from_utf8_lossy(&refusal);
         let code = refusal

@@ -20,7 +20,7 @@ pub(crate) struct Swift {
 }
 
 impl Swift {
-    /// Stores an object, which Swift deletes after `lifetime` unless that is zero.
+    /// Stores an object. Swift deletes the object after `lifetime`, or never if `lifetime` is zero.
     pub(super) async fn put(
         &self,
         name: &str,
@@ -64,7 +64,8 @@ impl Swift {
         ))?)
     }
 
-    /// Sends a request and fails unless it succeeds. After a 401, retries once with a new token.
+    /// Sends a request, and returns an error unless the response has a success status. After a 401,
+    /// retries once with a new token.
     async fn send(
         &self,
         web: &Web,

@@ -19,7 +19,8 @@ pub struct Served {
     /// Bytes that are still to be sent.
     left: u64,
     sent: u64,
-    /// Called with the total bytes sent after each piece, and once more when the body is dropped.
+    /// Called after each chunk of the body with the total number of bytes sent, and once more when
+    /// the body is dropped.
     on_progress: Option<Box<dyn FnMut(u64, bool) + Send>>,
 }
 

@@ -1,6 +1,6 @@
-//! Serves firmware files to BMCs. A firmware file is downloaded by the same code as a kernel, so
-//! the same rules restrict where it can come from. A BMC gets exactly the bytes that were verified,
-//! or an error.
+//! Serves firmware files to BMCs. The conductor downloads a firmware file with the same code as a
+//! ramdisk's kernel, so the same rules restrict where the file can come from. A BMC gets exactly
+//! the bytes that were verified, or an error.
 
 use super::{Files, Refusal, Served, StoredReader};
 use crate::background;
@@ -16,14 +16,16 @@ use std::io::{self, Read as _};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::OnceCell;
 
-/// Maximum number of cached checksums: a dozen files for each of twenty models.
+/// Maximum number of cached checksums: enough for a dozen firmware files for each of twenty server
+/// models.
 const CHECKSUMS_MAX: usize = 256;
 
-/// The SHA-256 of a file, and the length in digits of the requested checksum, which identifies its
-/// algorithm.
+/// The key of a cached checksum: the SHA-256 that identifies the file, and the number of digits of
+/// the requested checksum, which identifies the algorithm.
 type ChecksumKey = (Box<str>, usize);
 
-/// A cache of checksums, so that a thousand updates read their file only once.
+/// A cache of checksums, so that a firmware file is hashed only once even if a thousand machines
+/// are updated with it.
 #[derive(Default)]
 pub(super) struct Checksums(Mutex<BTreeMap<ChecksumKey, Arc<OnceCell<String>>>>);
 
@@ -116,8 +118,8 @@ impl Files {
         Ok(Served::new(Box::new(StoredReader::at(stored, 0)), bytes))
     }
 
-    /// Returns the firmware that this or another conductor has verified, downloading it again if
-    /// necessary.
+    /// Returns the firmware file that this or another conductor has verified. Downloads the file
+    /// again if it is not in this conductor's cache.
     pub(super) async fn firmware(
         &self,
         source: &FirmwareSource,

@@ -9,7 +9,7 @@ use std::io;
 use std::path::PathBuf;
 
 pub(crate) struct HttpLoader {
-    /// The path in its URL.
+    /// The URL path at which the binary is served.
     path: String,
     file: PathBuf,
 }
@@ -23,7 +23,8 @@ impl HttpLoader {
         }
     }
 
-    /// `None` if the request is for something else, or the file is missing.
+    /// Responds with the iPXE binary. Returns `None` if the request is for something else, or if
+    /// the file is missing.
     pub(crate) async fn serve<B>(&self, request: &Request<B>) -> Option<Response<Served>> {
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         if !is_read || request.uri().path() != self.path {

@@ -1,14 +1,15 @@
 //! Serves files to machines and their BMCs: boot media, scripts, kernels, images and config drives.
 //!
-//! Responses do not depend on state of this host. [`Attempts`] derives them from the node's record,
-//! so any conductor can respond, also after it has taken over the node from another conductor.
+//! Responses do not depend on state that only this conductor has. [`Attempts`] derives them from
+//! the node's record, so any conductor can respond, including one that has just taken over the
+//! node.
 //!
 //! An attempt is one try to boot and deploy a machine. The URLs of its boot files contain a random
-//! access key. Anybody who knows a MAC address can get that key from the iPXE script, so the image
-//! and the config drive have a separate key, which only the agent gets.
+//! access key. Anybody who knows the machine's MAC address can get that key from the iPXE script,
+//! so the image and the config drive have a separate key, which only the deploy agent gets.
 //!
-//! The progress of each download is reported, because it is the first sign that a machine boots at
-//! all.
+//! The progress of each download is reported to the conductor that manages the node, because a
+//! download is the first sign that a machine boots at all.
 //!
 //! This module is only a request handler; the listener is elsewhere.
 
@@ -46,18 +47,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Maximum number of cached boot media. Each needs 60 KB, and a BMC reads one in hundreds of
-/// requests.
+/// Maximum number of cached boot media (virtual CDs). Each needs 60 KB of memory. They are cached
+/// because a BMC makes hundreds of requests to read one medium.
 const MEDIA_MAX: usize = 1000;
-/// How long a medium stays cached after its last request. After that time without requests, the
-/// boot has ended.
+/// How long a boot medium stays cached after its last request. If no request comes for this long,
+/// the machine is no longer booting from the medium.
 const MEDIUM_AGE_MAX: Duration = Duration::from_secs(3600);
 /// Bytes between two progress reports of one transfer: about a second on a fast network.
 const REPORT_BYTES: u64 = 64 << 20;
 /// Maximum number of MAC addresses in one request.
 const MACS_MAX: usize = 32;
 
-/// One attempt to boot and deploy a machine, with all files that the machine may fetch.
+/// One attempt to boot and deploy a machine, with all files that the machine is allowed to fetch.
 #[derive(Clone, Debug)]
 pub struct Attempt {
     /// The node of the machine.
@@ -67,8 +68,8 @@ pub struct Attempt {
     /// The key in the URLs of boot files: at least 128 random bits as letters, digits, hyphens and
     /// underscores.
     pub key: Box<str>,
-    /// The keys in the URLs of the image and the config drive. The agent gets the first one. Empty
-    /// except during a deployment.
+    /// The keys that are valid in the URLs of the image and the config drive. The agent gets the
+    /// first key. The list is empty except during a deployment.
     pub agent_keys: Vec<Secret<Box<str>>>,
     /// The kernel and ramdisk to boot.
     pub ramdisk: RamdiskFiles,
@@ -78,19 +79,19 @@ pub struct Attempt {
     pub config_drive: Option<ConfigDrive>,
 }
 
-/// Looks up in the node records which files a machine may fetch.
+/// Looks up in the node records which files a machine is allowed to fetch.
 pub trait Attempts: Send + Sync {
     /// The running attempt of a node.
     fn find(&self, node: NodeId) -> Option<Attempt>;
     /// The record of a node, which names its image.
     fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>>;
-    /// The attempt of the node that owns a port with one of these addresses (`aa:bb:cc:dd:ee:ff`),
-    /// if it boots over the network now.
+    /// Returns the attempt of the node that has a port with one of these MAC addresses
+    /// (`aa:bb:cc:dd:ee:ff`), if that node is currently to boot over the network.
     fn find_by_macs(&self, macs: &[Box<str>]) -> Option<Attempt>;
     /// Returns the iPXE script of the node with one of these addresses, if its instance boots from
     /// a volume. `Err` has the reason why the script is not available now.
     fn volume_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
-    /// The firmware that the BMC of a node may fetch with this key.
+    /// Returns the firmware that the BMC of a node is allowed to fetch with this access key.
     fn firmware(&self, _: NodeId, _key: &str) -> Option<(FirmwareSource, FirmwareFile)> {
         None
     }
@@ -103,15 +104,15 @@ pub enum Item {
     Script,
     /// The virtual CD, or a part of it.
     Medium,
-    /// The kernel, by iPXE.
+    /// The kernel, which iPXE fetches.
     Kernel,
-    /// The ramdisk, by iPXE.
+    /// The ramdisk, which iPXE fetches.
     Ramdisk,
     /// The image that is written to the disk.
     Image,
     /// The config drive.
     ConfigDrive,
-    /// Firmware, by the BMC.
+    /// Firmware, which the BMC fetches.
     Firmware,
 }
 
@@ -131,7 +132,8 @@ impl Item {
     }
 }
 
-/// The progress of one download. A BMC makes hundreds of downloads for one medium.
+/// The progress of one HTTP request for a file. A BMC makes hundreds of range requests for one boot
+/// medium.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fetch {
     /// The node that the file belongs to.
@@ -154,7 +156,7 @@ pub struct Fetch {
 /// block.
 pub type FetchObserver = Arc<dyn Fn(Fetch) + Send + Sync>;
 
-/// Boot media by machine and key, with the time of their last request.
+/// The cached boot media, indexed by node and access key, each with the time of its last request.
 type Media = BTreeMap<(NodeId, Box<str>), (Extents, Instant)>;
 
 /// The handler for the requests of machines and BMCs.
@@ -165,8 +167,9 @@ pub struct Files {
     attempts: Arc<dyn Attempts>,
     watch: FetchObserver,
     media: Mutex<Media>,
-    /// Running image preparations, indexed by the key of the attempt and not by node. A preparation
-    /// can outlast its deployment, and the node's next deployment must not reuse it.
+    /// Running image preparations (download, verification, compression), indexed by the access key
+    /// of the attempt and not by node. A preparation can outlast its deployment, and the node's
+    /// next deployment must not reuse that preparation.
     preparations: Flights<Box<str>, Result<Image, ImageError>>,
     checksums: firmware::Checksums,
 }
@@ -181,8 +184,9 @@ struct Sendable {
     /// Size as it is sent.
     bytes: u64,
     encoding: Option<&'static str>,
-    /// Whether range requests are supported. They are not for compressed files, because client and
-    /// server could disagree on whether offsets refer to the compressed data.
+    /// Whether range requests are supported. They are not supported for compressed files, because
+    /// client and server could disagree on whether offsets refer to the compressed or the
+    /// uncompressed data.
     supports_ranges: bool,
     /// Opens a reader at the given offset.
     open: Box<dyn FnOnce(u64) -> Box<dyn Read + Send> + Send>,
@@ -310,9 +314,9 @@ impl Files {
             ["images", name] if is_agent => {
                 let record = self.attempts.record(node).ok_or_else(gone)?;
                 let image = self.image(&attempt, record).await?;
-                // The image's name or tag now refers to another image than the one in the requested
-                // URL. The 404 fails the agent's step that writes the image, and the conductor then
-                // starts that step again.
+                // The image's name in Glance or its registry tag now refers to a different image
+                // than when the agent got this URL. The 404 fails the agent's step that writes the
+                // image, and the conductor then starts that step again.
                 if image.key() != *name {
                     return Err(gone());
                 }
@@ -385,9 +389,9 @@ impl Files {
         response
     }
 
-    /// Returns the image of a node. Behind a virtual IP address, the request can reach a conductor
-    /// that does not manage the node and has to download the image first. The download continues if
-    /// the agent disconnects, because the agent will retry.
+    /// Returns the image of a node. If the conductors share a virtual IP address, the request can
+    /// reach a conductor that does not manage the node and has to download the image first. That
+    /// download continues if the agent disconnects, because the agent will retry.
     async fn image(&self, attempt: &Attempt, node: Arc<NodeRecord>) -> Result<Image, Refusal> {
         let mut is_new = false;
         let preparation = self.preparations.join(attempt.key.clone(), || {
@@ -436,8 +440,9 @@ impl Files {
         Ok(text(script).map(|body| body.with_progress(report)))
     }
 
-    /// Returns the medium of an attempt, which is built at the first request. It stays the same
-    /// while a BMC reads it, even if its source files change.
+    /// Returns the boot medium of an attempt. The medium is built at the first request and then
+    /// cached, so it stays the same while a BMC reads it, even if the kernel or ramdisk changes at
+    /// its source.
     async fn medium(&self, attempt: &Attempt) -> Result<Extents, Refusal> {
         let name = (attempt.node, attempt.key.clone());
         if let Some((medium, used)) = self.media().get_mut(&name) {
@@ -516,8 +521,8 @@ fn medium(medium: Extents) -> Sendable {
     }
 }
 
-/// Prepares a file of the store for sending. A compressed file is sent compressed to clients that
-/// accept gzip, as the agent does.
+/// Prepares a file of the image cache for sending. A compressed file is sent compressed if the
+/// client accepts gzip. The deploy agent is such a client.
 fn stored(item: Item, stored: Arc<Stored>, accepts_gzip: bool) -> Sendable {
     let is_packed = stored.label().coding == Coding::Gzip;
     let unpack = is_packed && !accepts_gzip;

@@ -9,15 +9,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Bytes that are written between two checks of the free space. The file is also synced at that
-/// interval, to limit the amount of dirty data: a sync of the Raft log on the same disk has to wait
-/// for all dirty data. A slow disk needs 0.1 s for these 8 MiB.
+/// A draft reserves disk space in portions of this size, and the free space is checked for each
+/// portion. The file is also synced after each portion to limit the amount of dirty data, because a
+/// sync of the Raft log on the same disk has to wait for all dirty data. A slow disk needs 0.1 s to
+/// write these 8 MiB.
 const GRANT_BYTES: u64 = 8 << 20;
 
-/// Numbers the drafts of this process.
+/// The number of the next draft of this process.
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
-/// A file that is being written. Dropping it removes it. All calls block.
+/// A file that is being written. Dropping the `Draft` without calling `keep` removes the file. All
+/// methods block.
 pub(crate) struct Draft {
     store: Arc<Store>,
     file: File,

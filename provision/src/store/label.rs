@@ -1,4 +1,5 @@
-//! [`Label`]: the metadata of a file of the store, encoded in its file name.
+//! [`Label`]: the metadata of a file in the store (the conductor's cache of images). The metadata
+//! is encoded in the file's name.
 
 /// How the content is encoded on disk and in responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +19,7 @@ pub(crate) struct Label {
     pub(crate) sha256: Box<str>,
     /// Size of the content.
     pub(crate) bytes: u64,
-    /// The format of the source, as letters and digits.
+    /// The format of the original file, such as `qcow2`. Only letters and digits.
     pub(crate) kind: Box<str>,
     pub(crate) coding: Coding,
 }

@@ -1,12 +1,14 @@
 //! A bounded cache, in one directory, of files that many machines need: disk images, kernels and
 //! ramdisks.
 //!
-//! The metadata of a file is in its name, so one rename publishes it atomically. Partial files of a
-//! killed process are removed at the next start. Unused files are evicted when they are too old or
-//! when space is needed, the least recently used first. The store never fills the disk, because the
-//! Raft log may be on it and a full disk stops a conductor.
+//! A file is first written under a temporary name, as a "draft". The metadata of a file is in its
+//! final name, so one rename publishes content and metadata atomically. Drafts that a killed
+//! process left behind are removed at the next start. Unused files are evicted when they are too
+//! old or when space is needed, the least recently used first. The store never fills the disk,
+//! because the Raft log can be on the same disk and a full disk stops a conductor.
 //!
-//! Files with the same content are hard links to one copy, which counts once.
+//! Files with the same content are hard links to one copy, which counts only once toward the size
+//! limit.
 
 mod draft;
 mod label;
@@ -44,8 +46,8 @@ pub struct StoreOptions {
 }
 
 impl StoreOptions {
-    /// Returns Ironic's limits and a reserve of 2 GiB of free disk space. A conductor needs the
-    /// reserve when it starts: it then copies its Raft storage of up to 1 GiB, while its Raft log
+    /// Returns Ironic's default limits and a reserve of 2 GiB of free disk space. A conductor needs
+    /// the reserve at startup, when it copies its Raft storage of up to 1 GiB while its Raft log
     /// keeps growing.
     #[must_use]
     pub fn new(path: PathBuf) -> Self {
@@ -69,7 +71,7 @@ pub struct Store {
 #[derive(Default)]
 struct Files {
     by_key: BTreeMap<Box<str>, Arc<Stored>>,
-    /// Total size of all files, plus the space granted to drafts.
+    /// Total size of all files, plus the space reserved for drafts.
     used: u64,
 }
 
@@ -154,8 +156,8 @@ impl Store {
         let stored = self.lock().by_key.get(key).cloned()?;
         let now = self.clock.wall();
         stored.used_at.store(now.0, Ordering::Relaxed);
-        // Persist the time of use across restarts. If this fails, the file only looks older than it
-        // is.
+        // Save the time of use as the file's modification time, so that it survives a restart. If
+        // this fails, the only consequence is that the file seems to have been unused for longer.
         drop(
             stored
                 .file
@@ -178,7 +180,7 @@ impl Store {
         while files.evict(|stored| stored.used_at.load(Ordering::Relaxed) < oldest) {}
     }
 
-    /// Returns the size of the store, including the space granted to drafts.
+    /// Returns the size of the store, including the space reserved for drafts.
     #[must_use]
     pub fn used(&self) -> u64 {
         self.lock().used
@@ -213,7 +215,7 @@ impl Store {
         }
     }
 
-    /// Releases the space that was granted to a draft.
+    /// Releases the space that `grant` reserved for a draft.
     fn release(&self, bytes: u64) {
         let mut files = self.lock();
         files.used = files.used.saturating_sub(bytes);
@@ -233,7 +235,8 @@ impl Store {
         }
         let mut all = files.by_key.values();
         match all.find(|other| other.label.has_content_of(&stored.label)) {
-            // A file system without hard links keeps a copy.
+            // Link to the file with the same content. If the file system has no hard links, the
+            // next arm keeps the draft as a second copy.
             Some(other) if fs::hard_link(&other.path, &stored.path).is_ok() => {
                 (stored.file, stored.disk_bytes) = (Arc::clone(&other.file), other.disk_bytes);
                 remove(draft);
@@ -259,14 +262,14 @@ impl Files {
         stored
     }
 
-    /// Deletes a file that is not listed any more.
+    /// Deletes a file that has already been removed from `by_key`.
     fn delete(&mut self, stored: &Stored) {
         self.used = self.used.saturating_sub(self.own_bytes(stored));
         remove(&stored.path);
     }
 
-    /// Returns the disk space of a file that is not in `by_key`: zero if a listed file shares its
-    /// content.
+    /// Returns the disk space that `stored` takes by itself. `stored` must not be in `by_key`. The
+    /// result is zero if it is a hard link to a file in `by_key`.
     fn own_bytes(&self, stored: &Stored) -> u64 {
         let mut all = self.by_key.values();
         let is_shared = all.any(|other| Arc::ptr_eq(&other.file, &stored.file));
@@ -293,9 +296,11 @@ impl Files {
     }
 }
 
-/// Whether `path` is a file that a store has created. The store's directory can be below one of
+/// Whether `path` is a file that a store has created.
+///
+/// Checking the directory alone is not enough. The store's directory can be below one of
 /// `file_url_allowed_paths`, as in Ironic's defaults, and can also contain the operator's own
-/// images, so the directory alone does not tell.
+/// images.
 pub(crate) fn is_store_file(path: &Path) -> bool {
     let name = path.file_name().and_then(|name| name.to_str());
     let is_draft = path.extension().is_some_and(|ending| ending == DRAFT);
@@ -309,7 +314,7 @@ fn remove(path: &Path) {
     }
 }
 
-/// Bytes that an ordinary user may still write to the disk of `path`.
+/// Returns the free bytes that are available to a non-root user on the disk of `path`.
 fn free(path: &Path) -> io::Result<u64> {
     let disk = rustix::fs::statvfs(path)?;
     Ok(disk.f_bavail.saturating_mul(disk.f_frsize))

@@ -1,4 +1,4 @@
-//! Tests the limits of the store, with a manually set clock.
+//! Tests the size and age limits of the image cache (`Store`), with a manually set clock.
 
 use super::*;
 use baton_model::ids::WallMs;

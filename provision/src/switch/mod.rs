@@ -1,8 +1,8 @@
 //! Networks without Neutron: baton sets the VLANs of the switch ports that a machine is cabled to
 //! (ADR 30).
 //!
-//! No state is kept for a port. Its VLANs are replaced as a whole, which is idempotent, so any
-//! conductor can repeat it at any time.
+//! baton keeps no state for a switch port. It always replaces all VLANs of the port. That operation
+//! is idempotent, so any conductor can repeat it at any time.
 
 mod openconfig;
 mod plan;
@@ -37,8 +37,8 @@ impl Switches {
     /// Configures all switch ports of a machine.
     ///
     /// # Errors
-    /// The failure of one port. If any port has a failure that a retry might fix, such a failure is
-    /// returned in preference to a permanent one.
+    /// The failure of one port. If several ports fail, a transient failure is returned in
+    /// preference to a permanent one.
     pub async fn connect(&self, machine: &Machine, wanted: Network) -> Result<(), ProvisionError> {
         let (plugs, mistake) = self.0.plan(machine, wanted);
         let mistake = mistake.map(ProvisionError::permanent);
@@ -48,8 +48,8 @@ impl Switches {
         if let Some(mistake) = mistake.as_ref().filter(|_| wanted != Network::Nothing) {
             return Err(mistake.clone());
         }
-        // All ports are queued at once, so a later call for this machine cannot overtake any of
-        // them.
+        // Queue the requests for all ports at once, so that a later call for this machine cannot
+        // overtake any of these requests.
         let results = join_all(plugs.iter().map(set)).await;
         let failures = results.into_iter().filter_map(Result::err).chain(mistake);
         let first = failures.min_by_key(|failure| failure.is_final);

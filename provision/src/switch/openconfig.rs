@@ -1,5 +1,6 @@
-//! The VLANs of a port in the models `openconfig-interfaces`, `-if-ethernet`, `-if-aggregate` and
-//! `-vlan`, as JSON (RFC 7951).
+//! Reads and sets the VLANs of a switch port. Uses the YANG models `openconfig-interfaces`,
+//! `openconfig-if-ethernet`, `openconfig-if-aggregate` and `openconfig-vlan`, encoded as JSON (RFC
+//! 7951).
 
 use super::restconf::SwitchSession;
 use crate::net::printable;
@@ -35,7 +36,7 @@ impl Trunk {
         }
     }
 
-    /// `trunk-vlans`; `None` for an access port.
+    /// Returns the value for the leaf `trunk-vlans`, or `None` for an access port.
     fn list(self, vlans: &PortVlans) -> Option<Vlans> {
         let mut all = vlans.all();
         if matches!(self, Self::AccessVlan) {
@@ -81,14 +82,15 @@ pub(super) async fn set(
     if has(&session.get(&path).await?.unwrap_or_default(), vlans, trunk) {
         return Ok(false);
     }
-    // Wrap the body in its container only if the switch wraps its own responses.
+    // Wrap the request body in an object named after its YANG container only if the switch wraps
+    // its own responses that way.
     let body = match member(&found, "ethernet") {
         Value::Null => config(vlans, trunk),
         _ => json!({"openconfig-vlan:config": config(vlans, trunk)}),
     };
     session.put(&path, &body).await?;
-    // Read back, because a switch that merges instead of replacing would leave the machine in the
-    // VLANs of its previous user.
+    // Read the configuration back, because a switch that merges the new VLANs with the old ones
+    // instead of replacing them would leave the machine in the VLANs of its previous tenant.
     let now = session.get(&path).await?.unwrap_or_default();
     if has(&now, vlans, trunk) {
         return Ok(true);
@@ -142,15 +144,16 @@ fn has(response: &Value, vlans: &PortVlans, trunk: Trunk) -> bool {
         && items.collect::<Vec<_>>().join(",").parse() == Ok(list)
 }
 
-/// A member of an object, with or without the name of its module.
+/// Returns the member `name` of a JSON object, whether or not its key has a YANG module name as a
+/// prefix.
 fn member<'a>(object: &'a Value, name: &str) -> &'a Value {
     let mut members = object.as_object().into_iter().flatten();
     let found = members.find(|(key, _)| key.rsplit(':').next() == Some(name));
     found.map_or(&Value::Null, |(_, value)| value)
 }
 
-/// Returns the content of the requested container. RFC 8040 wraps it in the container's name;
-/// Arista's EOS does not.
+/// Returns the content of the YANG container `name` from a response. RFC 8040 wraps the content in
+/// an object with the container's name as its key, but Arista's EOS sends the content unwrapped.
 fn content<'a>(response: &'a Value, name: &str) -> &'a Value {
     match member(response, name) {
         Value::Null => response,

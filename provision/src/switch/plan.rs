@@ -1,5 +1,5 @@
-//! Computes the VLANs of each switch port from the configuration and the records of a node. The
-//! fields are those of Ironic's `network/ironic_networking.py`.
+//! Computes the VLANs of each switch port from the configuration and the records of a node. It
+//! reads the same node and port fields as Ironic's `network/ironic_networking.py`.
 
 use super::restconf::Client;
 use crate::net::printable;
@@ -23,16 +23,16 @@ pub struct Machine {
     pub state: ProvisionState,
     /// The node's `driver_info`, which may override the configured networks.
     pub driver_info: Value,
-    /// The ports, with the fields of the API.
+    /// The node's ports, each as a JSON object with the same fields as in the API.
     pub ports: Vec<Value>,
 }
 
 impl Machine {
     pub(crate) fn of(state: &ClusterState, node: &NodeRecord) -> Self {
         let ports = state.objects().of_node(node.id, Kind::Port, None);
-        // Leave out switch ports that another node is using. A deployment is refused for such a
-        // port, and the clean-up after the refusal must not take the other node's machine out of
-        // its VLAN.
+        // Leave out switch ports that another node is using. A deployment is refused if it needs
+        // such a switch port. The clean-up after that refusal disconnects this machine's ports, and
+        // must not take the other node's machine out of its VLAN.
         let ports = ports.filter(|port| {
             let Some(other) = other_user(state, node, port) else {
                 return true;
@@ -89,7 +89,7 @@ impl Switch {
 pub(super) struct PortPlan<'a> {
     pub(super) switch: &'a Switch,
     pub(super) port: &'a str,
-    /// The UUID of its port group.
+    /// The UUID of the port group that the node's port belongs to, if any.
     pub(super) group: Option<&'a str>,
     pub(super) vlans: PortVlans,
 }
@@ -133,7 +133,8 @@ impl Site {
         self.switches.iter().find(|switch| switch.id == id)
     }
 
-    /// Returns the plans of the valid ports, and the first error among the others.
+    /// Returns the desired configuration of each valid port, and the error of the first invalid
+    /// port.
     pub(super) fn plan<'a>(
         &'a self,
         machine: &'a Machine,
@@ -177,8 +178,8 @@ impl Site {
             return Ok(None);
         }
         let (Some(id), Some(name)) = (link["switch_id"].as_str(), link["port_id"].as_str()) else {
-            // Missing link data is an error only for an instance, because an inspection may still
-            // discover it.
+            // A missing `switch_id` or `port_id` is an error only when connecting an instance.
+            // Before that, an inspection can still discover these values.
             if wanted == Network::Instance && switchport(own)?.is_some() {
                 return Err(
                     "extra/switchport needs switch_id and port_id in local_link_connection"

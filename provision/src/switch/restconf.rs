@@ -1,7 +1,8 @@
 //! A RESTCONF (RFC 8040) client for one switch: JSON over HTTPS, one connection at a time.
 //!
-//! Nothing is retried here. Each failure states whether it is permanent (`is_final`), and the
-//! operation that runs on the node retries after the other failures.
+//! Nothing is retried here. Each failure states whether it is permanent (`is_final`). After a
+//! failure that is not permanent, the caller (an operation on a node, such as a deployment)
+//! retries.
 
 use crate::net::{self, BodyError, printable};
 use base64::Engine as _;
@@ -31,8 +32,8 @@ const MESSAGE_CHARS_MAX: usize = 300;
 /// Backoff after a refused login. Without it, the failed logins for all nodes of a rack would make
 /// the switch lock the account.
 const LOGIN_PAUSE: Duration = Duration::from_secs(60);
-/// Backoff after a request without a response. It lets all queued callers fail at once instead of
-/// each waiting for a timeout.
+/// Backoff after a request that got no response. During the backoff, all queued callers fail
+/// immediately, instead of each waiting for its own timeout.
 const SILENCE_PAUSE: Duration = Duration::from_secs(1);
 
 /// The document that names the root of the API (RFC 8040 §3.1).
@@ -128,7 +129,8 @@ impl Client {
             |reason: String| ProvisionError::transient(format!("no answer from {at}: {reason}"));
         let tcp = TcpStream::connect(at).await;
         let tcp = tcp.map_err(|error| lost(error.to_string()))?;
-        // Otherwise Nagle's algorithm may delay the request until the handshake is acknowledged.
+        // Disable Nagle's algorithm, which could delay the request until the switch has
+        // acknowledged the last message of the TLS handshake.
         drop(tcp.set_nodelay(true));
         let tls = self.tls.connect(self.name.clone(), tcp).await;
         let tls = tls.map_err(|error| match error.downcast::<rustls::Error>() {
@@ -165,15 +167,17 @@ impl Client {
         let text = format!("the switch answered {status}: {message}");
         match (status.as_u16(), error["error-tag"].as_str()) {
             (409, Some("data-missing" | "data-exists")) => ProvisionError::permanent(text),
-            // The other tags of 409 mean that the configuration is locked or in use.
+            // With any other `error-tag`, a 409 means that the switch's configuration is locked or
+            // in use.
             (408 | 409 | 429 | 500 | 502..=504, _) => ProvisionError::transient(text),
             _ => ProvisionError::permanent(text),
         }
     }
 }
 
-/// The path in the link `restconf` of a `host-meta` document, without a slash at its end. A host in
-/// the link is ignored: the login is for this switch only.
+/// Returns the root of the API: the path of the `restconf` link in a `host-meta` document, without
+/// a trailing slash. A host name in the link is ignored, because the credentials must go only to
+/// this switch.
 fn root_in(document: &str) -> Option<String> {
     fn attribute<'a>(tag: &'a str, name: &str) -> Option<&'a str> {
         let mut parts = tag.split(['"', '\'']);
@@ -226,8 +230,9 @@ impl SwitchSession<'_> {
             None => {
                 let (status, body) = self.send(Method::GET, HOST_META, String::new()).await?;
                 if !status.is_success() && !client.failure(status, &body).is_final {
-                    // Some switches return a transient error for every unknown path. Use the
-                    // default without caching it.
+                    // Some switches return a transient error for every unknown path, so this switch
+                    // possibly has no `host-meta`. Use `DEFAULT_ROOT`, but do not cache it, in case
+                    // the error really is transient.
                     return Ok(format!("{DEFAULT_ROOT}/data/{path}"));
                 }
                 let named = root_in(&String::from_utf8_lossy(&body));

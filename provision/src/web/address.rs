@@ -4,11 +4,11 @@ use baton_model::url::Url;
 use hyper::Uri;
 use std::fmt;
 
-/// Longest address. Signed ones have up to 2 KB; servers refuse more than 8 KB.
+/// Maximum length of a URL. Signed URLs have up to 2 KB, and web servers refuse more than 8 KB.
 const CHARS_MAX: usize = 8192;
 
-/// An `http` or `https` address. It may hold credentials (`user:password@`, or a signature in its
-/// query), so `Display` and `Debug` show neither.
+/// An `http` or `https` URL. It can contain credentials: `user:password@` before the host, or a
+/// signature in the query. `Display` and `Debug` therefore leave out both parts.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WebAddress(Box<str>);
 
@@ -56,7 +56,7 @@ impl WebAddress {
         Ok(address)
     }
 
-    /// The address itself, with whatever secrets are in it.
+    /// Returns the whole URL, including any secrets in it.
     #[must_use]
     pub fn expose(&self) -> &str {
         &self.0

@@ -6,7 +6,8 @@ use bytes::{Buf as _, Bytes};
 use std::io::{self, Read};
 use tokio::sync::mpsc;
 
-/// Capacity of the channel. A piece is the result of one read from the connection, at most 512 KiB.
+/// Capacity of the channel, in pieces. A piece is the result of one read from the connection, and
+/// has at most 512 KiB.
 const PIECES: usize = 8;
 
 /// The blocking reader of a download.
@@ -42,7 +43,8 @@ impl Download {
             loop {
                 let piece = self.next().await?;
                 let is_last = piece.is_none();
-                // If the worker has dropped the receiver, it has failed and returns its own error.
+                // If the worker thread has dropped the receiver, `work` has failed. Stop without an
+                // error, because the worker returns its own.
                 if sender.send(piece).await.is_err() || is_last {
                     return Ok::<(), WebError>(());
                 }

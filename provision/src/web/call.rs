@@ -1,4 +1,4 @@
-//! The requests of inspection rules (`api-call`).
+//! Sends the HTTP requests that inspection rules make with the action `api-call`.
 
 use super::{Web, WebAddress};
 use baton_model::machine::WebCall;
@@ -7,8 +7,8 @@ use hyper::Method;
 use hyper::header::HeaderName;
 
 impl Web {
-    /// Sends one GET, and reads only the status. Errors name only the host: the path of a webhook
-    /// is often its secret.
+    /// Sends one GET request, and reads only the response's status. Errors name only the host,
+    /// because the path of a webhook URL is often a secret.
     pub(crate) async fn call(&self, call: &WebCall) -> Result<(), String> {
         let address = WebAddress::parse(&call.url).map_err(|reason| format!("url: {reason}"))?;
         let host = address.host();

@@ -1,5 +1,5 @@
-//! [`Download`]: a download in progress. An interrupted transfer is resumed where it stopped, and
-//! never with data of a different file.
+//! [`Download`]: a download in progress. An interrupted transfer is resumed where it stopped, but
+//! is never continued with data from a different file.
 
 use super::{PAUSE_MIN, Web, WebAddress, WebError};
 use crate::net::HttpResponse;
@@ -10,8 +10,8 @@ use hyper::StatusCode;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use tokio::time::Instant;
 
-/// Maximum number of resumptions of one download. A server restart needs one, a bad network
-/// several.
+/// Maximum number of times that one download is resumed. A server restart causes one interruption,
+/// and a bad network several.
 const RESUMES_MAX: u32 = 5;
 
 /// A file that is being read.
@@ -25,8 +25,8 @@ pub(crate) struct Download {
     pub(crate) length: Option<u64>,
     /// `ETag` or `Last-Modified`, which identifies the version of the file.
     pub(crate) version: Option<HeaderValue>,
-    /// Whether the caller verifies a checksum. If so, the download may resume from another mirror
-    /// with a different `ETag`.
+    /// Whether the caller verifies a checksum. If so, the download is allowed to resume from
+    /// another mirror with a different `ETag`, because the checksum would reveal a different file.
     has_checksum: bool,
     received: u64,
     resumes: u32,
@@ -65,7 +65,7 @@ impl Download {
         }
     }
 
-    /// The next piece; `None` at the end of the file.
+    /// Returns the next chunk of the file, or `None` at its end.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, WebError> {
         loop {
             let (now, options) = (Instant::now(), &self.web.options);
@@ -120,7 +120,8 @@ impl Download {
         if let Some(version) = version.filter(|version| !version.as_bytes().starts_with(b"W/")) {
             headers.insert(header::IF_RANGE, version.clone());
         }
-        // Follow all redirects again, because a signed URL may have expired.
+        // Start again at the original URL and follow its redirects, because the previous redirect
+        // target could be a signed URL that has expired.
         let (http, _) = self.web.get_with_retries(&self.address, &headers).await?;
         if !self.is_continued_by(&http) {
             let reason = format!(

@@ -1,9 +1,10 @@
 //! The HTTP client for images, checksum files, kernels and ramdisks.
 //!
 //! Users choose the URLs, so every server is treated as hostile. Redirects are limited in number
-//! and may not lead to internal hosts. Host names are resolved once and checked before connecting.
-//! Idle time, speed and size are limited. Requests to a busy or restarting server are retried, and
-//! interrupted transfers are resumed.
+//! and are not allowed to lead to internal hosts. A host name is resolved once, and its IP
+//! addresses are checked before connecting. A download has a maximum idle time, a minimum speed and
+//! a maximum size. Requests to a busy or restarting server are retried, and interrupted transfers
+//! are resumed.
 
 mod address;
 mod blocking_reader;
@@ -42,8 +43,8 @@ const ADDRESSES_MAX: usize = 4;
 /// The initial backoff before a retry. It doubles each time, up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// How long a request to an object store is retried. This allows four attempts, and is short
-/// because an API client waits meanwhile.
+/// How long a request to an object store is retried. That is enough for four attempts, with pauses
+/// of 1, 2 and 4 s. The time is short because an API client waits meanwhile.
 const STORE_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of times that a download is started from the first byte. Starting over is needed
 /// if the server cannot resume a transfer, or if the file changes during the transfer.
@@ -52,13 +53,14 @@ const FETCHES_MAX: u32 = 3;
 /// The limits and settings of the client.
 #[derive(Clone, Debug)]
 pub struct WebOptions {
-    /// `[DEFAULT]webserver_connection_timeout`: timeout for connecting and receiving the response
-    /// headers, and between two pieces of the body.
+    /// `[DEFAULT]webserver_connection_timeout`: the timeout for connecting and receiving the
+    /// response headers. It is also the maximum pause between two chunks of the body.
     pub silence_max: Duration,
-    /// Timeout for one whole file; at 10 MB/s this allows 36 GB.
+    /// Timeout for downloading one whole file. At 10 MB/s, the default of an hour is enough for 36
+    /// GB.
     pub duration_max: Duration,
     /// Minimum average speed in bytes per second. Without this limit, a very slow transfer would
-    /// count against the limit of concurrent downloads until `duration_max`, by default an hour.
+    /// occupy one of the slots for concurrent downloads until `duration_max`, by default an hour.
     pub speed_min: u32,
     /// How long requests to an unreachable or busy server are retried, at the start and after each
     /// interruption. For comparison, the deploy agent retries for 90 s
@@ -67,7 +69,7 @@ pub struct WebOptions {
     pub retry_timeout: Duration,
     /// Maximum number of redirects. Mirrors need one or two; browsers follow 20.
     pub redirects_max: u32,
-    /// The hosts that may be contacted.
+    /// The hosts that the client is allowed to contact.
     pub reach: HostPolicy,
     /// A TLS configuration to use instead of the system's trust store.
     pub tls: Option<Arc<ClientConfig>>,
@@ -94,7 +96,8 @@ pub struct Web {
     tls: TlsConnector,
     /// Extra headers, which are not sent to other servers after a redirect.
     headers: HeaderMap,
-    /// The server that supplied the URLs, if they do not come from a user.
+    /// The server that supplied the URLs, such as a container registry that names its token
+    /// service. `None` if the URLs come from a user.
     sender: Option<Endpoint>,
 }
 
@@ -128,8 +131,8 @@ impl Web {
         })
     }
 
-    /// Returns a copy that sends this header to the server in the URL, but not to other servers
-    /// after a redirect.
+    /// Returns a copy of this client that sends the given header to the server named in the
+    /// request's URL, but not to other servers after a redirect.
     pub(crate) fn with_header(&self, name: &'static str, value: &str) -> Self {
         let mut web = self.clone();
         if let Ok(mut value) = HeaderValue::try_from(value) {
@@ -147,8 +150,8 @@ impl Web {
         }
     }
 
-    /// Returns a copy for URLs that the server at `sender` supplied. They are restricted like
-    /// redirects of that server.
+    /// Returns a copy of this client for URLs that the server at `sender` supplied. Such a URL is
+    /// subject to the same host restrictions as a redirect from that server.
     pub(crate) fn sent_by(self, sender: &WebAddress) -> Self {
         Self {
             sender: Some(endpoint(&sender.uri())),
@@ -185,7 +188,8 @@ impl Web {
         Ok(response)
     }
 
-    /// Probes a file once, and returns the authentication challenges if the server refuses access.
+    /// Requests the first byte of a file, without retries. If the server refuses access, returns
+    /// its `WWW-Authenticate` headers.
     pub(crate) async fn challenges(&self, address: &WebAddress) -> Option<Box<str>> {
         let first_byte = [(header::RANGE, HeaderValue::from_static("bytes=0-0"))];
         let result = self
@@ -194,9 +198,9 @@ impl Web {
         challenges(&result.ok()?.0)
     }
 
-    /// Starts a download. `Content-Encoding` is ignored, because a server may declare a `.gz` file
-    /// as encoded although no encoding was requested. `has_checksum` is whether the caller verifies
-    /// the content.
+    /// Starts a download. The body is never decoded, because some servers send a `.gz` file with
+    /// `Content-Encoding: gzip` although no encoding was requested. `has_checksum` says whether the
+    /// caller verifies the content.
     pub(crate) async fn get(
         &self,
         address: &WebAddress,
@@ -306,9 +310,10 @@ impl Web {
             let location = location.filter(|_| status.is_redirection());
             let Some(location) = location else {
                 if endpoint(&at.uri()) != endpoint(&address.uri()) {
-                    // The response comes from another server, after a redirect. Drop its
-                    // authentication challenge, which could make the caller send the credentials
-                    // for the original server to a host that the other server chooses.
+                    // The response comes from another server, after a redirect. Drop that server's
+                    // authentication challenge. A challenge can name any host as its token service,
+                    // and the caller would send that host the credentials that are meant for the
+                    // original server.
                     http.response.headers_mut().remove(header::WWW_AUTHENTICATE);
                 }
                 return Ok((http, paths));
@@ -325,7 +330,8 @@ impl Web {
         Err(wrong(&format!("more than {redirects} redirects")))
     }
 
-    /// Sends one request to `at`, which is `named` or the target of a redirect from it.
+    /// Sends one request to `at`. `named` is the URL that the caller gave, and `at` is either that
+    /// URL or the target of a redirect from it.
     async fn send_to(
         &self,
         named: &WebAddress,
@@ -335,8 +341,8 @@ impl Web {
         let (origin, uri) = (endpoint(&named.uri()), at.uri());
         let endpoint = endpoint(&uri);
         let chosen = self.sender.as_ref().unwrap_or(&origin);
-        // Ports 80 and 443 of the same host count as the same origin; any other port is another
-        // service.
+        // A request to the same host counts as having the same origin if it goes to the same port,
+        // or to port 80 or 443. Any other port counts as another service.
         let is_origin = endpoint.host.eq_ignore_ascii_case(&chosen.host)
             && (endpoint.port == chosen.port || matches!(endpoint.port, 80 | 443));
         let transient = |reason: &str| AttemptError::Transient(WebError::new(named, reason));
@@ -474,8 +480,9 @@ fn request(method: Method, body: Bytes) -> Request<Full<Bytes>> {
     request
 }
 
-/// Whether the same request may succeed later. 498 is the rate limit of Swift; 501 and 505 mean
-/// that the server never supports the request.
+/// Whether the same request could succeed later. Swift responds with 498 when its rate limit is
+/// exceeded. 501 and 505 are left out, because they mean that the server never supports the
+/// request.
 pub(crate) fn is_busy(status: StatusCode) -> bool {
     matches!(status.as_u16(), 408 | 429 | 498 | 500 | 502..=504 | 506..)
 }
@@ -487,7 +494,7 @@ fn retry_after(http: &HttpResponse) -> Duration {
     Duration::from_secs(seconds.unwrap_or(0).into())
 }
 
-/// The `WWW-Authenticate` headers of a refusal, one in each line.
+/// Returns the `WWW-Authenticate` headers of a 4xx response, one per line.
 fn challenges(http: &HttpResponse) -> Option<Box<str>> {
     let headers = http.response.headers().get_all(header::WWW_AUTHENTICATE);
     let lines: Vec<_> = headers.iter().filter_map(|one| one.to_str().ok()).collect();

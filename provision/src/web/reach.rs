@@ -1,27 +1,28 @@
-//! Restricts the hosts that files may be downloaded from.
+//! Restricts the hosts from which the conductor downloads files.
 //!
-//! Any user who may deploy chooses the URL of an image, and the conductor can reach hosts that
-//! users cannot: BMCs, databases and cloud metadata services. Errors never contain downloaded
-//! content, but a request alone can do harm.
+//! Any user with the right to deploy a node chooses the URL of its image, and the conductor can
+//! reach hosts that users cannot: BMCs, databases and cloud metadata services. A user cannot read
+//! the responses, because error messages never contain downloaded content. But a request alone can
+//! do harm.
 
 use std::net::IpAddr;
 
 /// The policy for the targets of URLs and redirects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HostPolicy {
-    /// Whether loopback addresses are allowed. Off by default, because services that trust local
-    /// callers listen there.
+    /// Whether loopback addresses are allowed. Off by default, because services on loopback
+    /// addresses often trust every local caller.
     pub loopback: bool,
-    /// `[deploy]allow_private_redirects`: whether a redirect may lead to another host with a
-    /// private address. Off by default, because it would let a public server direct the conductor
-    /// to internal hosts. Image servers with private addresses work either way if they are named
-    /// directly.
+    /// `[deploy]allow_private_redirects`: whether a redirect is allowed to lead to another host
+    /// with a private address. Off by default, because it would let a public server direct the
+    /// conductor to internal hosts. This option does not affect an image server with a private
+    /// address that the URL names directly.
     pub private_redirects: bool,
 }
 
 impl HostPolicy {
-    /// Checks that a request may go to `ip`. `redirected` is whether another host supplied the
-    /// address.
+    /// Checks that a request to `ip` is allowed. `redirected` says whether the URL came from
+    /// another host, for example in a redirect, and not from the user.
     pub(super) fn allows(self, ip: IpAddr, redirected: bool) -> Result<(), &'static str> {
         let ip = ip.to_canonical();
         if ip.is_loopback() {
@@ -57,7 +58,7 @@ fn is_broadcast(ip: IpAddr) -> bool {
 
 fn is_private(ip: IpAddr) -> bool {
     match ip {
-        // 100.64.0.0/10 is shared by carriers and their customers (RFC 6598).
+        // 100.64.0.0/10, the address range for carrier-grade NAT (RFC 6598), counts as private too.
         IpAddr::V4(ip) => ip.is_private() || matches!(ip.octets(), [100, 64..=127, _, _]),
         IpAddr::V6(ip) => ip.is_unique_local(),
     }

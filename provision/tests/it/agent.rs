@@ -1,5 +1,5 @@
-//! Tests the agent's client against recorded exchanges with ironic-python-agent 13.0.0, and against
-//! faulty agents.
+//! Tests baton's client for the deploy agent against recorded exchanges with ironic-python-agent
+//! 13.0.0, and against faulty agents.
 
 use super::fake_agent::{FakeAgent, Reply, TOKEN, json_reply};
 use baton_model::json::Json;

@@ -1,4 +1,5 @@
-//! A small TLS server that replays recorded responses of an agent, or simulates faults.
+//! A small TLS server that replays recorded responses of a deploy agent (ironic-python-agent), or
+//! simulates faults.
 
 use baton_model::ids::NodeId;
 use baton_model::secret::Secret;
@@ -55,8 +56,8 @@ pub(crate) struct FakeAgent {
     _task: AbortOnDropHandle<()>,
 }
 
-/// Returns a certificate like the agent's, but valid only in 1990, because the clock of a new
-/// machine can have any value.
+/// Returns a certificate like that of a real agent, but valid only in 1990. baton has to accept it,
+/// because the clock of a new machine can have any value.
 fn certificate() -> (rcgen::Certificate, KeyPair) {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P384_SHA384).expect("a key");
     let mut params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).expect("a name");
@@ -112,7 +113,8 @@ impl FakeAgent {
         }
     }
 
-    /// Returns the agent's description, as from its heartbeat.
+    /// Returns the URL, certificate and token of this agent, as baton would know them from a
+    /// heartbeat.
     pub(crate) fn agent(&self) -> Agent {
         Agent {
             node: NodeId(Uuid::from_u128(7)),

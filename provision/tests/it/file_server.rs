@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::AbortOnDropHandle;
 
-/// The behaviour of one path.
+/// How the server responds to requests for one path.
 #[derive(Clone)]
 pub(crate) enum Page {
     /// A file that supports range requests.
@@ -30,8 +30,8 @@ pub(crate) enum Page {
     Busy(u16, u32),
     /// A file with this `ETag`, whose connection closes after this many bytes of each response.
     Version(Bytes, &'static str, usize),
-    /// A compressed file that the server declares with `Content-Encoding`, although it is stored in
-    /// that form.
+    /// A file that is stored compressed. The server sends it with a `Content-Encoding` header, as
+    /// if it had compressed the file only for the transfer.
     Encoded(Bytes),
     /// The inner page for requests with this token, and 401 for others.
     Guarded(&'static str, Box<Page>),

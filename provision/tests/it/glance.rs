@@ -19,12 +19,14 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 const IMAGE: Uuid = Uuid::from_u128(0x2d0a_b8d9);
-/// `OURS` is the project of baton's login. `THEIRS` and `FRIENDS` are other projects.
+/// Project IDs. `OURS` is the project that baton logs in to. `THEIRS` and `FRIENDS` are other
+/// projects.
 const OURS: &str = "1111";
 const THEIRS: &str = "2222";
 const FRIENDS: &str = "3333";
 
-/// A login whose first token has been revoked.
+/// A fake Keystone login. Glance refuses its first token, `old`, as if it had been revoked, and
+/// accepts the second, `new`.
 struct Login(Box<str>);
 
 impl Service for Login {
@@ -122,7 +124,8 @@ async fn the_checksum_of_an_image_in_glance_does_not_open_it() {
     refused(rig.prepare(info).await, "404");
 }
 
-/// baton's login can see every image, and any member of a node's project can name any image.
+/// baton's own Glance login can see every image, and any member of a node's project can request any
+/// image. baton therefore has to check itself whether the project is allowed to use the image.
 #[tokio::test]
 async fn a_machine_gets_images_of_its_own_projects_only() {
     for (visibility, owner, machine_of, may) in [

@@ -1,5 +1,5 @@
-//! Tests the preparation of images, from the user's description to the content for the agent,
-//! against correct and faulty servers.
+//! Tests how images are downloaded, verified and converted, from the user's `instance_info` to the
+//! file that the deploy agent gets. The tests use both correct and faulty image servers.
 
 use super::file_server::{FileServer, Page};
 use super::rig::{Fixture, hex, node, refused, sha256, short_timeouts};
@@ -71,7 +71,8 @@ async fn the_source_of_one_project_never_stands_in_for_that_of_another() {
         rig.images.prepare(&node).await
     };
     let (red, blue) = (Some("red"), Some("blue"));
-    // The broken download begins first.
+    // `red` and `blue` are two projects that request the same image. The download of `red` begins
+    // first and hangs, which must not affect `blue`.
     let (broken, good) = tokio::join!(
         prepare(red, server.url("/silence")),
         prepare(blue, server.url("/blue"))
@@ -145,7 +146,8 @@ async fn checksum_files_help_even_where_a_redirect_has_the_right_name() {
     );
 }
 
-/// Simulates the responses of a load balancer, and a server that restarts during a transfer.
+/// Simulates the 503 and 429 responses of a load balancer, and a server that restarts during a
+/// transfer.
 #[tokio::test]
 async fn a_server_that_has_no_time_is_asked_again() {
     let disk = disk();
@@ -191,7 +193,8 @@ async fn an_operator_can_let_image_servers_redirect_to_their_storage() {
     assert_eq!(image.sha256(), sha256(&disk));
 }
 
-/// Each case is refused within the limits and with a reason, and leaves nothing in the store.
+/// Each download is refused within the time and size limits and with a reason, and leaves nothing
+/// in the image cache.
 #[tokio::test]
 async fn bad_servers_and_lies_are_refused() {
     let disk = disk();
@@ -333,7 +336,8 @@ async fn a_qcow2_image_becomes_the_disk_that_is_in_it() {
         (&*sha256(&disk()), "raw")
     );
 
-    // An image that only the agent can convert is served unchanged.
+    // Only the deploy agent can convert a qcow2 image with zstd compression, so such an image is
+    // served unchanged.
     let file = convert(&["-c", "-o", "compression_type=zstd"]);
     let image = rig
         .prepare(json!({ "image_source": format!("file://{}", qcow2.display()) }))
@@ -344,7 +348,8 @@ async fn a_qcow2_image_becomes_the_disk_that_is_in_it() {
         (&*sha256(&file), "qcow2")
     );
 
-    // An image with a backing file would copy a file of the conductor into the machine.
+    // An image with a backing file is refused, because it would copy a file from the conductor's
+    // host to the machine's disk.
     let evil = rig.dir.path().join("evil.qcow2");
     let create = ["create", "-f", "qcow2", "-F", "raw", "-b"];
     assert!(

@@ -1,4 +1,5 @@
-//! Compressed images and partition images, as the real tools make them.
+//! Tests compressed images and partition images that are made with the real tools, such as `xz` and
+//! `qemu-img`.
 
 use super::images::disk;
 use super::rig::{Fixture, refused, sh, sha256, short_timeouts};

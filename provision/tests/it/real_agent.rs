@@ -1,9 +1,10 @@
-//! Runs the real ironic-python-agent, which writes an image that this crate serves to a disk backed
-//! by a file.
+//! Runs the real ironic-python-agent. The agent downloads an image from this crate's file server
+//! and writes it to a disk that is backed by a file.
 //!
-//! The agent overwrites disks, so it runs in a namespace that has no other disk:
-//! `tests/agent/namespace.sh` sets that up, and `tests/agent/one_disk.py` names the file. The test
-//! needs root. It is skipped for other users, except in CI.
+//! The agent overwrites disks, so it runs in a Linux namespace that has no other disk.
+//! `tests/agent/namespace.sh` sets up the namespace, and the hardware manager
+//! `tests/agent/one_disk.py` tells the agent which disk to use. The test needs root. It is skipped
+//! for other users, except in CI.
 
 use super::images::disk;
 use super::rig::{ChildGuard, Fixture, NODE, object, sh, short_timeouts};
@@ -151,8 +152,9 @@ async fn handle_api_request(
     Ok(response)
 }
 
-/// Returns the steps for `flow` (cleaning, deployment or servicing) from the simulated agent's
-/// table of steps. Each has its interface, name, priority, and whether it is abortable.
+/// Returns the steps that the real agent is expected to list for `flow` (cleaning, deployment or
+/// servicing). They are read from the table that baton's simulated agent uses. Each step has its
+/// interface, name, priority, and whether it is abortable.
 fn expected(flow: Flow) -> BTreeSet<(String, String, u64, Option<bool>)> {
     let table = include_str!("../../../bmc/sim/src/guest/agent/steps.txt");
     let rows = table.lines().filter(|row| !row.starts_with('#'));
@@ -189,15 +191,16 @@ async fn check_lists(client: &AgentClient, agent: &Agent, document: &NodeDocumen
             let priority = step["priority"].as_u64().unwrap();
             (text("interface"), text("step"), priority, abortable)
         });
-        // The agent also lists container steps if it finds podman or docker, which this host may
-        // have.
+        // Ignore container steps. The agent lists them only if podman or docker happens to be
+        // installed on this host.
         let steps = steps.filter(|(_, step, ..)| !step.contains("container"));
         assert_eq!(steps.collect::<BTreeSet<_>>(), expected(flow), "{flow:?}");
     }
 }
 
-/// Checks the errors from which a conductor detects a failed image download, or that the steps must
-/// be listed again.
+/// Checks that the real agent reports two kinds of failure in the form that a conductor expects: a
+/// failed image download, and changed hardware manager versions, after which the steps must be
+/// listed again.
 async fn check_failures(
     client: &AgentClient,
     agent: &Agent,
@@ -225,8 +228,8 @@ async fn check_failures(
     assert_eq!(state, CommandState::VersionMismatch);
 }
 
-/// Deploys a partition image as Nova describes it, rebuilds it while preserving its ephemeral
-/// partition, and makes it bootable.
+/// Deploys a partition image with the `instance_info` that Nova would set. Then rebuilds the
+/// instance while preserving its ephemeral partition, and makes the disk bootable.
 async fn check_partition_image(
     rig: &Fixture,
     client: &AgentClient,
@@ -465,7 +468,8 @@ async fn deploy(rig: Fixture, device: String) {
         "write_image"
     );
 
-    // The disk has the image, apart from the changed partition table, followed by the config drive.
+    // The disk holds the image, followed by a partition with the config drive. The first sector is
+    // not compared, because adding that partition changed the partition table.
     let mut written = vec![0; disk().len()];
     std::fs::File::open(&device)
         .unwrap()

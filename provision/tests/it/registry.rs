@@ -1,4 +1,5 @@
-//! Images in the real registry of the Distribution project, with passwords and with tokens.
+//! Tests images in a real container registry (that of the Distribution project), with password
+//! authentication and with token authentication.
 
 use super::file_server::{FileServer, Page};
 use super::images::disk;
@@ -19,7 +20,7 @@ const HTPASSWD: &str = "me:$2b$04$p8Lv1mQ7IpaejVgD7OsuZ.Up4z.0OvsrQ41IV7Tz3CKkgb
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 
-/// A folder with `key`, `cert` and `disk`.
+/// Creates a folder with the files `key` and `cert` for TLS, and the disk image `disk`.
 fn folder() -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     sh(
@@ -74,7 +75,8 @@ impl<'a> Registry<'a> {
         }
     }
 
-    /// Uploads `content` to the URL that `to` builds from its digest, and returns the descriptor.
+    /// Uploads `content` and returns its OCI descriptor. `to` builds the upload URL from the
+    /// content's digest.
     fn put(&self, media_type: &str, content: &[u8], to: impl Fn(&str) -> String) -> Value {
         std::fs::write(self.dir.join("upload"), content).unwrap();
         let digest = format!("sha256:{}", sha256(content));
@@ -198,7 +200,8 @@ async fn the_login_is_that_of_the_instance_the_node_or_the_operator() {
     let (rig, mut node) = (rig(&options, false), node(&registry.info("", "")));
     login_at(&registry.host);
     rig.images.prepare(&node).await.unwrap();
-    // The login is checked again, although the image is already in the store.
+    // The registry's credentials are checked again, although the image is already in the
+    // conductor's cache.
     login_at("another");
     refused(rig.images.prepare(&node).await, "image_pull_secret");
     node.driver_info = object(&json!({ "image_pull_secret": LOGIN }));

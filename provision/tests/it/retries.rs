@@ -1,4 +1,4 @@
-//! Which refusals of image servers and object stores are retried, and how often.
+//! Tests which error responses of image servers and object stores are retried, and how often.
 
 use super::file_server::{FileServer, Page};
 use super::rig::{FixedClock, Fixture, node, refused, short_timeouts};

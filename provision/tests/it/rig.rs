@@ -1,6 +1,6 @@
 //! The test fixture: the deployment code of a conductor, without a cluster. The image cache is in a
-//! temporary folder, and each test defines the `Attempt`, which describes the files that a machine
-//! may fetch.
+//! temporary folder. Each test defines its own `Attempt`, which describes the files that a machine
+//! is allowed to fetch.
 
 use baton_config::sections::OciSection;
 use baton_model::env::{Clock, Mono};
@@ -53,7 +53,8 @@ pub(crate) struct Fixture {
     pub(crate) record: Arc<Mutex<Arc<NodeRecord>>>,
 }
 
-/// Returns options with short timeouts and no retries, which allow servers on loopback.
+/// Returns HTTP client options that have short timeouts, make no retries, and allow servers on
+/// loopback.
 pub(crate) fn short_timeouts() -> WebOptions {
     WebOptions {
         silence_max: Duration::from_millis(500),
@@ -169,7 +170,7 @@ pub(crate) struct Serving {
 }
 
 impl Serving {
-    /// Waits until the last download has ended, and returns its final report.
+    /// Waits until the last download has ended, and returns its final progress report.
     pub(crate) async fn last_fetch(&self) -> Fetch {
         for _ in 0..200 {
             let last = self.fetches.lock().unwrap().last().cloned();
@@ -182,7 +183,8 @@ impl Serving {
     }
 }
 
-/// The records of a cluster with one node, whose port is `52:54:00:00:00:01`.
+/// Replaces the records of a cluster. There is one bare-metal node, whose port has the MAC address
+/// `52:54:00:00:00:01`.
 struct SingleNode(Attempt, Arc<Mutex<Arc<NodeRecord>>>);
 
 impl Attempts for SingleNode {

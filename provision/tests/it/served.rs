@@ -94,8 +94,8 @@ async fn a_boot_medium_is_read_in_parts_and_boots_both_kinds_of_firmware() {
         (NODE, Item::Medium, 32_768, 2048)
     );
     assert_eq!(last.bytes, medium.len() as u64);
-    // After three requests for the medium, the conductor has downloaded each of its files only
-    // once.
+    // After three requests for the boot ISO, the conductor has downloaded the kernel and the
+    // ramdisk only once each.
     assert_eq!(server.seen().len(), 2);
 
     let iso = rig.dir.path().join("boot.iso");
@@ -140,7 +140,8 @@ async fn a_boot_medium_is_read_in_parts_and_boots_both_kinds_of_firmware() {
     }
 }
 
-/// Kernels and ramdisks have no checksums, so a mix of two versions would go unnoticed.
+/// Kernels and ramdisks have no checksums. If a resumed download mixed two versions of such a file,
+/// nothing would detect the damage later.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_boot_file_is_never_half_of_an_older_one() {
     let (old, new) = (vec![1; 2_000_000], vec![2; 2_000_000]);
@@ -264,7 +265,8 @@ async fn a_key_opens_only_the_files_that_it_was_given_for() {
     let attempt = attempt(&server);
     let kernel = Files::path(&attempt, Item::Kernel, None);
     let drive = Files::path(&attempt, Item::ConfigDrive, None);
-    // The node's record names the image that was prepared last, so only that image is its own.
+    // The node's record names the image that was prepared last, so only that image is served for
+    // this node.
     let [foreign, own] = [0, 1].map(|at| Files::path(&attempt, Item::Image, Some(&images[at])));
     let serving = rig.serve("127.0.0.1:0", attempt).await;
     for (path, expected) in [
@@ -280,7 +282,7 @@ async fn a_key_opens_only_the_files_that_it_was_given_for() {
     }
 }
 
-/// A virtual IP address may lead the agent to any conductor.
+/// If the conductors share a virtual IP address, the deploy agent's request can reach any of them.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conductor_serves_the_image_that_another_one_has_prepared() {
     let server = FileServer::start([("/a.raw", Page::File(disk()))]).await;

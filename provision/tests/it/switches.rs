@@ -1,4 +1,5 @@
-//! Switch ports are set on a RESTCONF server that validates all data against the OpenConfig models.
+//! Tests setting the VLANs of switch ports, against a RESTCONF server that validates all data with
+//! the OpenConfig models.
 
 #[path = "../switch/peer.rs"]
 mod peer;
@@ -128,7 +129,8 @@ async fn sonic_gets_the_untagged_vlan_of_a_trunk_as_access_vlan() {
 async fn work_has_its_network_and_a_node_may_name_its_own() {
     use ProvisionState::{Cleaning, Rescuing};
     let mut peer = Peer::start();
-    // Without a MAC address, the switch is found by its name.
+    // The configuration gives no MAC address for the switch, so baton finds the switch by its name
+    // in `switch_info`.
     let switches = open(&peer, "mac_address =");
     let mut machine = machine(&[1]);
     machine.ports[0]["local_link_connection"]["switch_info"] = "leaf1".into();
@@ -137,7 +139,8 @@ async fn work_has_its_network_and_a_node_may_name_its_own() {
         (Cleaning, Ramdisk, "cleaning_network", 12, 12),
         (Rescuing, Ramdisk, "cleaning_network", 12, 10),
         (Cleaning, Nothing, "idle_network", 13, 13),
-        // This VLAN is not allowed, but the machine must leave its network regardless.
+        // VLAN 5 is not in `allowed_vlans`, but the machine must leave its network regardless. It
+        // goes to the switch's `native_vlan`, 999.
         (Cleaning, Nothing, "idle_network", 5, 999),
     ] {
         machine.state = state;

@@ -50,7 +50,8 @@ impl Peer {
         path
     }
 
-    /// Injects a fault into the switch; `none` removes it. Returns the same as [`Self::report`].
+    /// Injects a fault into the switch. The value `none` for `fault` removes the current fault.
+    /// Returns the same as [`Self::report`].
     pub(crate) fn inject(&mut self, fault: &str) -> Value {
         writeln!(self.child.stdin.as_ref().expect("it is piped"), "{fault}").expect("it runs");
         let line = self.output.next().and_then(Result::ok).expect("it answers");
@@ -70,7 +71,8 @@ impl Drop for Peer {
     }
 }
 
-/// A port as the API has it, cabled to this port of the switch.
+/// Returns a node's port in the JSON form of Ironic's API, cabled to the switch port with this
+/// `number`.
 pub(crate) fn port(number: u8, switchport: &Value) -> Value {
     json!({
         "address": format!("02:00:00:00:77:{number:02}"),
@@ -79,7 +81,7 @@ pub(crate) fn port(number: u8, switchport: &Value) -> Value {
     })
 }
 
-/// An access port in a report.
+/// Returns the JSON with which `Peer::report` describes an access port in this VLAN.
 pub(crate) fn access(vlan: u16) -> Value {
     json!({"interface-mode": "ACCESS", "access-vlan": vlan})
 }

@@ -1,6 +1,6 @@
-//! Tests that the log stays stable for programs that read it. Two things must not change: the
-//! values of the field `event`, which stay the same when a message is reworded, and the log targets
-//! that Ironic also has.
+//! Tests that baton's log output stays stable for programs that read it. Two things must not
+//! change: the values of the field `event`, which stay the same when a message is reworded, and the
+//! log targets (logger names) that baton shares with Ironic.
 
 #[path = "../../../tests/contract/kept.rs"]
 mod kept;

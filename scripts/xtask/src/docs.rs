@@ -1,4 +1,5 @@
-//! `docs`: writes the files that are generated from code. Tests fail if a file is outdated.
+//! The xtask command `docs`: writes the files that are generated from code. Tests fail if such a
+//! file is outdated.
 
 #[cfg(test)]
 #[path = "../../../tests/contract/generated.rs"]
@@ -18,7 +19,7 @@ fn files() -> [(&'static str, String); 3] {
     ]
 }
 
-/// Writes all of them and returns their paths.
+/// Writes all generated files and returns their paths.
 pub(crate) fn write(root: &Path) -> anyhow::Result<Vec<&'static str>> {
     let mut written = Vec::new();
     for (path, text) in files() {

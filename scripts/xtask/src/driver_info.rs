@@ -21,7 +21,8 @@ struct Section {
     title: &'static str,
     /// A sentence that states which nodes use the keys.
     scope: &'static str,
-    /// The interface whose driver properties are listed, except those of earlier sections.
+    /// The hardware interface whose driver properties this section lists. Properties that an
+    /// earlier section lists are left out.
     interface: Option<(Slot, &'static str)>,
     /// Keys that are not among the driver properties.
     further: &'static [Key],
@@ -160,7 +161,8 @@ fn properties(slot: Slot, interface: &str) -> BTreeMap<&'static str, &'static st
         .collect()
 }
 
-/// Each section with its keys. A key is in the first section that has it.
+/// Returns each section with its keys. A key that belongs to several sections is listed only in the
+/// first.
 fn sections() -> impl Iterator<Item = (&'static Section, Vec<Key>)> {
     let mut listed = BTreeSet::new();
     SECTIONS.iter().map(move |section| {
@@ -180,7 +182,8 @@ pub(crate) fn keys() -> BTreeSet<&'static str> {
     keys.map(|(key, _)| key).collect()
 }
 
-/// Formats each `[section]option` as the manual does.
+/// Rewrites each `[section]option` in `text` in the style of the manual: in backticks, and with a
+/// space after the section.
 fn with_options(text: &str) -> String {
     let words = text.split(' ').map(|word| match word.split_once(']') {
         Some((section, option)) if word.starts_with('[') && !option.is_empty() => {

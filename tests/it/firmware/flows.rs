@@ -1,5 +1,6 @@
-//! Firmware and RAID outside of plain cleaning: relatives, foreign disks, deployment, service,
-//! baselines.
+//! Firmware and RAID steps beyond plain cleaning: with parent and child nodes, on disks with a
+//! foreign RAID configuration, in deployment and service, and in baselines (runbooks that describe
+//! the wanted firmware).
 
 use super::{Machine, update};
 use crate::deploy::{self, reaches};
@@ -93,7 +94,8 @@ fn raid_is_made_in_deployment_and_in_service_with_firmware() {
     let name = deploy::machine(&dev, &mut machine.client, "redfish");
     machine.client.run(&["node", "provide", &name]);
     machine.reaches(&dev, "available");
-    // After the agent has booted, and before it writes the image: a Dell restarts in between.
+    // With priority 90, the RAID step runs after the agent has booted and before the agent writes
+    // the image. On a Dell, this step restarts the machine.
     let mut early = raid("1");
     early["priority"] = 90.into();
     let later = json!([update(&dev, &["bios"], "takes_ms=1"), raid("5")]);

@@ -3,13 +3,15 @@
 use super::{Machine, update};
 use crate::support::Dev;
 
-/// Kills the conductor when the timeline contains `trigger`. Asserts that the update succeeds, and
-/// that the BMC's task number `tasks` completes.
+/// Starts a firmware update, and kills the node's conductor when the node's timeline (its recent
+/// events in the admin API) contains `trigger`. Asserts that the update succeeds, and that the
+/// BMC's Redfish task with the number `tasks` completes.
 fn survives(vendor: &str, trigger: &str, tasks: u8) {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--redfish", "1", "--personality", vendor]);
     let mut machine = Machine::new(&dev);
-    // More than the buffers of a connection hold.
+    // The file is larger than the TCP buffers, so the transfer is still incomplete while the
+    // simulated BMC pauses.
     let content = "pause_ms=3000 takes_ms=1".to_owned() + &" ".repeat(24 << 20);
     machine.clean(&[update(&dev, &["nic:1"], &content)]);
     machine.sees(&dev, trigger);

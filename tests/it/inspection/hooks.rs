@@ -1,5 +1,5 @@
-//! Ironic's own hooks and baton produce the same results from the same `ironic.conf` and the same
-//! reports.
+//! Checks that Ironic's own inspection hooks and baton produce the same results from the same
+//! `ironic.conf` and the same inspection reports of the agent.
 
 use baton_config::{Config, Environment, from_ironic};
 use baton_model::ids::{NodeId, WallMs};
@@ -27,7 +27,8 @@ fn recorded() -> Value {
     serde_json::from_str(include_str!("report.json")).unwrap()
 }
 
-/// The recorded report, extended with more hardware and more collectors.
+/// The report of `recorded`, extended with more hardware and with the data of more inspection
+/// collectors.
 fn server() -> Value {
     let mut report = recorded();
     let inventory = &mut report["inventory"];
@@ -111,8 +112,9 @@ fn inspect(case: &Value) -> Value {
     json!({"properties": found.properties, "plugin_data": found.inventory.to_map()["plugin_data"], "ports": ports})
 }
 
-/// Removes expected differences: the order of capabilities, baton's `vendor`, and Ironic's second
-/// copy of `local_gb`.
+/// Removes the expected differences between the results of baton and Ironic: the order of
+/// capabilities, the property `vendor` that baton sets, and the copy of `local_gb` that Ironic puts
+/// in `plugin_data`.
 fn comparable(mut result: Value) -> Value {
     if let Some(all) = result["properties"]["capabilities"].as_str() {
         let mut all: Vec<_> = all.split(',').collect();

@@ -1,4 +1,5 @@
-//! A deployment and a firmware update are in flight whenever a conductor changes its version.
+//! Rolling upgrades and rollbacks in which a deployment and a firmware update are running each time
+//! a conductor is restarted with another version.
 
 use super::{LAST_RELEASE, released};
 use crate::deploy::reaches;
@@ -9,8 +10,9 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
 
-/// How long the BMC writes firmware, and the agent an image. A conductor that stops hands its work
-/// over after 1 s; the rest is the margin for a loaded machine.
+/// How long the BMC takes to write firmware, and how long the agent takes to write an image. Both
+/// must still be running when a stopping conductor hands its nodes over, which it does after 1 s.
+/// The remaining time is a margin for a busy test host.
 const WORK_MS: u32 = 20_000;
 
 fn node(dev: &Dev, via: u8, name: &str) -> Value {
@@ -25,7 +27,8 @@ fn request(dev: &Dev, via: u8, method: &str, path: &str, body: &Value) {
     assert!(response.is_some(), "{method} {path} was refused");
 }
 
-/// A resource of the node's simulated BMC; `Null` if there is none.
+/// Fetches a Redfish resource from the node's simulated BMC. Returns `Null` if the resource does
+/// not exist.
 fn redfish(node: &Value, path: &str) -> Value {
     let info = |key: &str| node["driver_info"][key].as_str().expect("it is set");
     let output = Command::new("curl")
@@ -36,7 +39,8 @@ fn redfish(node: &Value, path: &str) -> Value {
     serde_json::from_slice(&output.expect("curl is installed").stdout).unwrap_or_default()
 }
 
-/// Whether the BMC has received the file of its first task and is writing it.
+/// Whether the BMC has received the firmware file for its first Redfish task, and is writing the
+/// firmware.
 fn is_writing(node: &Value) -> bool {
     let task = redfish(node, "TaskService/Tasks/1");
     task["TaskState"] == "Running" && task["Messages"][0]["Message"] == "The task has started."
@@ -49,7 +53,8 @@ struct Work {
 }
 
 impl Work {
-    /// Starts both on this conductor, and waits until the image and the firmware are being written.
+    /// Assigns (pins) two nodes to the conductor `owner`, and starts a deployment on one and a BIOS
+    /// update on the other. Waits until the image and the firmware are being written.
     fn start(dev: &Dev, owner: u8, pair: usize, step: &Value) -> Self {
         let [deployed, updated] = [0, 1].map(|n| format!("sim-{:05}", 2 * pair + n));
         for name in [&deployed, &updated] {
@@ -82,7 +87,8 @@ impl Work {
         Self { deployed, updated }
     }
 
-    /// Waits until other conductors manage both nodes, whose work must still be in flight then.
+    /// Waits until conductors other than `previous` manage both nodes. Asserts that the deployment
+    /// and the update are still running at that time.
     fn expect_takeover(&self, dev: &Dev, previous: u8) {
         let [deployed, updated] = [&self.deployed, &self.updated].map(|name| {
             eventually("another conductor to manage the node", || {
@@ -102,8 +108,9 @@ impl Work {
         let updated = reaches(dev, 1, &self.updated, "manageable");
         assert_eq!(updated["last_error"], Value::Null);
         assert_eq!(updated["maintenance"], false);
-        // The simulator has only its last task, so the file was sent once. It fails a task during
-        // which the machine is switched on, switched off or reset.
+        // The simulated BMC keeps only its latest task. If that is task 1, the firmware file was
+        // sent only once. The simulator fails a task if the machine is powered on, powered off or
+        // reset meanwhile, so `Completed` shows that none of these happened.
         let task = redfish(&updated, "TaskService/Tasks/1");
         assert_eq!(task["TaskState"], "Completed", "{task}");
         let firmware = node(dev, 1, &format!("{}/firmware", self.updated));
@@ -116,9 +123,10 @@ impl Work {
 #[test]
 fn deployments_and_firmware_updates_survive_a_rollback_and_an_upgrade() {
     let (old, new) = (released(LAST_RELEASE), Path::new(BATON));
-    // In the second restart the old version takes over work that the new one began. In the last
-    // restart the new version takes over from the old one. All conductors then run the new version,
-    // so the cluster enables the new features (raises its feature level) while the work continues.
+    // In the second restart, the old version takes over operations that the new version began. In
+    // the last restart, the new version takes over from the old one. All conductors then run the
+    // new version, so the cluster enables the new features (raises its feature level) while the
+    // operations continue.
     let steps = [(1, new), (1, &*old), (1, new), (2, new), (3, new)];
     let machines = 2 * u32::try_from(steps.len()).expect("few");
     let data = tempfile::tempdir().expect("a directory");
@@ -134,7 +142,8 @@ fn deployments_and_firmware_updates_survive_a_rollback_and_an_upgrade() {
             &WORK_MS.to_string(),
         ],
     );
-    // By default a conductor that stops would wait until this short update has ended.
+    // With the default timeout, a stopping conductor would wait for the end of this short firmware
+    // update instead of handing it over.
     for conductor in dev.conductors() {
         let option = "[conductor]\ngraceful_shutdown_timeout = 1\n";
         rewrite(&dev.config(conductor), "[conductor]\n", option);

@@ -1,5 +1,6 @@
 //! Tests that the failure of a vital actor (one that must run as long as the process) is reported,
-//! and that a conductor keeps renewing its session during a slow start.
+//! and that a conductor keeps renewing its session (its right to manage nodes) while its node
+//! actors start slowly.
 
 use super::*;
 use crate::notifier::{NotifierActor, NotifierView};
@@ -112,8 +113,8 @@ async fn a_node_whose_lock_was_released_in_a_snapshot_is_read_again() {
     .await;
 }
 
-/// Wraps `Sessions` and records the longest gap between renewals, which a real cluster would
-/// compare with the TTL.
+/// Wraps `Sessions` and records the longest gap between renewals. A real cluster would end the
+/// session if a gap exceeded the session's TTL.
 struct RenewalRecorder {
     inner: Arc<dyn Sessions>,
     renewed: Mutex<Option<Instant>>,

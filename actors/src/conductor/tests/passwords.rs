@@ -9,7 +9,7 @@ const fn secs(count: u64) -> Duration {
     Duration::from_secs(count)
 }
 
-/// The blades of one chassis, on three conductors.
+/// The blades of one chassis, which share one BMC address and are managed by three conductors.
 struct Chassis {
     world: World,
     nodes: Vec<NodeId>,

@@ -1,5 +1,5 @@
-//! Tests of parent and child nodes that share their power: the order in which they are switched,
-//! and the handling of failures.
+//! Tests of parent and child nodes that share a power supply: the order in which they are powered
+//! on and off, and the handling of failures.
 
 use super::*;
 use baton_model::node::provision::Verb;
@@ -114,7 +114,7 @@ async fn a_child_that_cannot_be_switched_off_keeps_its_parent_on() {
     .await;
 }
 
-/// Runs service steps to their end.
+/// Runs the provision verb `service` with `steps`, and waits until the steps have finished.
 async fn service(world: &World, only: &Conductor, node: NodeId, steps: Value) {
     let arguments = json!({ "service_steps": steps });
     let work = NodeRequest::Provision {

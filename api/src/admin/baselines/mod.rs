@@ -24,7 +24,8 @@ use std::sync::Arc;
 const BASELINES_MAX: usize = 200;
 /// Maximum number of differences listed per baseline, the most common first.
 const DIFFERENCES_MAX: usize = 200;
-/// Maximum number of distinct values listed per setting. An asset tag differs on every machine.
+/// Maximum number of distinct values listed per setting. Some settings, such as an asset tag,
+/// differ on every machine.
 const VALUES_MAX: usize = 10;
 /// Maximum number of node names in a row of the report. `CHARS_MAX` limits the characters of a
 /// value.
@@ -149,8 +150,9 @@ pub(super) async fn list(
             continue;
         }
         let body = Value::Object(runbook.body.to_map());
-        // A project can edit its own runbooks, and must not choose what an operator runs on the
-        // machines of others.
+        // Only runbooks without an owning project count as baselines. A project can edit its own
+        // runbooks, and must not be able to choose what an operator runs on the machines of other
+        // projects.
         if body["owner"].is_null()
             && !matches!(body["extra"]["baseline"], Value::Null | Value::Bool(false))
         {

@@ -14,8 +14,9 @@ use baton_model::port::node::{NodeRequest, NodeResponse};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// With `POLL_INTERVAL`, the handler waits up to 10 s for the values to be recorded. Recording
-/// takes milliseconds, but may have to wait for a power state read or a Raft election.
+/// The handler polls this many times, every `POLL_INTERVAL`, so it waits up to 10 s for the values
+/// to be recorded. Recording takes milliseconds, but a power state read or a Raft election can
+/// delay it.
 const POLLS_MAX: u32 = 200;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -45,14 +46,15 @@ fn is_recorded(admin: &Admin, node: &NodeRecord, found: &Findings) -> bool {
     })
 }
 
-/// Responds once the values are in this conductor's records, so that the next comparison sees them.
+/// Reads the values from the BMC. Responds after they are in this conductor's records, so that the
+/// next `GET /admin/v1/baselines` sees them.
 pub(in crate::admin) async fn now(
     State(admin): AdminState,
     Path(ident): Path<String>,
 ) -> AdminResult {
     let node = admin.node(&ident)?;
-    // The values would be recorded only after the operation that holds the lock, and that operation
-    // may change them on the machine.
+    // Refuse while an operation holds the node's lock. The values would be recorded only after that
+    // operation, which could meanwhile have changed them on the machine.
     if node.is_locked() {
         let text = format!("Node {ident} is locked; try again when its operation has finished.");
         return Err(AdminError::conflict(text));

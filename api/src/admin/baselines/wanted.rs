@@ -1,4 +1,5 @@
-//! The values that a baseline requires, and the lookup of a machine's actual values.
+//! The BIOS settings and firmware versions that a baseline (a runbook with `extra.baseline`)
+//! requires, and the lookup of a machine's actual values.
 
 use baton_model::json::Json;
 use baton_model::mask::is_secret_key;
@@ -7,8 +8,8 @@ use baton_model::node::steps::is_for_children;
 use serde_json::{Deserializer, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many bytes a setting's offset can differ between two machines of one model, because of
-/// serial numbers and the like.
+/// By how many bytes the position of a setting in the recorded JSON can differ between two machines
+/// of one model, because of serial numbers and the like.
 const NEAR: usize = 256;
 
 const SHAPE: &str =
@@ -39,8 +40,8 @@ fn is_password(name: &str) -> bool {
 }
 
 impl BaselineValue {
-    /// Returns all values that `extra.baseline` and the steps specify, and the names of the
-    /// password settings, which are left out.
+    /// Returns all required values, from the runbook's `extra.baseline` (`mark`) and its `steps`.
+    /// Password settings are left out; their names are returned separately.
     pub(super) fn all(
         mark: &Value,
         steps: &[Value],
@@ -88,8 +89,8 @@ impl BaselineValue {
     }
 
     /// Returns the actual value in a node's table. The tables of 10,000 servers are 400 MB of
-    /// compact JSON, so only this row is parsed, and the search begins near the row's offset in the
-    /// previous table.
+    /// compact JSON, so only this value's row is parsed. The search for the row begins near the
+    /// offset at which the row was found in the previous node's table.
     pub(super) fn found_in(&mut self, table: &Json) -> Option<String> {
         let table = table.as_str();
         let search = |start: usize| {
@@ -108,8 +109,8 @@ impl BaselineValue {
         })?)
     }
 
-    /// Whether `found` is the required value. As in the BIOS step, booleans are compared
-    /// case-insensitively.
+    /// Whether `found` is the required value. Booleans are compared case-insensitively, as the step
+    /// that applies BIOS settings does.
     pub(super) fn matches(&self, found: &str) -> bool {
         found == self.value
             || matches!(found, "True" | "False") && found.eq_ignore_ascii_case(&self.value)

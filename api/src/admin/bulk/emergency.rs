@@ -1,7 +1,8 @@
-//! The emergency power-off of one machine: ends the work on its node, then switches it off.
+//! The emergency power-off of one machine: ends the operation that is running on its node by
+//! breaking (forcibly removing) the node's lock, then powers the machine off.
 //!
-//! The power request also cancels a queued start and the power change of a pending clean-up, and
-//! power sync then keeps the machine off.
+//! The power-off request also cancels a queued power-on, and the power change that a pending
+//! clean-up would make. Power sync then keeps the machine off.
 
 use super::super::locks::{break_current, may_write_firmware};
 use super::forward::{Forwarder, Refusal};
@@ -24,8 +25,8 @@ const REASON: &str = "emergency power-off";
 /// election and the takeover of the node by another conductor.
 const ATTEMPTS_MAX: u32 = 10;
 
-/// The pause between attempts. Also how long a power request waits for a clean-up that has taken
-/// the node's lock, before that lock is broken too.
+/// The pause between attempts. It is also the interval for breaking the node's lock again while a
+/// power request waits: the clean-up after an interrupted operation can take the lock too.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 pub(super) async fn switch_off(admin: &Admin, api: &Forwarder, node: NodeId) -> Result<(), String> {
@@ -44,9 +45,9 @@ pub(super) async fn switch_off(admin: &Admin, api: &Forwarder, node: NodeId) -> 
     power::outcome(admin, api, node, PowerRequest::Off).await
 }
 
-/// Sends the power-off request, and keeps ending any work that holds the node's lock until the API
-/// responds. The outer error is the reason why the machine must not be switched. The inner error is
-/// a refusal by the API.
+/// Sends the power-off request. Until the API responds, repeatedly ends any operation that holds
+/// the node's lock. The outer error is the reason why the machine must not be powered off. The
+/// inner error is a refusal by the API.
 async fn request(
     admin: &Admin,
     api: &Forwarder,
@@ -72,17 +73,18 @@ fn obstacle(node: &NodeRecord) -> Option<&'static str> {
     }
 }
 
-/// Whether the lock is held by anything but a hard power-off.
+/// Whether the node is locked by an operation other than a hard power-off.
 fn is_in_the_way(node: &NodeRecord) -> bool {
     node.intent.as_ref().is_some_and(|intent| {
         !matches!(intent.kind, IntentKind::Power { request, .. } if request == PowerRequest::Off)
     })
 }
 
-/// Ends the work on the node. If that fails, the power request is later refused with the reason.
+/// Ends the operation that is running on the node. A failure to end it is not returned here: the
+/// API then refuses the power request and gives the reason.
 async fn end_work(admin: &Admin, api: &Forwarder, id: NodeId) -> Result<(), String> {
-    // `break_current` evaluates this condition on the exact revision of the node record whose lock
-    // it breaks, because a firmware job may begin at any moment.
+    // A firmware job can begin at any moment. So `break_current` evaluates this condition on a
+    // revision of the node record, and breaks the lock only if the record still has that revision.
     let may_break = |node: &NodeRecord| {
         is_in_the_way(node) && obstacle(node).is_none() && api.may_switch(&admin.ports.policy, node)
     };
@@ -93,9 +95,9 @@ async fn end_work(admin: &Admin, api: &Forwarder, id: NodeId) -> Result<(), Stri
     if let Some(obstacle) = obstacle(&node) {
         return Err(obstacle.to_owned());
     }
-    // Below feature level 3 (while some conductors run an older version), a node stays in
-    // `clean wait` after its lock is broken. Power requests are refused in that state, so the
-    // cleaning is aborted.
+    // While some conductors run an older version (below feature level 3), a node stays in
+    // `clean wait` after its lock is broken. Power requests are refused in that state, so abort the
+    // cleaning.
     if node.provision_state == ProvisionState::CleanWait && !node.is_locked() {
         let abort = json!({"target": "abort"});
         drop(api.send(Method::PUT, id, "states/provision", abort).await);

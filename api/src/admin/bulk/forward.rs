@@ -1,5 +1,6 @@
-//! Sends the requests of a bulk action to the Bare Metal API of this process, with the credentials
-//! of the caller. So each node gets the same policy, checks and audit line as a single request.
+//! A bulk action applies one action to many nodes. This module sends the request for each node to
+//! the Bare Metal API of this process, with the credentials of the caller. So the same policy,
+//! checks and audit logging apply as if the caller had sent each request directly.
 
 use crate::audit::AuditLog;
 use crate::cluster::{Paced, node_tenancy};
@@ -70,7 +71,7 @@ impl Forwarder {
         response
     }
 
-    /// Whether the caller is authenticated and may change the power state of this node.
+    /// Whether the caller is authenticated and is allowed to change the power state of this node.
     pub(super) fn may_switch(&self, policy: &Policy, node: &NodeRecord) -> bool {
         let action = "baremetal:node:set_power_state";
         let identity = self.head.extensions.get::<Identity>();
@@ -78,7 +79,7 @@ impl Forwarder {
         access.is_some_and(|access| access.check(|| node_tenancy(node)).is_ok())
     }
 
-    /// Sends a request to a path below a node.
+    /// Sends a request to `/v1/nodes/{node}/{path}`.
     pub(super) async fn send(
         &self,
         method: Method,

@@ -1,9 +1,9 @@
-//! `/admin/v1/bulk/{action}`: one action on all nodes of a selector, for the dashboard and for
-//! `baton power`.
+//! `/admin/v1/bulk/{action}`: runs one action on all nodes that match a selector (a filter
+//! expression). Used by the dashboard and by `baton power`.
 //!
-//! `GET` previews the affected nodes. `POST` runs the action, and reports each node in a line of
-//! JSON. When the client disconnects, no further node is started; only an emergency power-off
-//! continues.
+//! `GET` previews the affected nodes. `POST` runs the action, and reports the result for each node
+//! in a line of JSON. When the client disconnects, the action is not started on any further node;
+//! only an emergency power-off continues.
 
 mod emergency;
 mod forward;
@@ -38,15 +38,17 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-/// Bulk actions that a conductor runs at once: a few operators and their scripts, which may run
-/// `baton power` for each machine of a rack. An emergency power-off is never refused.
+/// Maximum number of bulk actions that a conductor runs at once. It suffices for a few operators
+/// whose scripts run one `baton power` per machine of a rack. An emergency power-off is never
+/// refused.
 pub(super) const RUNNING_MAX: usize = 1024;
 
 /// Maximum number of nodes that one action works on at once: half of the concurrent BMC calls that
 /// a conductor's scheduler (the sync pool) allows.
 const AT_ONCE_MAX: usize = 1024;
 
-/// A response without progress gets an empty line this often, well within the timeout of clients.
+/// While there is no progress to report, an empty line is sent at this interval, so that the client
+/// does not time out.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -81,7 +83,8 @@ impl Action {
     }
 }
 
-/// Whether the path is that of an action which the Bare Metal API authorizes for each node.
+/// Whether `path` names a bulk action that is forwarded to the Bare Metal API, which then checks
+/// the caller's permission for each node. That is every action except `Sync`.
 pub(super) fn is_authorized_by_api(path: &str) -> bool {
     let action = path.strip_prefix("/admin/v1/bulk/").map(Action::parse);
     matches!(action, Some(Ok(action)) if !matches!(action, Action::Sync))
@@ -96,8 +99,9 @@ struct Plan {
 }
 
 impl Plan {
-    /// A technician may be working inside a machine in maintenance, so it is switched only if the
-    /// selector names it explicitly, or by an emergency power-off.
+    /// Selects the nodes for `action`. A power action skips nodes in maintenance, because a
+    /// technician might be working inside the machine. Such a node is included only if the selector
+    /// names it explicitly, or in an emergency power-off.
     fn new(admin: &Admin, action: Action, select: &str) -> Result<Self, AdminError> {
         let (mut nodes, warning) = selected(admin, select)?;
         let all = nodes.len();
@@ -154,7 +158,8 @@ struct BulkRequest {
     reason: Option<String>,
     #[serde(default = "default_at_once")]
     at_once: usize,
-    /// Number of tolerated failures. Once it is exceeded, no further node is started.
+    /// Number of tolerated failures. After more failures than this, the action is not started on
+    /// any further node.
     #[serde(default = "default_failures")]
     failures: usize,
 }
@@ -197,8 +202,8 @@ impl Run {
         }
     }
 
-    /// Runs the action on all nodes. The channel `lines` is unbounded, but gets only one line per
-    /// node and a summary.
+    /// Runs the action on all nodes. The channel `lines` can be unbounded, because it gets only one
+    /// line per node and a summary.
     async fn all(self, nodes: Vec<Arc<NodeRecord>>, lines: mpsc::UnboundedSender<Value>) {
         let is_emergency = self.action == Action::EmergencyOff;
         let (at_once, failures_max) = if is_emergency {

@@ -1,4 +1,5 @@
-//! Switches one machine of a bulk action, and waits for the result.
+//! Runs the power request of a bulk action (one action on many nodes) on one machine, and waits for
+//! the result.
 
 use super::Admin;
 use super::forward::{Forwarder, Refusal};
@@ -10,14 +11,14 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// How long one machine may take; large servers need minutes for a restart.
+/// Timeout for the power change of one machine; large servers need minutes for a restart.
 const LIMIT: Duration = Duration::from_secs(900);
 
-/// How often the local record is checked, which costs one lookup.
+/// Interval for polling this conductor's copy of the node record. A poll costs only one lookup.
 const POLL_EVERY: Duration = Duration::from_millis(50);
 
-/// Switches the machine and waits for the result. `planned` is the record from the start of the
-/// bulk action, which may be long ago.
+/// Sends the power request and waits for the result. `planned` is the node record as it was when
+/// the bulk action started, so it can be out of date.
 pub(super) async fn switch(
     admin: &Admin,
     api: &Forwarder,
@@ -55,9 +56,9 @@ pub(super) async fn send(
     sent.map(drop)
 }
 
-/// Waits until an accepted power request has ended. The result is read from the Bare Metal API,
-/// because that API waits for a Raft read barrier, so its data is current, and shows `last_error`
-/// only to authorized callers.
+/// Waits until an accepted power request has ended. The result is read from the Bare Metal API, for
+/// two reasons: the API waits for a Raft read barrier, so its data is current, and it shows
+/// `last_error` only to authorized callers.
 pub(super) async fn outcome(
     admin: &Admin,
     api: &Forwarder,

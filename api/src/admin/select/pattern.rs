@@ -7,7 +7,8 @@ use std::ops::RangeInclusive;
 /// Digits of a number in a range; more would not fit into 64 bits.
 const DIGITS_MAX: usize = 18;
 
-/// Numbers, padded with zeros to the width of the first one.
+/// A range of numbers, such as `01-40`. Each number is padded with zeros to the width of the
+/// range's first number.
 #[derive(Debug)]
 struct Range {
     numbers: RangeInclusive<u64>,
@@ -41,7 +42,8 @@ enum Part {
     Numbers(Vec<Range>),
 }
 
-/// A pattern with host ranges. It is matched and never expanded, so its size does not matter.
+/// A pattern with host ranges, such as `node[01-40]`. It is never expanded into a list of names, so
+/// a large range costs nothing extra.
 #[derive(Debug)]
 pub(super) struct HostRange(Vec<Part>);
 
@@ -78,7 +80,8 @@ impl HostRange {
     }
 
     pub(super) fn matches(&self, text: &str) -> bool {
-        // The offsets at which the parts so far can end, in ascending order.
+        // The offsets in `text` at which a match of the parts processed so far can end, in
+        // ascending order.
         let mut ends = vec![0];
         for part in &self.0 {
             let Some(&first) = ends.first() else {

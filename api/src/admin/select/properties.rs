@@ -1,4 +1,5 @@
-//! Property tests: generated fleets and selectors, compared with a simple model of each term.
+//! Property tests of node selectors. Generated selectors are applied to generated nodes, and the
+//! results are compared with a simple reference implementation of each selector term.
 
 use super::*;
 use baton_model::ids::NodeId;
@@ -27,7 +28,8 @@ fn matches(pattern: &str, text: &str) -> bool {
     glob(&chars(pattern), &chars(text))
 }
 
-/// Generates up to seven nodes. The regex `name` has few letters, so that terms often match.
+/// Generates up to seven nodes, with names that match the regex `name`. The regex should allow only
+/// a few different letters, so that generated terms often match.
 fn fleet(name: &'static str) -> impl Strategy<Value = ClusterState> {
     let power = select(vec![None, Some(PowerState::On), Some(PowerState::Off)]);
     let node = (name, any::<u128>(), power, "[gh]{0,2}", 0..100_u64);
@@ -164,7 +166,8 @@ proptest! {
         }
     }
 
-    /// Some sites name their machines after a MAC address, an IP address or a serial number.
+    /// Uses node names that look like other identifiers, because some sites name their machines
+    /// after a MAC address, an IP address or a serial number.
     #[test]
     fn a_word_is_reported_as_unknown_only_if_it_chooses_nothing(
         state in fleet("[xy]{1,2}|(0[aB]-){5}01|10\\.0\\.0\\.[12]{1,2}|fd00:0*:1|0000000[01]"),
@@ -177,7 +180,8 @@ proptest! {
         }
     }
 
-    /// Ignoring a term would make the selector match more nodes.
+    /// The parser must never silently drop a word, because the selector would then match more nodes
+    /// than intended.
     #[test]
     fn every_word_counts_or_is_refused(word in "(age|power|state|group|owner|x)?[!=<>]{0,2}[^\\s]{1,6}") {
         if let Ok(selector) = Selector::parse(&word) {

@@ -1,9 +1,10 @@
-//! A file of users and bcrypt hashes, with a cache of checked pairs of user and password.
+//! HTTP Basic authentication against a file of users and bcrypt hashes. A "pair" is a user name
+//! with a password, as sent by a client.
 //!
-//! bcrypt is slow on purpose (about 50 ms of a whole core), and clients poll. So each pair is
-//! checked once and cached until the file changes, under a digest with a random key: neither memory
-//! nor a core dump holds a password. Uncached pairs are queued, with a small limit per address, so
-//! that a password guesser cannot lock others out.
+//! bcrypt is slow on purpose (about 50 ms of CPU time), and clients poll. So each pair is checked
+//! once, and the result is cached until the file changes. The cache key is a digest of the pair and
+//! a random secret, so neither memory nor a core dump holds a password. Uncached pairs wait in a
+//! queue, with a small limit per IP address, so that a password guesser cannot lock others out.
 
 use super::{Identity, Person};
 use crate::http::error::ApiError;
@@ -17,31 +18,31 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
-/// Maximum number of cached pairs. At the limit, wrong pairs are evicted; there is at most one
-/// correct pair per user.
+/// Maximum number of cached pairs. At the limit, the pairs with wrong passwords are evicted. The
+/// correct pairs can stay, because there is at most one per user.
 const PAIRS_MAX: usize = 1024;
 
 /// How often the file's modification time is checked.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Hashes checked at once. bcrypt takes a whole core each time, and wrong passwords must not take
-/// them all.
+/// Number of bcrypt checks that run at once. Each check occupies a CPU core, and a flood of wrong
+/// passwords must not occupy all cores.
 const CHECKS_AT_ONCE: usize = 1;
 
 /// Maximum number of uncached pairs from one IP address that wait for a check. So a password
 /// guesser delays other callers by at most four checks of 50 ms, or 0.2 s. Four is enough for a
-/// host, which runs few services, each with one pair.
+/// legitimate host: it runs few services, and each service uses one pair.
 const WAITING_EACH: usize = 4;
 
-/// How long a check is allowed to wait in the queue. This is enough for a few hundred other checks,
-/// more than the hosts of one site need when they all log in after a restart.
+/// How long a check is allowed to wait in the queue. In this time a few hundred other checks
+/// finish. That is enough even if all hosts of a site log in at once after a restart.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Longest password that bcrypt uses (its key is 72 bytes with the final zero).
 const PASSWORD_BYTES_MAX: usize = 72;
 
-/// A hash that matches no password. It is checked for unknown users, so that they take as long as
-/// known users.
+/// A hash that matches no password. The password of an unknown user is checked against it, so that
+/// the response time does not reveal which users exist.
 const DUMMY_HASH: &str = "$2b$10$abcdefghijklmnopqrstuuoHBNVuN6hxCWqVOTBJ9lCn1sFD2xMEu";
 
 /// The users of one file.
@@ -66,7 +67,8 @@ struct UserCache {
     users: HashMap<String, User>,
     read: Option<(SystemTime, u64)>,
     checked_at: Option<Instant>,
-    /// By digest, whether the pair is right; empty while it is being checked.
+    /// For the digest of each pair, whether the password is correct. The cell is empty while the
+    /// pair is being checked.
     pairs: HashMap<[u8; 32], Arc<OnceCell<bool>>>,
 }
 
@@ -113,8 +115,8 @@ impl Users {
             .transpose()
     }
 
-    /// Waits in the queue, then verifies the password with bcrypt. Without a hash the user is
-    /// unknown and the result is `false`.
+    /// Waits in the queue, then verifies the password with bcrypt. `hash` is `None` for an unknown
+    /// user, and the result is then `false`.
     async fn check(
         &self,
         password: &str,
@@ -131,9 +133,9 @@ impl Users {
         let turn = timeout(QUEUE_TIMEOUT, Arc::clone(&self.checks).acquire_owned());
         let turn = turn.await.map_err(|_| busy())?;
         let password = password.to_owned();
-        // The task is awaited immediately. It uses a blocking thread, because bcrypt would stall
-        // every other request. The permit moves into the task, because the check continues if the
-        // caller disconnects.
+        // bcrypt runs on a blocking thread, because it would otherwise stall every other request.
+        // The task is awaited immediately. The semaphore permit moves into the task, because the
+        // check continues even if the caller disconnects.
         let checking = tokio::task::spawn_blocking(move || {
             let _turn = turn;
             let right = bcrypt::verify(&password, hash.as_deref().unwrap_or(DUMMY_HASH));
@@ -157,7 +159,8 @@ impl Users {
         for word in self.key {
             hasher.update(word.to_be_bytes());
         }
-        // The length keeps `a` + `bc` and `ab` + `c` apart.
+        // Without the length, user `a` with password `bc` would have the same digest as user `ab`
+        // with password `c`.
         hasher.update(user.len().to_be_bytes());
         hasher.update(user);
         hasher.update(password);
@@ -197,7 +200,8 @@ impl Users {
     }
 }
 
-/// Returns the key for the per-address limit. An IPv6 host has a whole /64.
+/// Returns the key for the per-address limit. For IPv6 the key is the /64 prefix, because one host
+/// can use all addresses in a /64.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> 64 << 64).into()),
@@ -205,8 +209,8 @@ fn network(address: IpAddr) -> IpAddr {
     }
 }
 
-/// Lines of `user:hash` or `user:hash:role`; empty ones and comments are skipped. The first line of
-/// a user counts.
+/// Parses lines of the form `user:hash` or `user:hash:role`. Empty lines and comments are skipped.
+/// If a user has several lines, the first line is used.
 fn parse(text: &str) -> HashMap<String, User> {
     let mut users = HashMap::new();
     for line in text.lines().map(str::trim) {
@@ -313,7 +317,7 @@ mod tests {
         let users = Arc::new(Users::new(file, [1, 2, 3, 4]));
         let checked = Arc::new(AtomicUsize::new(0));
         let address = |text: &str| Some(text.parse::<IpAddr>().unwrap());
-        // One host, however many of its addresses it uses.
+        // All these addresses are in one /64, so they count as one host.
         let guesses = (0..500).map(|n| {
             let (users, checked) = (Arc::clone(&users), Arc::clone(&checked));
             let from = address(&format!("2001:db8::{n}"));

@@ -1,8 +1,9 @@
 //! Validation of Keystone tokens.
 //!
-//! baton sends each token to Keystone twice: as the subject to validate, and as its own credential.
-//! Keystone lets every token validate itself, so baton needs no account there. Results are cached,
-//! so a revoked token stops working after `token_cache_time` at the latest.
+//! A validation request to Keystone contains the caller's token twice: as the subject to validate,
+//! and as the credential of the request. Keystone lets every token validate itself, so baton needs
+//! no Keystone account. Results are cached, so a revoked token can keep working for up to
+//! `token_cache_time`.
 
 use super::Person;
 use crate::http::error::ApiError;
@@ -25,11 +26,12 @@ use tokio::time::{Instant, timeout};
 
 /// Maximum number of cached tokens. Each takes half a kilobyte.
 const CACHED_MAX: usize = 10_000;
-/// Longest token. Keystone's own have 200 to 300 characters.
+/// Maximum length of a token. Tokens that Keystone issues have 200 to 300 characters.
 const TOKEN_BYTES_MAX: usize = 8 << 10;
-/// Maximum size of Keystone's response, which has no catalog.
+/// Maximum size of Keystone's response. The response is requested without the service catalog.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
-/// Tokens that Keystone checks for one conductor at the same time. It takes some 20 ms for each.
+/// Maximum number of concurrent validation requests from one conductor. Keystone takes about 20 ms
+/// for each.
 const CHECKS_AT_ONCE: usize = 16;
 /// How long a caller waits for Keystone, including the time in the queue.
 const VALIDATION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -125,12 +127,13 @@ impl Fields {
 
 impl Keystone {
     pub(super) fn new(section: &KeystoneSection, key: [u64; 4]) -> Self {
-        // The URL may or may not include the version, as elsewhere in OpenStack.
+        // `auth_url` is accepted with or without `/v3`, as elsewhere in OpenStack.
         let url = section.auth_url.as_deref().unwrap_or_default();
         let url = url.trim_end_matches('/');
         let url = url.strip_suffix("/v3").unwrap_or(url);
         let public = section.www_authenticate_uri.as_deref().unwrap_or(url);
-        // An unusable file has already failed the startup: see `Certificates::load`.
+        // The fallback is not expected to be used: with an unusable `cafile`, the startup has
+        // already failed in `Certificates::load`.
         let trust = tls::client(section.cafile.as_deref(), section.insecure)
             .unwrap_or_else(|_| tls::trusting(RootCertStore::empty()));
         let tls = trust.with_no_client_auth();

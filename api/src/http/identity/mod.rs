@@ -23,9 +23,9 @@ pub(crate) struct Peer(pub(crate) IpAddr);
 pub(crate) enum Identity {
     /// An anonymous caller at a path that needs no credentials.
     Anonymous,
-    /// May do everything. Has the user name if authentication is enabled.
+    /// A caller who is allowed to do everything. Has the user name if authentication is enabled.
     Admin(Option<Box<str>>),
-    /// May do what policy grants.
+    /// A caller who is allowed to do what the access policy grants.
     Person(Arc<Person>),
 }
 
@@ -36,15 +36,15 @@ pub(crate) struct Person {
     pub(crate) user_name: Option<Box<str>>,
     /// The domain of the user's account.
     pub(crate) user_domain_id: Option<Box<str>>,
-    /// The domain that the token is for, if it is for one.
+    /// The domain to which the token is scoped, if it is a domain-scoped token.
     pub(crate) domain_id: Option<Box<str>>,
-    /// The project that the token is for; `None` for the system.
+    /// The project to which the token is scoped; `None` for a system-scoped token.
     pub(crate) project_id: Option<Box<str>>,
     pub(crate) project_name: Option<Box<str>>,
     pub(crate) project_domain_id: Option<Box<str>>,
     pub(crate) is_system: bool,
-    /// The cloud has a project for administrators, and this is another one
-    /// (`[resource]admin_project_name` of Keystone).
+    /// Whether Keystone has an admin project configured (`[resource]admin_project_name`), and the
+    /// token is not scoped to that project.
     pub(crate) is_outside_admin_project: bool,
     /// Includes implied roles.
     pub(crate) roles: Vec<Box<str>>,
@@ -117,7 +117,8 @@ fn unauthorized(text: &'static str) -> ApiError {
     ApiError::basic_auth(StatusCode::UNAUTHORIZED, text).challenging(REALM)
 }
 
-/// Whether a path needs no credentials. The forms without `/v1` are not public.
+/// Whether a path needs no credentials. Routes can also be reached without the `/v1` prefix, but
+/// those aliases do need credentials.
 pub(crate) fn is_public(path: &str) -> bool {
     let path = path.strip_suffix('/').unwrap_or(path);
     let path = path
@@ -134,7 +135,7 @@ pub(crate) fn is_public(path: &str) -> bool {
         || path.strip_prefix("/v1/heartbeat/").is_some_and(is_ident)
 }
 
-/// User and password of a header.
+/// Parses the user and password from an HTTP Basic `Authorization` header.
 fn credentials(header: &[u8]) -> Result<(String, String), ApiError> {
     let bad = |text: String| ApiError::basic_auth(StatusCode::BAD_REQUEST, text);
     let unparsable = || bad("Could not parse Authorization header".to_owned());

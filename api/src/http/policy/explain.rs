@@ -17,7 +17,7 @@ pub struct PolicyCase {
     pub roles: Vec<String>,
     /// The project of the user's token; `None` for system scope.
     pub project: Option<String>,
-    /// The owner of the node, allocation or runbook.
+    /// The project that owns the node, allocation or runbook.
     pub owner: Option<String>,
     /// The lessee of the node.
     pub lessee: Option<String>,
@@ -47,7 +47,8 @@ impl Policy {
             user_domain_id: text(&case.user_domain).or_else(|| Some("default".into())),
             project_id: text(&case.project),
             project_name: text(&case.project),
-            // A case gives only a project name, and the default rules check only for this domain.
+            // A `PolicyCase` does not give the project's domain. Assume `default`, the only domain
+            // that the default rules check for.
             project_domain_id: case.project.as_ref().map(|_| "default".into()),
             is_system: case.project.is_none(),
             roles: case.roles.iter().map(|role| role.as_str().into()).collect(),

@@ -78,7 +78,7 @@ impl Policy {
 
     /// Returns the built-in rules, overridden by the rules in a YAML text.
     pub(super) fn with(text: &str) -> Result<Self, String> {
-        // A file that has only comments is an empty one.
+        // A file that has only comments parses as `None`, and is treated as an empty file.
         let given: Option<BTreeMap<Box<str>, Option<String>>> =
             serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
         let Self { mut rules, .. } = Self::default();
@@ -130,7 +130,8 @@ impl Policy {
         })
     }
 
-    /// The names of all actions, for which rules can be written.
+    /// Returns the names of all actions that a rule can be written for, such as
+    /// `baremetal:node:get`.
     pub fn actions(&self) -> impl Iterator<Item = &str> {
         let names = self.rules.keys().map(|name| &**name);
         names.filter(|name| name.starts_with("baremetal:"))
@@ -169,8 +170,9 @@ fn check_facts(rule: &Check) -> Result<(), String> {
     wrong.map_or(Ok(()), Err)
 }
 
-/// Returns the depth of a rule's references, and its number of checks including those of referenced
-/// rules. `above` is the chain of rules that leads to this rule.
+/// Returns two numbers for the rule `name`: how deeply its references to other rules are nested,
+/// and how many checks it has, including the checks of the referenced rules. `above` is the chain
+/// of rules whose references lead to this rule.
 fn measure<'a>(
     rules: &'a Rules,
     name: &'a str,

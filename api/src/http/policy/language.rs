@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 /// Maximum depth of references between rules. The built-in rules go three deep.
 pub(super) const DEPTH_MAX: usize = 16;
 
-/// Brackets and `not` inside each other in one rule. Ironic's own go two deep.
+/// Maximum nesting of parentheses and `not` in one rule. Ironic's own rules nest two deep.
 const NESTING_MAX: usize = 32;
 
 /// A rule.
@@ -72,7 +72,7 @@ pub(super) type Resource = BTreeMap<&'static str, Option<String>>;
 /// All rules by their names.
 pub(super) type Rules = BTreeMap<Box<str>, Check>;
 
-/// Parses a rule. The error message is worded to follow the rule's name.
+/// Parses a rule. An error message does not name the rule; the caller puts the name in front.
 pub(super) fn parse(text: &str) -> Result<Check, String> {
     if text.is_empty() {
         return Ok(Check::Always(true));
@@ -93,7 +93,7 @@ pub(super) fn parse(text: &str) -> Result<Check, String> {
     }
 }
 
-/// Takes the next token, if it is this one.
+/// Consumes the next token if it is `wanted`, ignoring case. Returns whether it did.
 fn take(rest: &mut &[&str], wanted: &str) -> bool {
     match rest.split_first() {
         Some((token, others)) if token.eq_ignore_ascii_case(wanted) => {

@@ -1,10 +1,6 @@
-//! Authorization: the only place where a request is allowed or refused.
-//!
-//! The policy is evaluated when a request is routed. If the caller may perform the action only on
-//! some nodes, [`Access`] records that, and the code that looks up a node or one of its resources
-//! checks again.
-//!
-//! An unknown attribute of a caller or resource never grants access, not even under `not`.
+//! The policy is evaluated when a request is routed. If the caller is allowed the action only on
+//! some nodes, [`Access`] records this limit. The code that later looks up a node, or a resource of
+//! a node such as a port, then evaluates the policy again for that node.
 
 mod explain;
 mod file;
@@ -22,13 +18,14 @@ use axum::http::StatusCode;
 use language::{Caller, Fact, Resource};
 use std::sync::Arc;
 
-/// A policy name, as in `baremetal:node:get`; each route of the table names one.
+/// The name of a policy rule, such as `baremetal:node:get`. Each route of the API names the action
+/// that it needs.
 pub(crate) type Action = &'static str;
 
 /// The action of routes that need no authorization.
 pub(crate) const PUBLIC: Action = "public";
 
-/// Actions of the deploy agents, which need no identity.
+/// The actions that the deploy agent in a machine calls. They need no authentication.
 const OF_AGENTS: [Action; 3] = [
     "baremetal:node:ipa_heartbeat",
     "baremetal:driver:ipa_lookup",
@@ -38,7 +35,8 @@ const OF_AGENTS: [Action; 3] = [
 /// The rule for seeing a node, and what belongs to it.
 const SEE: Action = "baremetal:node:get";
 
-/// The rule for seeing all fields of a node. For other callers, some fields have their own rules.
+/// The rule for seeing all fields of a node. If this rule refuses a caller, some fields are each
+/// checked against a rule of their own.
 const ALL_FIELDS: Action = "baremetal:node:get:filter_threshold";
 
 /// The rule for seeing the properties of volume targets.
@@ -48,7 +46,8 @@ pub(crate) const TARGETS: Action = "baremetal:volume:view_target_properties";
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ResourceOwnership {
     facts: Resource,
-    /// The rule for seeing the resource. If `None`, every caller who is allowed the action sees it.
+    /// The rule for seeing the resource. If `None`, every caller who is allowed the request's
+    /// action can see the resource.
     see: Option<Action>,
 }
 
@@ -76,7 +75,7 @@ impl ResourceOwnership {
         Self::of(SEE, [])
     }
 
-    /// For a node with this owner and lessee, or one of its resources.
+    /// For a node with this owner and lessee, or for a resource of that node, such as a port.
     pub(crate) fn to(owner: Option<&str>, lessee: Option<&str>) -> Self {
         Self::of(SEE, [("node.owner", owner), ("node.lessee", lessee)])
     }
@@ -110,7 +109,7 @@ impl ResourceOwnership {
 /// The permissions of a request's caller.
 #[derive(Clone, Debug)]
 pub(crate) struct Access {
-    /// `None`: everything is allowed.
+    /// The caller and the policy to check the caller against. `None`: everything is allowed.
     person: Option<(Arc<Person>, Policy)>,
     /// The action is allowed only on some resources.
     is_limited: bool,
@@ -119,7 +118,7 @@ pub(crate) struct Access {
     /// The caller is Nova.
     is_compute: bool,
     action: Action,
-    /// An alternative action that suffices for the caller's own resources.
+    /// A variant of `action` that is enough if the resource belongs to the caller's project.
     own_action: Option<Action>,
 }
 
@@ -139,7 +138,8 @@ impl Caller for PolicyCaller<'_> {
             "user_domain_id" => (person.user_domain_id.as_deref(), Fact::Unknown),
             "is_admin_project" => (flag(!person.is_outside_admin_project), Fact::Unknown),
             "is_public_api" => (flag(self.is_public_api), Fact::Unknown),
-            // A token has only one of these scopes.
+            // A token has only one scope (domain, project or system), so the attributes of the
+            // other scopes have no value.
             "domain_id" => (person.domain_id.as_deref(), Fact::Nothing),
             "project_id" => (person.project_id.as_deref(), Fact::Nothing),
             "project_name" => (person.project_name.as_deref(), Fact::Nothing),
@@ -197,7 +197,8 @@ fn self_owned_action(action: Action) -> Option<Action> {
 enum ActionTarget {
     /// The action creates a resource that the caller will own.
     New,
-    /// The action is on an existing resource, and is checked again after the lookup.
+    /// The action is on an existing resource. The policy is checked again after that resource has
+    /// been looked up.
     Owned,
     /// The action is on a resource that no project can own.
     Unowned,
@@ -328,11 +329,12 @@ impl Access {
         of.see.is_none_or(|see| self.check_also(see, || of).is_ok())
     }
 
-    /// Returns the project that will own the resources that the caller creates, if the caller is
-    /// limited (allowed the action only on some resources). Returns `None` for other callers.
+    /// If the caller is limited (allowed the action only on some resources), returns the caller's
+    /// project, which will own the resources that the caller creates. Returns `None` for other
+    /// callers.
     ///
     /// # Errors
-    /// 403 for a limited caller without a project, which has a domain-scoped token.
+    /// 403 if a limited caller has no project, which is the case with a domain-scoped token.
     pub(crate) fn project(&self) -> Result<Option<&str>, ApiError> {
         match &self.person {
             Some((person, _)) if self.is_limited => match person.project_id.as_deref() {

@@ -20,8 +20,8 @@ pub(super) const CALLER_ATTRIBUTES: &[&str] = &[
     "is_public_api",
 ];
 
-/// The resource attributes that rules can check. The last is an Ironic option that baton does not
-/// have; it is treated as in Ironic's default configuration.
+/// The resource attributes that rules can check. `config.service_project_name` is an Ironic option
+/// that baton does not have; baton behaves as Ironic does with the option's default.
 pub(super) const RESOURCE_ATTRIBUTES: &[&str] = &[
     "node.owner",
     "node.lessee",
@@ -31,8 +31,8 @@ pub(super) const RESOURCE_ATTRIBUTES: &[&str] = &[
     "config.service_project_name",
 ];
 
-/// Prefix of the rules for single steps. By default there are none, and any caller who may run
-/// steps may run every step.
+/// Prefix of the rules for single deploy, clean or service steps. By default there are no such
+/// rules, so a caller who is allowed to run steps is allowed to run every step.
 pub(super) const STEP_RULE_PREFIX: &str = "baremetal:step:execute:";
 
 /// Rules of Ironic that baton does not evaluate, with the reason.
@@ -67,7 +67,7 @@ pub(super) const SHARED: &[(&str, &str)] = &[
     ("public_api", "is_public_api:True"),
     ("show_password", "!"),
     ("show_instance_secrets", "!"),
-    // Any domain administrator can create a project of this name, so the domain is checked too.
+    // Any domain administrator can create a project named `service`, so the domain is checked too.
     (
         "service_role",
         "role:service and project_name:service and project_domain_id:default",
@@ -106,7 +106,8 @@ pub(super) const SHARED: &[(&str, &str)] = &[
     ),
 ];
 
-/// Rules, each with the actions that it holds for, without `baremetal:` in front.
+/// The default rules of the actions: each entry is a rule and the actions that it applies to. The
+/// action names omit the prefix `baremetal:`.
 pub(super) const ACTIONS: &[(&str, &[&str])] = &[
     // The deploy agents in the machines have no account.
     (
@@ -177,8 +178,8 @@ pub(super) const ACTIONS: &[(&str, &[&str])] = &[
         "rule:system_reader or role:service or True:%(runbook.public)s or project_id:%(runbook.owner)s and role:reader",
         &["runbook:get"],
     ),
-    // Also for members, as Ironic's manual says (`doc/source/admin/runbooks.rst`). Ironic's own
-    // rule omits them.
+    // Members are also allowed to use runbooks, as Ironic's manual says
+    // (`doc/source/admin/runbooks.rst`), although Ironic's own rule omits members.
     (
         "rule:system_member or role:service or role:member and (True:%(runbook.public)s or project_id:%(runbook.owner)s)",
         &["runbook:use"],
@@ -216,7 +217,8 @@ pub(super) const ACTIONS: &[(&str, &[&str])] = &[
         "rule:system_reader or role:admin",
         &["volume:view_target_properties"],
     ),
-    // Lists have only what the caller may see.
+    // These actions can be allowed broadly, because a list contains only the items that the caller
+    // is allowed to see.
     (
         "role:reader or role:service",
         &[
@@ -324,8 +326,8 @@ pub(super) const ACTIONS: &[(&str, &[&str])] = &[
         "rule:system_user or rule:owner_manager or rule:lessee_manager",
         &["volume:create", "volume:delete"],
     ),
-    // Not in Ironic. These are checked only for callers who act for a project
-    // (`resource/authority.rs`).
+    // Ironic does not have these actions. They guard values that only operators should set, and are
+    // checked only for callers who act for a project (`resource/authority.rs`).
     (
         "rule:system_user",
         &["reserved:switch", "reserved:conductor", "reserved:uuid"],

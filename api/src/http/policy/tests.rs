@@ -16,8 +16,9 @@ fn person(roles: &[&str], project: Option<&str>) -> Identity {
     }))
 }
 
-/// Returns the nodes on which the action is allowed: `free` all, `own` owned, `lent` owned or
-/// leased, `no` none.
+/// Returns a word for the nodes on which the action is allowed: `free` for all nodes, `own` for
+/// those that the caller's project owns, `lent` for those that it owns or leases, and `no` for
+/// none.
 fn verdict(identity: &Identity, action: Action) -> &'static str {
     let Ok(access) = Access::new(&Policy::default(), identity, action) else {
         return "no";
@@ -183,7 +184,8 @@ fn agents_can_be_kept_out() {
     }
 }
 
-/// Rules of baton that allow more than Ironic's, with the reason in `rules.rs`.
+/// The actions for which baton's default rule allows more than Ironic's. `rules.rs` gives the
+/// reason.
 const WIDER: [&str; 1] = ["baremetal:runbook:use"];
 
 /// Compares with the Ironic that `scripts/setup` installs.

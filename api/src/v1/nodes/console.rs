@@ -1,4 +1,5 @@
-//! `/v1/nodes/{node}/states/console`, and below it baton's own paths to read, search and type.
+//! `/v1/nodes/{node}/states/console`, and the paths below it, which Ironic does not have: they read
+//! the console's output, search that output, and send keystrokes.
 
 use crate::audit::KEYSTROKES;
 use crate::cluster::{Cluster, Handle, node_tenancy};
@@ -17,7 +18,8 @@ use baton_model::port::console::{ConsoleRequest, ConsoleResponse, Cursor, KEYS_M
 use baton_model::port::node::{NodeRequest, NodeResponse};
 use serde_json::{Value, json};
 
-/// Checks that all conductors support serial consoles, because any of them may take over the node.
+/// Checks that all conductors support serial consoles, because any conductor might take over the
+/// node. They do from `level()` 2, the cluster's data format version.
 fn check_level(cluster: &Cluster) -> Result<(), ApiError> {
     if cluster.state().level() < 2 {
         return Err(ApiError::bad(
@@ -27,7 +29,8 @@ fn check_level(cluster: &Cluster) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// An older conductor would refuse all work for a Redfish node with this console interface.
+/// Refuses the IPMI, SSH and graphical console interfaces for a Redfish node until all conductors
+/// are upgraded. An older conductor would refuse every operation on such a node.
 pub(super) fn check_interface(
     cluster: &Cluster,
     driver: &str,
@@ -86,7 +89,8 @@ fn cursor(text: &str) -> Result<Cursor, ApiError> {
 
 /// `console_info` of a graphical console.
 async fn graphical(cluster: &Cluster, call: &Call, node: &NodeRecord) -> Result<Value, ApiError> {
-    // The link and the errors have the address of the BMC.
+    // The link and the error messages contain the BMC's address, so they need the permission to see
+    // `driver_info`.
     const RULE: &str = "baremetal:node:get:driver_info";
     let viewer = match call.access.check_also(RULE, || node_tenancy(node)) {
         Ok(_) => match console_request(cluster, call, node, ConsoleRequest::Viewer).await? {
@@ -106,8 +110,8 @@ async fn graphical(cluster: &Cluster, call: &Call, node: &NodeRecord) -> Result<
 }
 
 /// Returns the node with `vnc_host` and `vnc_port` in its `driver_internal_info`, where Nova
-/// expects them. They are not stored: after a takeover, a stored port could lead to another
-/// machine.
+/// expects them. The two values are not stored: after another conductor has taken over the node, a
+/// stored TCP port could lead to the console of another machine.
 pub(super) async fn with_vnc_port(
     cluster: &Cluster,
     call: &Call,
@@ -145,7 +149,8 @@ pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError>
         Ipmi | Ssh if node.console_enabled && check_level(&cluster).is_ok() => {
             match console_request(&cluster, &call, &node, ConsoleRequest::Url).await? {
                 ConsoleResponse::Url(Some(url)) => json!({"type": "socat", "url": url}),
-                // Nova then reports to its user that there is no serial console.
+                // There is no `socat` URL. For any other type, Nova reports to its user that there
+                // is no serial console.
                 _ => json!({"type": "baton", "url": location(&call) + "/output"}),
             }
         }
@@ -170,7 +175,8 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
                         .map_err(|error| ApiError::bad(error.to_string()))?;
                 }
                 Ipmi | Ssh | Graphical | Fake => {}
-                // The node's interface was changed while the console was enabled.
+                // Disabling is always allowed, because the node's console interface can have been
+                // changed while the console was enabled.
                 _ if node.console_enabled && !enabled => {}
                 _ => return Err(unsupported(node, "console").into()),
             }
@@ -195,7 +201,8 @@ pub(crate) async fn output(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     else {
         return Err(ApiError::unexpected_reply());
     };
-    // The errors of a BMC name its address and its user.
+    // The error text is replaced for callers without this permission, because it contains the BMC's
+    // address and user name.
     let action = "baremetal:node:get:last_error";
     if problem.is_some() && !call.access.allows(action, || node_tenancy(&node)) {
         problem = Some("no session with the BMC".to_owned());

@@ -1,9 +1,9 @@
 //! The fields of a node (Ironic `api/controllers/v1/node.py`): a field that is not in [`NODES`]
 //! does not exist for clients.
 //!
-//! A new field that baton only stores for its users needs one row, `Row::kept(…)`; no other code
-//! and no storage format changes. If the field comes with a new microversion, that becomes
-//! [`MAX`](crate::http::version::MAX).
+//! A new field that baton only stores for its users needs one row, `Row::kept(…)`. No other code
+//! and no storage format has to change. If the field comes with a new microversion, raise
+//! [`MAX`](crate::http::version::MAX) to that version.
 
 use super::filters::FILTERS;
 use super::node::Node;
@@ -27,7 +27,7 @@ use uuid::Uuid;
 
 type Row = Field<Node>;
 
-/// `<slot>_interface`
+/// Declares the field for one kind of hardware interface, such as `boot_interface`.
 macro_rules! interface {
     ($name:literal, $since:literal, $slot:ident) => {
         Row::own($name, $since, |o, n, _| {
@@ -95,7 +95,8 @@ pub(crate) static NODES: Resource<Node> = Resource {
             .masked_for(|n, access| may(access, "baremetal:node:update:driver_info", n))
             .stored(Form::Object, |d, v| d.edit(NodeEdit::DriverInfo(json_of(&v)))).settable().unsortable(),
         Row::own("driver_internal_info", 3, |o, n, _| o.json(&n.driver_internal_info)).masked().unsortable(),
-        // Not masked by Ironic either: it holds the users' own free-form data.
+        // Secrets in `extra` are not masked, as in Ironic: the field holds the users' own free-form
+        // data.
         Row::kept("extra", 1, Form::Object).default("{}").settable().unsortable(),
         Row::own("fault", 42, |o, n, _| o.opt_str(n.fault.map(|fault| fault.as_str()))),
         Row::kept("health", 109, Form::ReadOnly),
@@ -193,8 +194,8 @@ fn json_of(value: &Value) -> Json {
 
 // --- Forms ---------------------------------------------------------------------------------------
 
-/// Validates that a driver or interface name is a string. Whether it exists is checked with the
-/// whole node.
+/// Validates that a driver or interface name is a string. Whether such a driver or interface exists
+/// is checked later, when the whole node is validated.
 fn word(_: &Call, name: &str, value: &Value) -> Result<Value, String> {
     let types = if name == "driver" {
         "'string'"
@@ -290,8 +291,8 @@ fn check_name(edit: &ItemEdit<'_>) -> Result<(), ApiError> {
     }))
 }
 
-/// Sizes are whole numbers of 0 or more, also as texts (Ironic `objects/node.py`,
-/// `_validate_property_values`).
+/// Checks that the sizes in `properties` are whole numbers of 0 or more, given as JSON numbers or
+/// strings (Ironic `objects/node.py`, `_validate_property_values`).
 fn check_sizes(edit: &ItemEdit<'_>) -> Result<(), ApiError> {
     const FIELD: &str = "properties";
     let Some(after) = edit.after.get(FIELD) else {
@@ -332,9 +333,10 @@ fn name_parent(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Requires a patch to set `redfish_password` if it could activate a stored `redfish_ssh_command`
-/// by changing the console interface. The command runs with that password, and baton versions
-/// without SSH consoles allow callers who do not know the password to store a command.
+/// A change of the console interface can activate a stored `redfish_ssh_command`, which then runs
+/// with the node's `redfish_password`. Older baton versions, without SSH consoles, let a caller
+/// store such a command without knowing the password. So a patch that could activate the command
+/// must also set `redfish_password`.
 fn check_stored_command(edit: &ItemEdit<'_>) -> Result<(), ApiError> {
     let [before, after] = [&edit.before, &edit.after]
         .map(|node| node.get("console_interface").and_then(Value::as_str));

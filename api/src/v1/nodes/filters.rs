@@ -106,7 +106,8 @@ pub(super) static FILTERS: &[Filter<Node>] = &[
         s.test(move |_, node| node.chassis_uuid == Some(chassis));
         Ok(())
     }),
-    // Children are hidden unless they are asked for.
+    // Nodes with a `parent_node` are listed only if the request has `include_children` or
+    // `parent_node`.
     Filter::<Node>::new("include_children", 83, |s, param| {
         let hidden = !parse_flag(param.key, param.value)?;
         if hidden && param.call.query.get("parent_node").is_none() {
@@ -120,7 +121,8 @@ pub(super) static FILTERS: &[Filter<Node>] = &[
         s.test(move |_, node| node.parent_node == Some(parent));
         Ok(())
     }),
-    // At most one node has this instance, so the other filters are ignored.
+    // At most one node has this `instance_uuid`. As that node is the whole result, the other
+    // filters are ignored.
     Filter::new("instance_uuid", 1, |s, param| {
         let found = param.state.node_by_instance(uuid(param)?);
         let found = found.map(|node| Node::of(param.state, node.serial, node));

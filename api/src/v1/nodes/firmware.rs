@@ -11,7 +11,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use serde_json::{Map, Value, json};
 
-/// Fields of a setting besides its name and links, as a list shows them.
+/// The fields that a list without `detail` shows for each BIOS setting, besides its name and links.
 const SHORT: [&str; 3] = ["value", "created_at", "updated_at"];
 
 /// The BIOS settings or firmware components of a node, by name. All rows share the two times.
@@ -66,7 +66,7 @@ fn setting(call: &Call, node: &NodeRecord, table: &Table, name: &str, fields: &[
     Value::Object(shown)
 }
 
-/// The fields of a setting for this version.
+/// Returns the fields that a BIOS setting has in the request's microversion.
 fn all_fields(call: &Call) -> Vec<&'static str> {
     let mut fields = SHORT.to_vec();
     if call.version.has(74) {

@@ -15,7 +15,7 @@ use crate::v1::object::{CREATED, ObjectItem, Row, Source, UUID, shown};
 use baton_model::object::Kind;
 use baton_model::url::{MASK, replace_urls};
 
-/// Longest event of a plain list, in characters.
+/// In a list without `detail`, the text of an event is truncated to this many characters.
 const EVENT_CHARS: usize = 255;
 
 pub(crate) static HISTORY: Resource<ObjectItem> = Resource {
@@ -25,7 +25,7 @@ pub(crate) static HISTORY: Resource<ObjectItem> = Resource {
     fields: &[
         UUID,
         CREATED,
-        // One link only, as in Ironic.
+        // Only the `self` link, without `bookmark`, as in Ironic.
         Row::own("links", 1, |o, row, render| {
             let node = row.node.map(|node| node.to_string()).unwrap_or_default();
             o.raw("[{\"href\":\"").raw(render.base).raw("/v1/nodes/");
@@ -62,8 +62,8 @@ fn write_event<'a>(out: &'a mut Out, row: &ObjectItem, render: &RenderContext<'_
         event = replace_urls(&event, |_| format!("//{MASK}"));
     }
     if render.brief {
-        // Masks before truncating, because a URL cut within its password looks like a URL without
-        // credentials.
+        // Masks the credentials in URLs before truncating. A URL that is cut in the middle of its
+        // password would not be recognized as having credentials, and would stay unmasked.
         event = replace_urls(&event, |url| url.to_string());
         event = event.chars().take(EVENT_CHARS).collect();
     }

@@ -45,8 +45,8 @@ impl From<machine::Indicator> for Indicator {
     }
 }
 
-/// Returns the indicators of a node. They are read from the BMC each time, because they can be
-/// switched at the machine without any notification.
+/// Returns the indicators of a node. They are read from the BMC each time, because somebody at the
+/// machine can turn them on or off without baton being notified.
 async fn lights(
     cluster: &Cluster,
     call: &Call,

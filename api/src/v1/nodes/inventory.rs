@@ -1,5 +1,5 @@
-//! `GET /v1/nodes/{node}/inventory`: the result of the last inspection. Without one the response is
-//! 404, which makes Metal3 start an inspection.
+//! `GET /v1/nodes/{node}/inventory`: the result of the last inspection. If there is no result, the
+//! response is 404, which makes Metal3 start an inspection.
 
 use crate::cluster::Handle;
 use crate::http::call::Call;

@@ -25,13 +25,13 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 
-/// `PATCH` and `DELETE` of the collection.
+/// Refuses `PATCH` and `DELETE` of `/v1/nodes`, because the path names no node.
 pub(crate) async fn without_node(_call: Call) -> Result<Reply, ApiError> {
     Err(ApiError::missing("node_ident"))
 }
 
-/// Returns the URL that shows the progress of accepted work. As in Ironic, it has the identifier
-/// that the client used.
+/// Returns the URL at which a client can follow the progress of an accepted operation. As in
+/// Ironic, the URL names the node as the request did, by name or by UUID.
 fn states_location(call: &Call) -> String {
     format!("{}/v1/nodes/{}/states", call.base, call.segment(0))
 }

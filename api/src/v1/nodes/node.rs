@@ -28,10 +28,10 @@ pub(crate) struct Node {
     record: Arc<NodeRecord>,
     /// Host name of the node's conductor.
     pub(crate) conductor: Option<Box<str>>,
-    /// Host name of the lock's holder.
+    /// Host name of the conductor that holds the node's lock.
     pub(crate) reservation: Option<Box<str>>,
-    /// The power state to show to Nova, if it differs from the recorded one because of a pending
-    /// power event.
+    /// The power state to show to Nova in place of the recorded one. While the event that tells
+    /// Nova of a power change is not delivered yet, Nova is shown the state from before the change.
     compute_power_state: Option<PowerState>,
 }
 
@@ -44,7 +44,8 @@ impl Deref for Node {
 }
 
 impl From<Arc<NodeRecord>> for Node {
-    /// Leaves the fields that depend on the rest of the state unset.
+    /// Leaves `conductor`, `reservation` and `compute_power_state` unset, because they cannot be
+    /// derived from the record alone.
     fn from(record: Arc<NodeRecord>) -> Self {
         Self {
             record,
@@ -69,8 +70,8 @@ impl Item for Node {
     }
 
     fn of(state: &ClusterState, _: u64, record: &Arc<NodeRecord>) -> Self {
-        // Users can interrupt work that waits for the machine, so its lock is not shown as a
-        // reservation.
+        // `intent` is the node's lock. Users can interrupt an operation while it waits for the
+        // machine, so during that wait the lock is not shown as a reservation.
         let lock = record.intent.as_ref().filter(|_| !record.waits_with_lock());
         Self {
             conductor: state.owner(record).map(|owner| state.host_of(owner)),
@@ -123,8 +124,8 @@ impl Item for Node {
                     PowerState::Error => "\"error\"",
                 });
             }
-            // After a fault, the reason has the same text as `last_error`, which includes the BMC's
-            // address.
+            // After a fault, `maintenance_reason` has the same text as `last_error`, which includes
+            // the BMC's address. Without a fault, there is nothing to hide.
             "maintenance_reason" if self.fault.is_none() => return None,
             "last_error" | "maintenance_reason" => (
                 "baremetal:node:get:last_error",
@@ -158,7 +159,8 @@ pub(crate) struct Draft {
     edits: Vec<NodeEdit>,
     /// The wanted driver.
     pub(crate) driver: Option<Box<str>>,
-    /// The wanted interfaces; an empty name is the driver's default.
+    /// The wanted interface for each slot (boot, power, …). An empty name selects the driver's
+    /// default.
     pub(crate) slots: Vec<(Slot, Box<str>)>,
 }
 
@@ -205,7 +207,7 @@ impl Draft {
 /// The field with the name of a node's instance.
 const INSTANCE_NAME: &str = "instance_name";
 
-/// The name that the compute service gave the instance.
+/// Returns the name that Nova gave the instance.
 fn display_name(instance_info: &Map<String, Value>) -> Option<&str> {
     let name = instance_info.get("display_name")?.as_str()?;
     (!name.is_empty() && name.chars().count() <= 255).then_some(name)
@@ -234,8 +236,8 @@ impl Editable for Node {
             "properties" => "baremetal:node:update:properties",
             "retired" | "retired_reason" => "baremetal:node:update:retired",
             "shard" => "baremetal:node:update:shard",
-            // Cinder treats the node's UUID as that of a server, and baton uses the attachments of
-            // that server.
+            // Cinder treats the node's UUID as the UUID of a server, and baton uses that server's
+            // volume attachments. A caller who chooses the UUID thus chooses the attachments.
             "uuid" => CHOOSE_UUID,
             "driver" => "baremetal:node:update:driver_interfaces",
             field if field.ends_with("_interface") => "baremetal:node:update:driver_interfaces",
@@ -297,8 +299,9 @@ impl Editable for Node {
             let driver = draft.driver.as_ref().unwrap_or(&self.driver);
             check_driver(cluster, driver, &draft.record.conductor_group)?;
         }
-        // From API version 1.39, a waiting inspection is shown as `inspect wait`. So for these
-        // clients `inspecting` means that the node is busy and cannot be changed.
+        // From API version 1.39, an inspection that waits for the machine is shown as
+        // `inspect wait`. So for clients with 1.39 or later, `inspecting` means that the node is
+        // busy and cannot be changed.
         if call.version.has(39)
             && self.provision_state == ProvisionState::Inspecting
             && !self.maintenance
@@ -373,7 +376,8 @@ impl Node {
             draft.edit(NodeEdit::Driver(driver));
             composed
         } else {
-            // Interfaces that the patch does not name stay, even where they are no longer enabled.
+            // Interfaces that the patch does not name are kept, even if the configuration no longer
+            // enables them.
             let changed = draft
                 .slots
                 .iter()

@@ -138,8 +138,8 @@ pub(crate) fn method_name(call: &Call) -> &str {
     }
 }
 
-/// Merges the arguments of the body with those of the query, which clients use for a GET or DELETE
-/// without a body.
+/// Merges the arguments in the body with the query parameters. Clients use query parameters for GET
+/// and DELETE, which have no body.
 fn arguments(call: &Call) -> Result<Map<String, Value>, ApiError> {
     let mut all: Map<String, Value> = call
         .query
@@ -194,7 +194,7 @@ pub(crate) async fn call(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     }
 }
 
-// --- Arguments ----------------------------------------------------------------------------------
+// --- Arguments -----------------------------------------------------------------------------------
 
 fn fake(method: &VendorMethod, given: &Map<String, Value>) -> Result<Reply, ApiError> {
     let Some(bar) = given.get("bar") else {
@@ -315,7 +315,7 @@ fn subscription(mut given: Map<String, Value>) -> Result<Map<String, Value>, Api
     Ok(given)
 }
 
-// --- Work ---------------------------------------------------------------------------------------
+// --- Work ----------------------------------------------------------------------------------------
 
 /// One passthru call of one node.
 struct PassthruCall<'a> {
@@ -326,7 +326,7 @@ struct PassthruCall<'a> {
     is_async: bool,
 }
 
-/// The subscriptions of a BMC.
+/// The Redfish event subscriptions of a BMC.
 struct Subscriptions(Map<String, Value>);
 
 impl Subscriptions {
@@ -374,7 +374,8 @@ impl PassthruCall<'_> {
         })
     }
 
-    /// Creates a subscription, and responds with the BMC's new entry that has the same destination.
+    /// Creates an event subscription. The response is the subscription in the BMC's list that was
+    /// not there before and has the requested `Destination`.
     async fn subscribe(&self, request: Map<String, Value>) -> Result<Reply, ApiError> {
         let before = self.subscriptions().await?;
         let destination = request.get("Destination").cloned();

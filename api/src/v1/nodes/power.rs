@@ -15,7 +15,8 @@ use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{Caller, NodeRequest};
 use serde_json::Value;
 
-/// Longest timeout of a soft request. A day is more than any operating system takes to shut down.
+/// Maximum `timeout` of a soft power request, in seconds. A day is more than any operating system
+/// takes to shut down.
 const TIMEOUT_S_MAX: u64 = 86_400;
 
 /// Appended to the error message for an unknown target.
@@ -82,8 +83,9 @@ pub(crate) async fn inject_nmi(cluster: Handle, call: Call) -> Result<Reply, Api
     Ok(Reply::done(None))
 }
 
-/// Whether the caller looks like Nova. Nova must not switch a held node (one whose power state
-/// waits for an operator's decision), even if `[notifier] compute_user` is not set.
+/// Whether the caller looks like Nova by its role or user name. This guess protects held nodes even
+/// if `[notifier] compute_user` is not set. A node is held if its machine is in an unexpected power
+/// state and baton waits for an operator's decision. Nova must not power such a machine on or off.
 fn may_be_compute(call: &Call) -> bool {
     call.access.is_service() || call.user.as_deref() == Some("nova")
 }

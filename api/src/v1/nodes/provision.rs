@@ -45,7 +45,8 @@ const KNOWN: [&str; 8] = [
 /// Handles `PUT …/states/provision`.
 pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiError> {
     if call.is_body_deferred() {
-        // Only a caller who may provision this node gets the memory for a config drive.
+        // The body is large and can contain a config drive. It is read into memory only after
+        // checking that the caller is allowed to provision this node.
         cluster.node(&call).await?;
         call.read_body().await?;
     }
@@ -62,8 +63,9 @@ pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiErr
         if node.lock_against_edits(cluster.state().level()).is_none() {
             return Err(error);
         }
-        // The verb may become valid when the running work ends or starts to wait for the machine.
-        // If that does not happen in time, the error reports the lock.
+        // The verb might become valid when the running operation ends or starts to wait for the
+        // machine, so wait for that. If the deadline passes first, the error says that the node is
+        // locked.
         cluster.until_moved(&node, deadline).await?;
         node = cluster.node(&call).await?;
     }
@@ -109,7 +111,8 @@ pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiErr
 
 /// Hashes a rescue password for the machine. baton never stores the password itself.
 fn hash(password: &str, entropy: &dyn Entropy) -> Result<String, ApiError> {
-    // The hashing time grows with the square of the length.
+    // The length is limited because the hashing time grows with the square of the password's
+    // length.
     const BYTES_MAX: usize = 255;
     let refuse = || {
         ApiError::bad(format!(
@@ -193,8 +196,8 @@ fn expand(
     Ok(chooser)
 }
 
-/// Returns the microversion that introduced a verb. `deploy` and `undeploy` are newer aliases of
-/// older verbs.
+/// Returns the microversion that introduced a verb. `word` is the verb as the client wrote it:
+/// `deploy` and `undeploy` are newer aliases of `active` and `deleted`.
 fn since(verb: Verb, word: &str) -> u16 {
     match verb {
         Verb::Deploy if word == "deploy" => 73,

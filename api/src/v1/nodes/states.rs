@@ -8,7 +8,7 @@ use crate::http::reply::Reply;
 use crate::resource::edit::item;
 use crate::resource::select::Selection;
 
-/// The fields of the response. Each is shown from the microversion that introduced it.
+/// The fields of the response. A field is shown only if the request's microversion has it.
 const FIELDS: [&str; 11] = [
     "console_enabled",
     "last_error",

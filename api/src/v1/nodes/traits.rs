@@ -8,7 +8,7 @@ use crate::resource::form::is_trait;
 use baton_model::node::edit::NodeEdit;
 use serde_json::{Value, json};
 
-/// Most traits of one node (Ironic `api/controllers/v1/node.py`).
+/// Maximum number of traits of one node (Ironic `api/controllers/v1/node.py`).
 const TRAITS_MAX: usize = 50;
 
 /// A change to the traits of a node or a runbook.
@@ -99,13 +99,13 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     Ok(Reply::of(&json!({"traits": node.traits})))
 }
 
-/// `PUT …/traits`: replaces all.
+/// `PUT …/traits`: replaces all traits of the node.
 pub(crate) async fn replace(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     store(&cluster, &call, TraitEdit::Replace(wanted(&call)?)).await?;
     Ok(Reply::done(None))
 }
 
-/// `DELETE …/traits`: all.
+/// `DELETE …/traits`: removes all traits of the node.
 pub(crate) async fn clear(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     store(&cluster, &call, TraitEdit::Replace(Vec::new())).await?;

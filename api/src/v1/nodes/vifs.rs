@@ -1,6 +1,6 @@
-//! `/v1/nodes/{node}/vifs`: which virtual interface of an instance uses which port or port group.
-//! Work on the node connects them. With the network interfaces `noop` and `ironic-networking`
-//! nothing is stored, as in Ironic.
+//! `/v1/nodes/{node}/vifs`: records which virtual interface (VIF) of an instance uses which port or
+//! port group. An operation on the node, such as a deployment, then binds the VIFs in Neutron. If
+//! the node's network interface is `noop` or `ironic-networking`, nothing is stored, as in Ironic.
 
 use crate::cluster::{Change, Handle};
 use crate::http::call::Call;
@@ -38,9 +38,9 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
 struct PortCandidate<'a> {
     port: &'a Arc<Object>,
     vif: Option<String>,
-    /// The group of a port.
+    /// The port group that this port is a member of.
     group: Option<Uuid>,
-    /// A port that machines can boot from.
+    /// Whether the machine can boot over this port with PXE.
     has_pxe: bool,
     physical_network: Option<Box<str>>,
 }
@@ -59,9 +59,10 @@ impl<'a> PortCandidate<'a> {
     }
 }
 
-/// Chooses the port or port group for a VIF: the requested one, or a free one. Candidates in the
-/// VIF's `physical` networks come first, then groups, then PXE ports (Ironic
-/// `drivers/modules/network/common.py`, `get_free_port_like_object`).
+/// Chooses the port or port group for a VIF: the one in `wanted`, or else a free one. `physical`
+/// lists the physical networks of the VIF. Candidates in one of these networks are preferred, then
+/// port groups, then ports with PXE (Ironic `drivers/modules/network/common.py`,
+/// `get_free_port_like_object`).
 fn free_port(
     state: &ClusterState,
     node: &NodeRecord,
@@ -94,8 +95,8 @@ fn free_port(
         };
         fits && place.vif.is_none() && wanted.is_none_or(|wanted| wanted == (kind, id))
     };
-    // Whether the port is in one of the `physical` networks; `None` if unknown. A group defaults to
-    // the network of its ports.
+    // Whether the candidate is in one of the `physical` networks; `None` if unknown. A port group
+    // without a physical network of its own uses that of its ports.
     let reaches = |place: &PortCandidate<'_>| {
         let of_ports = || members(place.port.id).find_map(|port| port.physical_network.as_ref());
         let own = place.physical_network.as_ref().or_else(of_ports)?;
@@ -124,7 +125,7 @@ fn free_port(
     })
 }
 
-/// The change that gives a port or port group a VIF, or takes it away.
+/// Returns the change that records `vif` on a port or port group. `None` removes the recorded VIF.
 fn bound(port: &Object, vif: Option<&str>) -> Change {
     Change {
         nodes: port.node.into_iter().collect(),
@@ -135,8 +136,8 @@ fn bound(port: &Object, vif: Option<&str>) -> Change {
     }
 }
 
-/// Returns the physical networks of a VIF's network in Neutron. Fails for a port of another project
-/// than the caller's.
+/// Returns the physical networks of a VIF's network in Neutron. Fails if the VIF's Neutron port
+/// belongs to a project other than the caller's.
 async fn physical_networks(
     cluster: &Handle,
     call: &Call,
@@ -154,7 +155,8 @@ async fn physical_networks(
     }
 }
 
-/// Changes the networks of a machine that is connected already.
+/// Asks the node's conductor to bind or unbind a VIF, if the machine might already be connected to
+/// its networks.
 async fn rewire(
     cluster: &Handle,
     call: &Call,
@@ -163,8 +165,8 @@ async fn rewire(
 ) -> Result<(), ApiError> {
     let state = node.provision_state;
     // A running operation, such as a deployment, binds the VIFs that are in the port records, so an
-    // attach needs no extra request. The operation would not unbind a VIF that was removed from the
-    // records, so a detach does need one.
+    // attach needs no request to the conductor. But the operation would not unbind a VIF that was
+    // removed from the records, so a detach does need a request.
     let is_in_work = state.is_working() || state.is_waiting();
     let may_be_bound = state.is_deployed() || is_in_work && rewiring != Rewiring::Attach;
     if !(may_be_bound && cluster.options().provided.has_networks(node)) {
@@ -263,8 +265,9 @@ async fn remove(
         })?;
         Ok(Some(bound(port, None)))
     };
-    // Checks first that the VIF is attached. Nova detaches VIFs that the undeployment has already
-    // removed, and expects 400 without a wait for the node's lock.
+    // This call changes nothing: it only checks that the VIF is attached. Nova also detaches VIFs
+    // that the undeployment has already removed. Nova then expects 400, without waiting for the
+    // node's lock.
     detach()?;
     rewire(cluster, call, node, Rewiring::Detach(vif.into())).await?;
     cluster

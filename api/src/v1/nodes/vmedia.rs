@@ -1,5 +1,6 @@
-//! `/v1/nodes/{node}/vmedia`. The fake interface accepts requests and does nothing, like Ironic's.
-//! The BMC gets the URL unchanged, so it must be able to reach the image.
+//! `/v1/nodes/{node}/vmedia`. The `fake` management interface accepts requests and does nothing, as
+//! in Ironic. The BMC gets the image's URL unchanged, so the BMC itself must be able to reach that
+//! URL.
 
 use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
@@ -66,8 +67,8 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     let drives = drives.iter().map(|drive| {
         let mut drive = drive.to_map();
         if let Some(Value::String(image)) = drive.get_mut("image") {
-            // The URL of baton's own boot medium is masked, because the image contains the agent
-            // token.
+            // If the medium is the boot ISO that baton serves, its URL is masked, because the ISO
+            // contains the deploy agent's token.
             let url = match image.split_once(&format!("/{id}/")) {
                 Some((conductor, file)) if file.contains("/boot.iso") => {
                     format!("{conductor}/{id}/{MASK}/boot.iso")

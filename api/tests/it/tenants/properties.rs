@@ -1,7 +1,9 @@
-//! Red and blue send random requests, between which the operator does ordinary work.
+//! A property test of tenant isolation. Two Keystone projects, `red` and `blue`, send random
+//! requests. In between, the operator sends ordinary requests.
 //!
-//! A project writes its own name into each reference, as in `blue-image-red` for blue's image named
-//! by red. So the records alone show who has named what, without the authors that baton stores.
+//! Each reference to a resource has the form `OWNER-KIND-WRITER`: `blue-image-red` is an image that
+//! `blue` owns, in a reference that `red` wrote. So the test can tell from the values alone who
+//! wrote each reference, and need not trust baton's own record of the authors.
 
 use super::{ADMIN, BLUE, Machine, RED, Site, bmc, cable, mac, request_as, target, vlan};
 use axum::http::Method;
@@ -21,7 +23,8 @@ use serde_json::{Value, json};
 
 const PROJECTS: [(&str, &str); 2] = [("red", RED), ("blue", BLUE)];
 
-/// The machines, by their numbers.
+/// For each machine, by index: the node field that the operator initially sets, and the project
+/// that it is set to.
 const MACHINES: [(&str, &str); 4] = [
     ("owner", "red"),
     ("owner", "blue"),
@@ -34,20 +37,20 @@ const KINDS: u8 = 22;
 
 #[derive(Clone, Copy, Debug)]
 struct Request {
-    /// Index of the project that sends it.
+    /// Index in `PROJECTS` of the project that sends the request.
     caller: usize,
     kind: u8,
-    /// The machine that it changes.
+    /// Index of the machine that the request changes.
     machine: usize,
-    /// The machine whose cable, VLAN or BMC it names.
+    /// Index of the machine whose switch port, VLAN or BMC address the request refers to.
     named: u8,
-    /// Index of the project whose resource it names.
+    /// Index in `PROJECTS` of the project whose resource the request refers to.
     project: usize,
 }
 
 fn request() -> impl Strategy<Value = Request> {
-    // Two of three requests go to a machine that the caller initially has; the others are refused
-    // early.
+    // Two thirds of the requests go to a machine that the caller initially owns or leases. Requests
+    // for other machines are refused early, so they test less.
     let all = (0..2_usize, 0..KINDS, 0..6_usize, 0..4_u8, 0..2_usize);
     all.prop_map(|(caller, kind, choice, named, project)| Request {
         caller,
@@ -137,8 +140,8 @@ fn objects(state: &ClusterState, node: NodeId) -> Vec<&Object> {
         .collect()
 }
 
-/// Checks that baton would use a resource for a machine only if the resource's own project has
-/// referenced it.
+/// Checks that baton would use a resource (an image, network, volume or VIF) for a machine only if
+/// the project that owns the resource wrote the reference to it.
 fn check_references(state: &ClusterState, node: &NodeRecord) -> Result<(), TestCaseError> {
     let (driver, instance) = (node.driver_info.to_map(), node.instance_info.to_map());
     let text = |value: Option<&Value>| value.and_then(Value::as_str).map(str::to_owned);
@@ -146,7 +149,8 @@ fn check_references(state: &ClusterState, node: &NodeRecord) -> Result<(), TestC
     all.extend(NETWORK_KEYS.map(|key| (text(driver.get(key)), authors::of_driver_info(node, key))));
     let volumes = targets(state, node).into_iter();
     all.extend(volumes.map(|target| (Some(target.volume.into()), target.tenant)));
-    // A VIF is not checked again when it is bound.
+    // baton does not check a VIF's project again when it binds the VIF, so every recorded VIF
+    // counts as used.
     all.extend(ports_and_groups(state, node.id).map(|port| (vif_of(port), Tenant::default())));
     for (reference, tenant) in all {
         let Some(reference) = reference else { continue };
@@ -168,8 +172,8 @@ fn check_references(state: &ClusterState, node: &NodeRecord) -> Result<(), TestC
     Ok(())
 }
 
-/// Checks that cables and VLANs are where the operator put them, and that a VLAN stays only with
-/// its first project.
+/// Checks that switch ports and VLANs are as the operator set them. Also checks that a port keeps
+/// its VLAN only while the machine's initial project still owns or leases the machine.
 fn check_ports(state: &ClusterState, machines: &[Machine]) -> Result<(), TestCaseError> {
     for port in state.objects().after(Kind::Port, None) {
         let body = Value::Object(port.body.to_map());
@@ -194,8 +198,8 @@ fn check_ports(state: &ClusterState, machines: &[Machine]) -> Result<(), TestCas
     Ok(())
 }
 
-/// Checks that nodes that the caller neither owns nor leases are unchanged, and that no other node
-/// has claimed their BMCs.
+/// Checks that a request has not changed any node that the caller neither owns nor leases, and that
+/// no other node has claimed the BMC of such a node.
 fn check_undisturbed(
     before: &ClusterState,
     after: &ClusterState,
@@ -225,7 +229,8 @@ async fn run(requests: Vec<Request>) -> Result<(), TestCaseError> {
     let snapshot = || site.0.cluster.state.read().clone();
     for request in requests {
         let before = snapshot();
-        // A machine with an instance is never leased out: the next project would get that instance.
+        // Skips the requests that set the lessee (kinds 0, 1 and 20) if the machine has an
+        // instance, because the new lessee would get that instance.
         let node = site.record(&machines[request.machine]);
         let is_in_use = node.instance_uuid.is_some() || node.provision_state.is_deployed();
         if is_in_use && matches!(request.kind, 0 | 1 | 20) {
@@ -261,7 +266,7 @@ async fn run(requests: Vec<Request>) -> Result<(), TestCaseError> {
 }
 
 proptest! {
-    // Some 4,000 requests, which take a few seconds.
+    // 96 cases of 40 requests on average make about 4,000 requests, which take a few seconds.
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
     #[test]

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::json;
 use std::sync::Arc;
 
-// --- Power --------------------------------------------------------------------------------------
+// --- Power ---------------------------------------------------------------------------------------
 
 /// How the control endpoint changes power.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
@@ -88,7 +88,7 @@ pub(super) async fn set_power_of(State(farm): Farm, body: Bytes) -> Outcome {
     })
 }
 
-// --- Sessions and credentials -------------------------------------------------------------------
+// --- Sessions and credentials --------------------------------------------------------------------
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -131,7 +131,7 @@ pub(super) async fn set_credentials_of(State(farm): Farm, body: Bytes) -> Outcom
     })
 }
 
-// --- The switch ---------------------------------------------------------------------------------
+// --- The switch ----------------------------------------------------------------------------------
 
 pub(super) async fn show_switch(State(farm): Farm) -> Outcome {
     match farm.switch() {

@@ -1,4 +1,5 @@
-//! Routes that set and clear faults, for one machine and for many.
+//! Routes of the BMC simulator's control endpoint that inject and clear faults, for one machine or
+//! for many.
 
 use super::{Farm, Machine, Outcome, Problem, Query, each, parse, view, with};
 use crate::fault::{Fault, FaultKind};

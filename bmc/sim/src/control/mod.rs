@@ -32,7 +32,8 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Maximum size of a request body. The largest valid body, a list of every fault, is below 2 KiB.
+/// Maximum size of a request body. The largest valid body, a list with one fault of each kind, is
+/// below 2 KiB.
 const BODY_MAX: usize = 64 * 1024;
 type Farm = State<Arc<Shared>>;
 type Outcome = Result<Response, Problem>;
@@ -187,7 +188,7 @@ async fn index(State(farm): Farm) -> Outcome {
     }))
 }
 
-// --- Helpers of the routes ---------------------------------------------------------------------
+// --- Helpers of the routes -----------------------------------------------------------------------
 
 fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
     serde_json::from_slice(body).map_err(|error| Problem::bad(format!("the body: {error}")))
@@ -201,7 +202,7 @@ fn with<R>(farm: &Shared, machine: u32, f: impl FnOnce(&mut Bmc, Mono) -> R) -> 
     }
 }
 
-/// The machine that the path names, as `7` or `sim-00007`.
+/// The machine that the URL path names, either by number (`7`) or by name (`sim-00007`).
 struct Machine {
     farm: Arc<Shared>,
     number: u32,
@@ -222,14 +223,15 @@ impl FromRequestParts<Arc<Shared>> for Machine {
 }
 
 impl Machine {
-    /// Responds with the object that `f` returns for the machine's BMC, and the machine's number.
+    /// Calls `f` with the machine's BMC, adds the machine's number to the JSON object that `f`
+    /// returns, and responds with that object.
     fn respond(&self, f: impl FnOnce(&mut Bmc, Mono) -> Value) -> Outcome {
         let mut body = with(&self.farm, self.number, f)?;
         body["machine"] = self.number.into();
         ok(&body)
     }
 
-    /// Responds with a view of the machine.
+    /// Responds with the JSON that `view` returns for the machine.
     fn show(&self, view: fn(&Shared, u32) -> Option<Value>) -> Outcome {
         let missing = || Problem::no_machine(&self.number.to_string(), self.farm.total());
         ok(&view(&self.farm, self.number).ok_or_else(missing)?)

@@ -1,4 +1,5 @@
-//! Parses query strings, and rejects unknown keys.
+//! Parses the query strings of the BMC simulator's control endpoint, and rejects unknown
+//! parameters.
 
 use super::Problem;
 use std::collections::BTreeMap;
@@ -45,7 +46,8 @@ impl Query {
         }
     }
 
-    /// Parses the query of a list, and returns its offset and the machines on the page.
+    /// Parses the parameters `offset` and `limit` of a list request. Returns the offset, and the
+    /// numbers of the machines on the requested page.
     pub(super) fn page(query: Option<&str>, total: u32) -> Result<(u64, Range<u32>), Problem> {
         let query = Self::parse(query, &["offset", "limit"])?;
         let limit = query.number("limit", PAGE)?;

@@ -81,8 +81,9 @@ pub(super) async fn reset_counters(State(farm): Farm) -> Outcome {
     ok(&json!({"reset": farm.total(), "now_ms": now.0}))
 }
 
-/// Returns for each machine the times of the first and the last power read or power command. The
-/// rows are short arrays, because a benchmark requests them for all machines.
+/// Returns two times for each machine: when its BMC first received a power read or power command,
+/// and when it last received one. Each row is an array instead of an object to keep the response
+/// small, because a benchmark requests the rows of all machines.
 pub(super) async fn contacts(State(farm): Farm, RawQuery(query): RawQuery) -> Outcome {
     let (offset, page) = Query::page(query.as_deref(), farm.total())?;
     let mut rows = Vec::new();

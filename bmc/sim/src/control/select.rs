@@ -5,7 +5,7 @@
 use crate::farm::Shared;
 use crate::random::SplitMix;
 
-/// Maximum number of ranges in one selection; more need several requests.
+/// Maximum number of ranges in one selection. A client with more ranges must send several requests.
 const RANGES_MAX: usize = 1000;
 /// Mixed into the seed, so that the selection is independent of the BMCs' own random streams.
 const SELECTION_SEED: u64 = 0x005e_1ec7;

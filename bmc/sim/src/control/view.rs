@@ -1,4 +1,5 @@
-//! JSON representations of machines, journals and faults.
+//! The JSON that the BMC simulator's control endpoint returns for machines, injected faults and
+//! journals. A journal is a machine's log of power commands and power changes.
 
 use crate::bmc::Bmc;
 use crate::farm::Shared;

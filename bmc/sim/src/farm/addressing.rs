@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 /// machines of about 1 KiB each are enough for one process.
 pub(super) const MACHINES_MAX: u32 = 1_000_000;
 
-/// The bound addresses of the machines of one protocol.
+/// The socket addresses on which the BMCs listen for one protocol (IPMI or Redfish).
 #[derive(Clone, Debug)]
 pub(super) enum BoundEndpoints {
     Nowhere,
@@ -19,8 +19,10 @@ pub(super) enum BoundEndpoints {
 }
 
 /// The numbers of machines with IPMI only, with Redfish only, and with both; machines are numbered
-/// in that order. Converts between machine numbers and ordinals. An ordinal is a machine's index
-/// among the machines that speak one protocol.
+/// in that order.
+///
+/// The methods convert between machine numbers and ordinals. An ordinal is a machine's index among
+/// the machines that speak a given protocol.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MachineCounts {
     ipmi: u32,
@@ -119,7 +121,8 @@ pub(super) const fn ordinal_of(first: Ipv4Addr, address: Ipv4Addr) -> Option<u32
     address.to_bits().checked_sub(first.to_bits())
 }
 
-/// The port of BMC number `ordinal`, if the ports start at `first`. 0 lets the system choose.
+/// The port of the BMC with this ordinal, if the ports start at `first`. If `first` is 0, the
+/// result is 0, so that the operating system chooses the port.
 pub(super) fn port_of(first: u16, ordinal: u32) -> u16 {
     let port = u16::try_from(u32::from(first) + ordinal).ok();
     port.filter(|_| first != 0).unwrap_or(0)

@@ -73,10 +73,10 @@ pub enum Guests {
         /// How long a step of the agent takes.
         step: Duration,
     },
-    /// Runs this program once for each machine that is on. Its arguments are the machine's number,
-    /// MAC address and boot source: `disk`, `network` or the URL of the image in the virtual drive.
-    /// The program is killed when the machine is switched off, and the machine is switched off when
-    /// the program exits.
+    /// Runs one instance of this program for each machine that is on. The arguments are the
+    /// machine's number, MAC address and boot source: `disk`, `network` or the URL of the image in
+    /// the virtual drive. The program is killed when the machine is powered off, and the machine is
+    /// powered off when the program exits.
     Program(PathBuf),
 }
 
@@ -111,24 +111,26 @@ pub struct FarmConfig {
     pub trees: Vec<Arc<Tree>>,
     /// Session limits of every BMC.
     pub limits: Limits,
-    /// Delays of every machine.
+    /// How long the power changes of each machine take.
     pub timing: Timing,
     /// The initial power state.
     pub initial: Initial,
-    /// Number of entries that each machine keeps in its power journal, and in its activity log. One
-    /// entry takes about 100 bytes.
+    /// Number of entries that each machine keeps in each of its two logs: the journal (power
+    /// commands and power changes) and the activity log (boots and other events). One entry takes
+    /// about 100 bytes.
     pub journal_capacity: u16,
     /// A simulated network switch that limits the traffic of all BMCs.
     pub switch: Option<SwitchLimits>,
-    /// The same seed gives the same session ids, losses and delays.
+    /// The random seed. The same seed gives the same BMC session ids, packet losses and delays.
     pub seed: u64,
     /// The software that machines boot. With `None`, machines have only a power state.
     pub guests: Option<Guests>,
 }
 
 impl Default for FarmConfig {
-    /// No machine, user `admin` with password `password`, instant power, IPMI from 127.1.0.1 on
-    /// port 6230 and Redfish over TLS from 127.2.0.1 on port 8443, no control endpoint.
+    /// No machines and no control endpoint. The user is `admin` with password `password`, and power
+    /// changes take no time. IPMI addresses count up from 127.1.0.1, with port 6230. Redfish uses
+    /// TLS, and its addresses count up from 127.2.0.1, with port 8443.
     fn default() -> Self {
         Self {
             ipmi: 0,

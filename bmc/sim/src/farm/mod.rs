@@ -207,8 +207,8 @@ impl Farm {
         self.shared.ca_pem()
     }
 
-    /// Returns the time on the farm's clock. The machines' power journals use this clock for their
-    /// timestamps.
+    /// Returns the time on the farm's clock. The machines' logs of power commands and power changes
+    /// use this clock for their timestamps.
     #[must_use]
     pub fn now(&self) -> Mono {
         self.shared.now()
@@ -261,7 +261,7 @@ impl Farm {
         self.shared.totals().1
     }
 
-    /// Sets or removes the simulated switch that limits the traffic of all BMCs.
+    /// Sets or removes the simulated network switch that limits the traffic of all BMCs.
     pub fn set_switch(&self, limits: Option<SwitchLimits>) {
         self.shared.set_switch(limits);
     }

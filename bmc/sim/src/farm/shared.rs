@@ -29,7 +29,7 @@ pub struct MachineInfo {
     pub redfish_system_id: Option<String>,
 }
 
-/// The state that sockets, control endpoint and handle share.
+/// The state that the sockets, the control endpoint and the `Farm` handle share.
 pub(crate) struct Shared {
     pub(super) bmcs: Box<[Mutex<Bmc>]>,
     pub(super) counts: MachineCounts,
@@ -39,8 +39,8 @@ pub(crate) struct Shared {
     pub(super) ca_pem: Option<String>,
     pub(super) started: Instant,
     pub(crate) seed: u64,
-    /// Whether `switch` is `Some`. Without a switch, this flag saves each packet from locking the
-    /// `switch` mutex.
+    /// Whether `switch` is `Some`. If there is no network switch, `pass_switch` reads only this
+    /// flag, and need not lock the `switch` mutex for every packet.
     pub(super) switched: AtomicBool,
     pub(super) switch: Mutex<Option<Switch>>,
 }

@@ -10,7 +10,8 @@ use russh::{Channel, ChannelId, Error, MethodKind};
 use std::sync::Arc;
 use tokio::net::TcpStream;
 
-/// Stores the SSH port in each BMC. BMCs that are distinguished by path have no SSH port.
+/// Stores the SSH port in each BMC. If all BMCs share one listener and are selected by URL path,
+/// they have no SSH port.
 pub(super) fn assign_ports(shared: &Shared) {
     for machine in 0..shared.total() {
         if !matches!(shared.redfish, BoundEndpoints::Paths { .. })

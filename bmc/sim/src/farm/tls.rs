@@ -41,7 +41,8 @@ pub(super) struct Tls {
     first: Option<Ipv4Addr>,
     blocks: Mutex<BTreeMap<u32, Arc<ServerConfig>>>,
     common: Arc<ServerConfig>,
-    /// Has a certificate from another CA, for the fault "changed certificate".
+    /// A configuration with a certificate from another CA, for the injected fault
+    /// `ChangedCertificate`.
     foreign: Arc<ServerConfig>,
 }
 

@@ -1,6 +1,10 @@
-//! UDP sockets for IPMI. With one address per BMC, a few wildcard sockets serve all BMCs: the
-//! kernel reports the destination address of each datagram (`IP_PKTINFO`), and the response is sent
-//! from that address. With one port per BMC, each BMC has a small socket and a task.
+//! The BMC simulator's UDP sockets for IPMI.
+//!
+//! If each BMC has its own IP address, a few sockets bound to 0.0.0.0 (wildcard sockets) serve all
+//! BMCs. The kernel reports the destination address of each datagram (`IP_PKTINFO`), and the
+//! response is sent from that address.
+//!
+//! If each BMC has its own port, each BMC also has its own socket and task.
 
 use super::addressing::{BoundEndpoints, ordinal_of, port_of};
 use super::config::Layout;
@@ -31,8 +35,8 @@ const RECEIVE_BUFFER: usize = 4 << 20;
 /// Buffer size for one datagram: one byte more than the maximum, so that longer datagrams are
 /// detected.
 const SLOT: usize = DATAGRAM_MAX + 1;
-/// Maximum number of responses that wait for their injected delay. Further responses are dropped,
-/// as in a real network's queues.
+/// Maximum number of responses that can be held back at the same time to simulate a delay. Further
+/// delayed responses are dropped, as a full queue in a real network would drop them.
 const DELAYED_MAX: usize = 100_000;
 
 /// Sockets that are bound but not read yet.
@@ -58,8 +62,9 @@ pub(super) fn bind(layout: Layout, count: u32) -> Result<Udp, FarmError> {
         Layout::Addresses { first, port } => {
             let at = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), port);
             let failed = |opened| move |source| FarmError::bind(WHAT, at, opened, LANES, source);
-            // Bind without SO_REUSEPORT first, so that a port in use by another process is an error
-            // instead of being shared.
+            // Test the port with a socket without `SO_REUSEPORT` first. If another process uses the
+            // port, this bind fails. With `SO_REUSEPORT`, the two processes could silently share
+            // the port.
             let alone = wildcard(port, false).map_err(failed(0))?;
             let port = alone.local_addr().map_err(failed(0))?.port();
             drop(alone);
@@ -103,8 +108,8 @@ fn wildcard(port: u16, shared: bool) -> io::Result<std::net::UdpSocket> {
 }
 
 /// Binds a wildcard socket to the loopback device, if the operating system allows that. A failure
-/// is harmless: traffic to addresses other than those of the BMCs is ignored anyway, so the port
-/// would merely look open on other interfaces.
+/// is harmless: the port then looks open on other network interfaces, but the simulator ignores all
+/// traffic that is not for a BMC's address.
 pub(super) fn only_loopback(socket: &Socket) {
     if let Err(error) = socket.bind_device(Some(b"lo")) {
         tracing::debug!(%error, "could not bind a socket to the loopback device");
@@ -170,8 +175,8 @@ impl Udp {
     }
 }
 
-/// Passes a datagram to its BMC, which writes the response to `out`. Returns the delay before
-/// sending it, or `None` if there is no response.
+/// Passes a datagram to the BMC of `machine`, which writes its response to `out`. Returns how long
+/// the caller must wait before it sends the response, or `None` if there is no response.
 fn deliver(
     shared: &Shared,
     machine: u32,
@@ -207,7 +212,7 @@ fn later(delayed: &Arc<AtomicUsize>, delay: Duration, send: impl FnOnce() + Send
     });
 }
 
-// --- One address per BMC ------------------------------------------------------------------------
+// --- One address per BMC -------------------------------------------------------------------------
 
 struct Lane {
     shared: Arc<Shared>,
@@ -256,7 +261,8 @@ impl Lane {
             Ok(got) => got,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
             Err(error) => {
-                // An ICMP error caused by an earlier response; the socket still works.
+                // This is an ICMP error that an earlier response has caused. The socket still
+                // works.
                 tracing::debug!(%error, "a simulated BMC socket reported an error");
                 return;
             }
@@ -302,7 +308,7 @@ impl Lane {
     }
 }
 
-// --- One port per BMC ---------------------------------------------------------------------------
+// --- One port per BMC ----------------------------------------------------------------------------
 
 struct Port {
     shared: Arc<Shared>,

@@ -1,10 +1,10 @@
 //! The faults that can be injected into a simulated BMC. Faults are plain data, and are set and
 //! cleared for single machines or for ranges of machines.
 //!
-//! The simulator's HTTP control endpoint accepts them as JSON:
+//! The simulator's HTTP control endpoint accepts faults as JSON:
 //! `{"kind": "slow", "min_ms": 50, "max_ms": 400}`. A BMC has at most one fault of each kind; a new
-//! fault replaces the old fault of the same kind. A BMC without faults allocates no memory for
-//! them.
+//! fault replaces the old fault of the same kind. The list of faults allocates no memory while it
+//! is empty.
 
 mod set;
 #[cfg(test)]
@@ -14,7 +14,7 @@ use baton_model::machine::PowerReading;
 use serde::{Deserialize, Serialize};
 pub use set::Faults;
 
-/// A power state that a fault can report instead of the true state.
+/// A power state that a faulty BMC reports instead of the true state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Claim {
@@ -118,7 +118,7 @@ pub enum Fault {
         #[serde(default)]
         retry_after_s: Option<u32>,
     },
-    /// Refuses power-on as busy for a while after the machine was switched off.
+    /// Refuses power-on commands with a "busy" error for a while after the machine was powered off.
     RestsAfterOff {
         /// How long power-on is refused.
         for_ms: u64,
@@ -129,7 +129,7 @@ pub enum Fault {
         /// Duration of the password check.
         for_ms: u64,
     },
-    /// Takes `for_ms` for each IPMI command in a session.
+    /// Takes `for_ms` to process each command in an IPMI session.
     SlowCommands {
         /// Duration of each command.
         for_ms: u64,
@@ -137,8 +137,8 @@ pub enum Fault {
         #[serde(default)]
         repeated: Repeated,
     },
-    /// Refuses all logins after repeated failed logins. Each attempt during the lockout restarts
-    /// it.
+    /// Refuses all logins after repeated failed logins. Each login attempt during the lockout
+    /// restarts the lockout.
     Lockout {
         /// Number of consecutive failed logins that starts the lockout.
         after: u32,
@@ -186,9 +186,11 @@ pub enum Fault {
         /// The delay.
         for_ms: u64,
     },
-    /// Breaks each Redfish connection at its second request.
+    /// Serves only one request per Redfish connection: closes the connection when a second request
+    /// arrives.
     OneRequest,
-    /// The serial number was never written and consists of non-text bytes.
+    /// Reports a serial number of non-text bytes, like a machine whose serial number was never
+    /// programmed.
     NoSerial,
     /// The disks of the RAID controller have a foreign configuration (RAID metadata from another
     /// controller). The BMC shows and clears that configuration as a Dell BMC does.
@@ -304,7 +306,7 @@ impl Fault {
     /// Checks that the parameters are in range.
     ///
     /// # Errors
-    /// Names the fault kind, the field and its bounds.
+    /// A parameter is out of range. The error names the fault kind, the field and its bounds.
     pub fn check(&self) -> Result<(), FaultError> {
         let fraction = |kind, fraction: f64| {
             if (0.0..=1.0).contains(&fraction) {

@@ -20,12 +20,12 @@ impl Faults {
         self.set.push((fault, now));
     }
 
-    /// Clears one kind.
+    /// Clears the fault of this kind.
     pub fn clear(&mut self, kind: FaultKind) {
         self.set.retain(|(fault, _)| fault.kind() != kind);
     }
 
-    /// Clears all.
+    /// Clears all faults.
     pub fn clear_all(&mut self) {
         self.set = Vec::new();
     }
@@ -99,7 +99,8 @@ impl Faults {
         Duration::ZERO
     }
 
-    /// Returns the probability of the fault of this kind, or 0 if it is not set.
+    /// Returns the probability with which the fault of this kind affects a request, or 0 if the
+    /// fault is not set.
     #[must_use]
     pub fn fraction(&self, kind: FaultKind) -> f64 {
         self.find(|fault| match fault {
@@ -126,7 +127,8 @@ impl Faults {
         })
     }
 
-    /// How long it takes to insert or eject an image, if that is not done at once.
+    /// How long it takes to insert or eject a virtual media image. `None` without the `SlowMedia`
+    /// fault.
     #[must_use]
     pub fn media_delay(&self) -> Option<Duration> {
         self.find(|fault| match fault {
@@ -155,8 +157,8 @@ impl Faults {
         .unwrap_or_default()
     }
 
-    /// Returns the duration of an IPMI command, and how a retransmission during that time is
-    /// treated.
+    /// Returns how long an IPMI command takes, and how the BMC treats a retransmission that arrives
+    /// during that time.
     #[must_use]
     pub fn command_time(&self) -> (Duration, Repeated) {
         self.find(|fault| match fault {

@@ -22,7 +22,8 @@ use tokio::time::{sleep, timeout};
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Maximum number of attempts to look up the node.
 const LOOKUPS_MAX: u32 = 120;
-/// Runs until the machine is switched off.
+/// Runs the agent until the machine is powered off, or until a `system.lockdown` command stops the
+/// agent.
 pub(super) async fn run(
     guest: &Guest,
     kernel: &Kernel,
@@ -128,7 +129,8 @@ async fn look_up(
     Err(problem)
 }
 
-/// Sends heartbeats: at once, whenever a command has ended, and otherwise every 90 s.
+/// Sends heartbeats: one immediately, one whenever an agent command has ended, and otherwise one
+/// every 90 s.
 async fn send_heartbeats(agent: &Agent, url: &str, heartbeat: &Value) {
     loop {
         while !matches!(

@@ -1,4 +1,5 @@
-//! Loading a ramdisk: from a virtual CD, or by the scripts of iPXE.
+//! How a simulated machine loads the ramdisk of the deploy agent: from a virtual CD, or over the
+//! network through iPXE scripts.
 
 use baton_http::{NoResponse, Transport};
 use bytes::Bytes;
@@ -13,12 +14,13 @@ use std::time::Duration;
 const FILE_BYTES_MAX: usize = 256 << 20;
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// Timeout for fetching the initial iPXE script in the first of two rounds over the servers. It is
+/// Timeout for the first attempt to fetch the initial iPXE script from a server. The timeout is
 /// short so that the next server is tried soon: a server whose process is paused accepts
-/// connections and never responds. The second round uses `REQUEST_TIMEOUT`.
+/// connections and never responds. If all servers fail, each is tried a second time, with
+/// `REQUEST_TIMEOUT`.
 const FIRST_TRY: Duration = Duration::from_secs(2);
 
-/// The parameters of a kernel that was started.
+/// The command-line parameters of the booted kernel.
 pub(super) struct Kernel(BTreeMap<String, String>);
 
 impl Kernel {
@@ -37,7 +39,8 @@ impl Kernel {
     }
 }
 
-/// Sends a request, and returns the status and the body. `declares` adds a JSON `Content-Type`.
+/// Sends an HTTP request, and returns the status and body of the response. If `declares` is true,
+/// the request has a JSON `Content-Type` header.
 pub(super) async fn send_request(
     method: Method,
     url: &str,

@@ -26,7 +26,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 /// Interval at which the machines' power states are polled. Each poll locks every BMC once.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of machines that download their boot files at the same time. The limit bounds
-/// memory use, because each of these machines holds a boot image in memory.
+/// memory use, because each downloading machine holds a boot image in memory.
 const LOADING_MAX: usize = 16;
 
 /// Starts a guest whenever a machine is switched on or reset, and stops the guest when the machine
@@ -34,8 +34,9 @@ const LOADING_MAX: usize = 16;
 pub(crate) async fn run(shared: Arc<Shared>, config: Guests, stop: CancellationToken) {
     let config = Arc::new(config);
     let loading = Arc::new(Semaphore::new(LOADING_MAX));
-    // For each machine: its boot count at the last poll (`None` if it was off), and the guard that
-    // stops its guest when dropped. A change of the count reveals a new boot.
+    // For each machine, `running` holds the number of boots seen at the last poll (`None` if the
+    // machine was off), and a guard that stops the machine's guest when dropped. If the number of
+    // boots has changed at the next poll, the machine has booted again.
     let mut running: Vec<(Option<u32>, Option<DropGuard>)> = Vec::new();
     running.resize_with(
         usize::try_from(shared.total()).unwrap_or(0),
@@ -90,7 +91,7 @@ pub(crate) async fn run(shared: Arc<Shared>, config: Guests, stop: CancellationT
     }
 }
 
-/// One machine while it is on.
+/// The context of the software that runs on one powered-on machine.
 struct Guest {
     number: u32,
     shared: Arc<Shared>,
@@ -112,7 +113,7 @@ impl Guest {
         }
     }
 
-    /// Switches the machine off from the inside, without a BMC command.
+    /// Powers the machine off as its operating system would, without a BMC command.
     fn power_off(&self) {
         let now = self.shared.now();
         if let Some(mut bmc) = self.shared.bmc(self.number) {
@@ -120,7 +121,7 @@ impl Guest {
         }
     }
 
-    /// Runs until the machine is switched off.
+    /// Boots from `source` and runs the booted software, at most until the machine is powered off.
     async fn boot_and_run(
         &self,
         guests: &Guests,

@@ -23,12 +23,13 @@ const CHANNEL: u8 = 0x01;
 /// Set System Boot Options and Get System Boot Options (§28.12, §28.13).
 const SET_BOOT_OPTIONS: u8 = 0x08;
 const GET_BOOT_OPTIONS: u8 = 0x09;
-/// Boot flags, parameter 5 (table 28-14).
+/// The number of the boot option parameter "boot flags" (table 28-14).
 const BOOT_FLAGS: u8 = 5;
-/// Size of the longest response: a whole sensor data record, and the id of the next record.
+/// Size of the longest response, which consists of a whole sensor data record and the id of the
+/// next record.
 const DATA_MAX: usize = 66;
 
-/// Cold and Warm Reset (IPMI 2.0 §20.2, §20.3).
+/// The command numbers of Cold Reset and Warm Reset, which restart the BMC (IPMI 2.0 §20.2, §20.3).
 const RESETS: [u8; 2] = [0x02, 0x03];
 
 /// A response in a fixed-size buffer, so that no command allocates.
@@ -98,8 +99,8 @@ pub(super) fn outside(core: &Core, request: &Request<'_>) -> CommandResponse {
 
 /// Returns one 16-byte page of the response to Get Channel Cipher Suites, in the mode "list by
 /// cipher suite" (§22.15.1). Each suite is a record of five bytes (table 22-18): the start byte
-/// C0h, the suite's id, and its three algorithms. The top two bits of each algorithm byte tell its
-/// type.
+/// C0h, the suite's id, and its three algorithms. The top two bits of each algorithm byte say
+/// whether the algorithm is for authentication, integrity or confidentiality.
 fn cipher_suites(page: u8) -> CommandResponse {
     const PAGE: usize = 16;
     let mut records = Vec::with_capacity(SUITES.len() * 5);
@@ -190,7 +191,8 @@ pub(super) fn inside(
             CommandResponse::data_of(&[requested.number()])
         }
         Command::GetPrivilege => CommandResponse::data_of(&[active.privilege.number()]),
-        // §22.19: only an administrator ends the sessions of others.
+        // §22.19: only an administrator is allowed to close an IPMI session other than the one that
+        // carries the request.
         Command::CloseSession(id)
             if id != client.session && !allowed(active, Privilege::Administrator) =>
         {
@@ -215,7 +217,8 @@ pub(super) fn inside(
         Command::GetAuthCapabilities { .. }
         | Command::GetCipherSuites { .. }
         | Command::GetSystemGuid => outside(core, request),
-        // Boot options are handled above, including parameters that baton itself never uses.
+        // The boot option commands were already handled above this `match`, including parameters
+        // that baton itself never uses. The other commands of this arm are not supported.
         Command::SetBootOption(_)
         | Command::GetBootFlags
         | Command::GetSessionChallenge { .. }

@@ -10,10 +10,11 @@ use baton_bmc::ipmi::wire::message::{NetFn, Request};
 use baton_bmc::ipmi::wire::packet::PayloadType;
 use baton_bmc::ipmi::wire::raw::RawCommand;
 
-/// Maximum number of characters accepted from one packet. It is small, like a UART's buffer, so
-/// that clients have to resend the rest.
+/// Maximum number of typed characters that the BMC accepts from one packet. The limit is small,
+/// like a UART's buffer, so that clients have to resend the remaining characters.
 const KEYS_MAX: usize = 8;
-/// The payload is already active, or already inactive (§24.1, §24.2).
+/// The completion code for activating a console that is already active, or deactivating one that is
+/// already inactive (§24.1, §24.2).
 const ALREADY: CompletionCode = CompletionCode(0x80);
 /// The response to Activate Payload: packets of 255 bytes both ways, port 623, no VLAN.
 const ACTIVATED: [u8; 12] = [0, 0, 0, 0, 0xFF, 0, 0xFF, 0, 0x6F, 0x02, 0xFF, 0xFF];

@@ -33,7 +33,8 @@ pub(super) fn handle(core: &mut Core, request: &Request<'_>) -> Option<Vec<u8>> 
             let id = if id == 0xFF { count } else { id }.max(1);
             let (part, at) = log.get(usize::from(id) - 1)?;
             let next = if id < count { [id + 1, 0] } else { [0xFF; 2] };
-            // Sensor type, sensor number, event type, offset.
+            // The four bytes are the sensor type, the sensor number, the event type and the event
+            // offset.
             let event = match part {
                 Part::Cooling => [0x01, 1, THRESHOLD, 9],
                 Part::Fan => [0x04, 3, THRESHOLD, 2],

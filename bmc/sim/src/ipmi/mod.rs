@@ -76,8 +76,9 @@ impl IpmiService {
                     self.outside_v20(core, &packet, exchange);
                 }
                 PayloadType::Ipmi => work = self.inside(core, &packet, exchange),
-                // Return early to skip the `strays` counter below: a serial console packet that
-                // only acknowledges data gets no response, although it is valid.
+                // Return early so that the `strays` counter below is not incremented. That code
+                // treats every datagram without a response as invalid. But a serial console packet
+                // that only acknowledges data is valid and gets no response.
                 PayloadType::Console => return self.inside(core, &packet, exchange),
                 PayloadType::OpenResponse
                 | PayloadType::Rakp2
@@ -112,7 +113,7 @@ impl IpmiService {
         self.boot_flags
     }
 
-    /// How many sessions are open, half-open ones included.
+    /// The number of IPMI sessions, including those whose handshake is not complete.
     #[must_use]
     pub const fn sessions(&self) -> usize {
         self.sessions.len()
@@ -136,7 +137,7 @@ impl IpmiService {
         self.sessions.clear();
     }
 
-    // --- Outside of a session -------------------------------------------------------------------
+    // --- Outside of a session --------------------------------------------------------------------
 
     fn outside_v15(&self, core: &Core, packet: &Packet15<'_>, exchange: &mut Exchange<'_>) {
         if packet.session != 0 || packet.auth != AuthType::None {
@@ -162,7 +163,7 @@ impl IpmiService {
         packet::encode_setup(exchange.out, PayloadType::Ipmi, &response);
     }
 
-    // --- Inside a session -----------------------------------------------------------------------
+    // --- Inside a session ------------------------------------------------------------------------
 
     fn inside(
         &mut self,

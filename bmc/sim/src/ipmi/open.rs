@@ -3,9 +3,9 @@
 //! specification's term for the client.
 //!
 //! A retransmitted Open Session Request or RAKP 3 gets the same response again. A retransmitted
-//! RAKP 1 does not: the BMC generates a new random number for each RAKP 2. If the client then
-//! computes its RAKP 3 from an earlier random number, the BMC ends the session and counts a failed
-//! login. OpenBMC does the same (phosphor-net-ipmid, `command/rakp12.cpp` and
+//! RAKP 1 gets a different response, because the BMC generates a new random number for each RAKP 2.
+//! If the client then computes its RAKP 3 from an earlier random number, the BMC ends the session
+//! and counts a failed login. OpenBMC does the same (phosphor-net-ipmid, `command/rakp12.cpp` and
 //! `command/rakp34.cpp`).
 
 use super::session::{Active, Phase, Proof, Session};
@@ -25,7 +25,7 @@ use baton_model::env::Mono;
 use std::sync::Arc;
 
 impl IpmiService {
-    // --- Open Session ---------------------------------------------------------------------------
+    // --- Open Session ----------------------------------------------------------------------------
 
     pub(super) fn open_request(
         &mut self,
@@ -97,7 +97,7 @@ impl IpmiService {
         Ok(granted(id))
     }
 
-    // --- RAKP 1 and 2 ---------------------------------------------------------------------------
+    // --- RAKP 1 and 2 ----------------------------------------------------------------------------
 
     pub(super) fn rakp1(&mut self, core: &mut Core, payload: &[u8], exchange: &mut Exchange<'_>) {
         let Ok(message) = Rakp1::decode(payload) else {
@@ -112,7 +112,8 @@ impl IpmiService {
             encode_setup(exchange.out, PayloadType::Rakp2, &response);
         };
         let Some(session) = self.sessions.find_mut(message.bmc_id) else {
-            // The console's session id is unknown, so the error response has id 0 (§13.24).
+            // Without a matching session, the BMC does not know the session id that the client
+            // chose. So the error response has id 0 (§13.24).
             return respond(0, Err(RmcpStatus::INVALID_SESSION_ID));
         };
         let console_id = session.console_id;
@@ -140,7 +141,7 @@ impl IpmiService {
         }
     }
 
-    // --- RAKP 3 and 4 ---------------------------------------------------------------------------
+    // --- RAKP 3 and 4 ----------------------------------------------------------------------------
 
     pub(super) fn rakp3(&mut self, core: &mut Core, payload: &[u8], exchange: &mut Exchange<'_>) {
         let Ok(message) = Rakp3::decode(payload) else {
@@ -172,8 +173,8 @@ impl IpmiService {
         {
             self.sessions.remove(message.bmc_id);
             core.bad_login(exchange.now);
-            // An error means that the console rejected RAKP 2, which happens with a wrong password.
-            // No response is sent then (§13.22).
+            // If RAKP 3 itself carries an error status, the client has rejected RAKP 2, which
+            // happens with a wrong password. The BMC does not respond to such a RAKP 3 (§13.22).
             if message.result.is_ok() {
                 respond(console_id, Err(RmcpStatus::INVALID_CHECK_VALUE));
             }

@@ -1,5 +1,5 @@
-//! The sensor data records of a simulated BMC, and its readings. The id of a record is the number
-//! of its sensor.
+//! The sensor data records (SDRs) and sensor readings of a simulated BMC. The id of a record is the
+//! number of its sensor. Section and table numbers refer to the IPMI 2.0 specification.
 
 use crate::core::Core;
 use crate::fault::Part;
@@ -13,7 +13,7 @@ use baton_model::machine::{Health, Unit};
 
 /// Get SDR Repository Info (§33.9).
 const GET_INFO: u8 = 0x20;
-/// The version of the records.
+/// The SDR format version.
 const VERSION: u8 = 0x51;
 /// Discrete sensors: name, part, sensor type, and the state bit for "present" (table 42-3).
 const SLOTS: [(&str, Part, u8, u8); 3] = [
@@ -23,7 +23,7 @@ const SLOTS: [(&str, Part, u8, u8); 3] = [
 ];
 /// The state bit for "failed", the same for all three sensors.
 const FAILED: u8 = 0x02;
-/// The flags of a reading: events and scanning are on.
+/// The flags byte of a reading: event messages and sensor scanning are enabled.
 const SCANNED: u8 = 0xC0;
 
 /// Handles a sensor or SDR command, and returns the response data; `None` for another command or an
@@ -57,8 +57,9 @@ fn reading(core: &mut Core, now: Mono, number: usize) -> Option<Vec<u8>> {
         return Some(vec![0, SCANNED, present | failed, 0x80]);
     };
     let (value, health) = gauge.read(core, now);
-    // The threshold status bits for a failed part. A reading of 0 (a stopped fan) is below the
-    // lower critical limit (0x03); any other reading is above the upper critical limit (0x18).
+    // The threshold status bits, which are sent only if the monitored part has failed. A reading of
+    // 0 (a stopped fan) is then reported as below the lower critical limit (0x03), and any other
+    // reading as above the upper critical limit (0x18).
     let beyond = if value == 0 { 0x03 } else { 0x18 };
     Some(vec![
         value,

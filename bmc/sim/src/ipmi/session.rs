@@ -9,9 +9,9 @@ use baton_model::env::Mono;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Timeout of a session whose handshake is not complete. The timeout is longer than the time for
-/// which any client retransmits (ipmitool gives up after about 4 s), and short enough that
-/// abandoned handshakes do not fill the table.
+/// Timeout of a session whose handshake is not complete. The timeout must outlast the
+/// retransmissions of any client (ipmitool gives up after about 4 s). It must also be short enough
+/// that abandoned handshakes do not fill the table.
 const HALF_OPEN: Duration = Duration::from_secs(8);
 
 /// The handshake state between RAKP 1 and the first packet of the session.
@@ -28,7 +28,7 @@ pub(super) struct Proof {
 /// An open session.
 pub(super) struct Active {
     pub(super) user: Arc<str>,
-    /// The privilege now; Set Session Privilege Level changes it.
+    /// The current privilege level; Set Session Privilege Level changes it.
     pub(super) privilege: Privilege,
     /// The upper limit for `privilege`.
     pub(super) privilege_max: Privilege,

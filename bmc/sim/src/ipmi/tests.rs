@@ -365,8 +365,9 @@ fn wrong_credentials_are_refused_as_clients_expect() {
     assert_eq!(rakp4.result, Err(RmcpStatus::INVALID_CHECK_VALUE));
 }
 
-/// Each RAKP 2 has a new random number, as in OpenBMC. So a client that resends RAKP 1 because the
-/// BMC is slow must use the second RAKP 2; a login with the first one fails.
+/// Each RAKP 2 has a new random number, as in OpenBMC. If a client resends RAKP 1 because the BMC
+/// is slow, the client receives two different RAKP 2 messages. A login based on the first RAKP 2
+/// fails, so the client must use the second.
 #[test]
 fn each_rakp_1_draws_a_new_random_number() {
     let suite = CipherSuite::Three;

@@ -137,7 +137,8 @@ fn any_action() -> impl Strategy<Value = PowerAction> {
 }
 
 proptest! {
-    /// On and off edges alternate, starting from the initial state, for any commands at any times.
+    /// For any sequence of commands at any times, the machine's power-on and power-off edges
+    /// alternate. The first such edge is the opposite of the initial power state.
     #[test]
     fn on_and_off_edges_alternate(
         start in any::<bool>(),

@@ -19,7 +19,7 @@ enum Pending {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Bios {
     changed: Option<Box<Map<String, Value>>>,
-    /// The pending change, and the machine's boot count at the time when the change was requested.
+    /// The pending change, and how many times the machine had booted when the change was requested.
     pending: Option<Box<(Pending, u32)>>,
     version: u32,
 }
@@ -138,7 +138,8 @@ impl Bios {
         }
     }
 
-    /// Validates a change and stores it as pending; an invalid attribute rejects the whole change.
+    /// Validates a change and stores it as pending. If any attribute is invalid, the whole change
+    /// is rejected.
     fn change(&mut self, core: &Core, body: &[u8], mode: &str) -> RedfishResponse {
         let body: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
         let Some(new) = body.get("Attributes").and_then(Value::as_object) else {

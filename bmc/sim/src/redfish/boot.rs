@@ -1,4 +1,5 @@
-//! The boot override of a simulated system: what `PATCH` may set and `GET` shows.
+//! The boot override of a simulated Redfish system: the properties that `PATCH` can set and that
+//! `GET` shows.
 
 use super::message::RedfishResponse;
 use super::quirks::RedfishQuirks;
@@ -8,8 +9,8 @@ const ENABLED: &[&str] = &["Disabled", "Once", "Continuous"];
 const LEDS: &[&str] = &["Off", "Lit", "Blinking"];
 const MODES: &[&str] = &["UEFI", "Legacy"];
 
-/// The boot override and the indicator LED. The values are from fixed lists, so they need no
-/// allocation.
+/// The boot override and the indicator LED. Except for `http_uri`, the values are from fixed lists,
+/// so they need no allocation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Boot {
     /// `BootSourceOverrideTarget`.
@@ -37,7 +38,8 @@ impl Default for Boot {
 }
 
 impl Boot {
-    /// Applies a `PATCH` body, all of it or nothing.
+    /// Returns a copy with the changes of a `PATCH` body. If any change is invalid, the whole body
+    /// is rejected.
     pub(super) fn patched(
         &self,
         body: &[u8],

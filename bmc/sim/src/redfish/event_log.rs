@@ -11,8 +11,8 @@ use hyper::Method;
 use serde_json::{Value, json};
 
 impl Personality {
-    /// Whether the log service is below the manager instead of the system, as on a Dell. Such a log
-    /// also lists the newest entry first.
+    /// Whether the log service is a subresource of the Redfish `Manager`, as on a Dell, instead of
+    /// the `ComputerSystem`. Such a log also lists the newest entry first.
     pub(super) fn logs_at_manager(&self) -> bool {
         self.vendor.starts_with("Dell")
     }

@@ -1,5 +1,5 @@
-//! Parses firmware files for a simulated BMC, and serves the network card whose firmware can be
-//! updated.
+//! Firmware updates on a simulated BMC: parses firmware files, and serves the Redfish resource of
+//! the NIC whose firmware can be updated.
 
 use super::parts::collection;
 use crate::core::Core;
@@ -41,9 +41,9 @@ pub(super) fn uploaded(form: &str) -> Option<&str> {
         .next()
 }
 
-/// Returns the network card or its collection, if the path `rest` names one of them. The card has
-/// no serial number, so baton names its firmware component by the card's id: `nic:1` on all
-/// machines.
+/// Returns the `NetworkAdapter` resource of the NIC, or the collection that contains it, if the
+/// path `rest` names one of the two. The NIC has no serial number, so baton derives the name of its
+/// firmware component from the resource id. That name is `nic:1` on all machines.
 pub(super) fn adapter(
     core: &Core,
     rest: &str,

@@ -1,10 +1,11 @@
-//! The Redfish tasks of a simulated BMC: firmware updates and changes of RAID volumes.
+//! The Redfish tasks of a simulated BMC, also called jobs: firmware updates and changes of RAID
+//! volumes.
 //!
 //! The name of the firmware file selects the component and the version: `bios-2.0.bin`,
 //! `bmc-2.0.bin` or `nic-2.0.bin`. A task fails if the name has any other form, or if the machine
-//! loses power while the task runs. On a Dell, tasks for the BIOS, network cards and volumes begin
-//! at the next boot. The BMC reports a new BIOS or card version only after a boot. After an update
-//! of the BMC's own firmware, the task no longer exists.
+//! loses power while the task runs. On a Dell, tasks for the BIOS, NICs and volumes begin at the
+//! next boot. The BMC reports a new BIOS or NIC firmware version only after a boot. When the BMC
+//! has updated its own firmware, it no longer knows the task of that update.
 
 use super::ROOT;
 use super::firmware;
@@ -19,8 +20,8 @@ use hyper::Method;
 use serde_json::json;
 use std::time::Duration;
 
-/// Duration of a task unless its firmware file contains `takes_ms=`. The duration is long enough
-/// for a test to kill a conductor while the task runs.
+/// Duration of a task, unless the task's firmware file sets another duration with `takes_ms=`. The
+/// default is long enough for a test to kill a conductor while the task runs.
 const DEFAULT_DURATION: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug)]
@@ -77,13 +78,14 @@ enum State {
 struct Task {
     work: JobKind,
     state: State,
-    /// The machine's boot count when the task was last updated.
+    /// How many times the machine had booted when the task was last updated.
     starts: u32,
     takes: Duration,
     payload: String,
 }
 
-/// The last task, and the firmware versions and volumes that tasks have changed.
+/// The most recent task of a BMC, and the firmware versions and RAID volumes that tasks have
+/// changed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Jobs {
     task: Option<Box<Task>>,
@@ -92,7 +94,8 @@ pub(crate) struct Jobs {
     pub(super) bmc: Option<String>,
     nic: Option<String>,
     raid: Raid,
-    /// A URL that the network layer must download for the task.
+    /// The URL of a firmware file that the task needs. This module does no I/O, so the simulator's
+    /// HTTP server takes the URL from here and downloads the file.
     pub(crate) download: Option<String>,
 }
 
@@ -107,8 +110,8 @@ impl Task {
         core.activity.write(now, Event::JobRunning { job, for_ms });
     }
 
-    /// Runs the task, or schedules it for the next boot. Called as soon as the task's file is
-    /// available.
+    /// Runs the task, or schedules it for the next boot. Called as soon as the task's firmware file
+    /// is available.
     fn begin(&mut self, core: &mut Core, now: Mono, file: &[u8]) {
         self.takes = firmware::duration(file, "takes_ms=").unwrap_or(DEFAULT_DURATION);
         core.machine.settle(now);
@@ -172,7 +175,7 @@ impl Jobs {
         }
     }
 
-    /// Handles the end of the download; `file` is `None` if it failed.
+    /// Handles the end of a firmware download. `file` is `None` if the download failed.
     pub(crate) fn fetched(
         &mut self,
         core: &mut Core,

@@ -66,12 +66,12 @@ pub struct RedfishService {
     pub sessions: Sessions,
     /// Boot override.
     pub boot: Boot,
-    /// Whether only signed code boots.
+    /// Whether UEFI Secure Boot is enabled.
     pub secure_boot: bool,
     boot_version: u32,
     bios: Bios,
     pub(crate) jobs: jobs::Jobs,
-    /// The secure boot keys were deleted.
+    /// Whether the secure boot keys have been deleted.
     has_no_keys: bool,
     /// Event subscriptions.
     pub subscriptions: EventSubscriptions,
@@ -304,7 +304,7 @@ impl RedfishService {
         }
     }
 
-    // --- Login ----------------------------------------------------------------------------------
+    // --- Login -----------------------------------------------------------------------------------
 
     fn login(&mut self, core: &mut Core, now: Mono, request: &Request<'_>) -> RedfishResponse {
         let body = request.json();
@@ -386,7 +386,7 @@ impl RedfishService {
     }
 }
 
-// --- Credentials --------------------------------------------------------------------------------
+// --- Credentials ---------------------------------------------------------------------------------
 
 fn check(core: &Core, name: &str, password: &str) -> Option<Arc<str>> {
     let account = core.account(name)?;

@@ -22,7 +22,7 @@ pub fn mac(machine: u32, interface: u32) -> String {
     format!("02:5A:{a:02X}:{b:02X}:{c:02X}:{last:02X}")
 }
 
-/// The collections below a system.
+/// The names of the hardware collections below `Systems/{id}`.
 pub(super) const COLLECTIONS: [&str; 3] = ["Processors", "EthernetInterfaces", "Storage"];
 
 /// Handles a hardware collection below `Systems/{id}`, one of its members, or a drive.

@@ -1,7 +1,9 @@
-//! Personalities: each describes, as data, the vendor firmware that a simulated BMC imitates:
-//! names, allowed values, limits, quirks and error messages. A new vendor needs a new `Personality`
-//! constant. Each personality names a vendor file (baton's data about that vendor, in
-//! `bmc/vendors`), from which the simulator takes the limits of BMC sessions.
+//! A personality describes, as data, the vendor firmware that a simulated BMC imitates: names,
+//! allowed values, limits, quirks and error messages. A new vendor needs a new `Personality`
+//! constant.
+//!
+//! Each personality names a vendor file, which is baton's data about that vendor, in `bmc/vendors`.
+//! The simulator takes the limits of BMC sessions from that file.
 
 mod models;
 
@@ -12,7 +14,8 @@ use super::quirks::{MediaBoot, RedfishQuirks, STANDARD, VendorErrorResponse};
 /// The properties and behaviour of one vendor's firmware.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Personality {
-    /// The name in configuration and in the control endpoint.
+    /// The name of this personality in the simulator's configuration and in its HTTP control
+    /// endpoint.
     pub name: &'static str,
     /// The name of the vendor file in `bmc/vendors`.
     pub file: &'static str,
@@ -39,7 +42,8 @@ pub struct Personality {
     /// The error for a `ComputerSystem.Reset` that requests the power state that the machine
     /// already has; `None` if such a request succeeds.
     pub already: Option<VendorErrorResponse>,
-    /// The error for a reset that requires the machine to be on.
+    /// The error for a `ComputerSystem.Reset` that needs a running machine while the machine is
+    /// off.
     pub needs_power: VendorErrorResponse,
     /// The error for a login when all sessions are in use.
     pub session_full: VendorErrorResponse,
@@ -56,7 +60,7 @@ impl Personality {
     }
 }
 
-/// Plain Redfish, as DSP0266 and the Base registry have it.
+/// Standard Redfish without quirks, as specified by DSP0266 and the Base message registry.
 pub const GENERIC: Personality = Personality {
     name: "generic",
     file: "generic",
@@ -97,9 +101,11 @@ pub const GENERIC: Personality = Personality {
     quirks: STANDARD,
 };
 
-/// Dell iDRAC. Sources of the errors: dell/dellemc-openmanage-ansible-modules#132 for `PSU501` with
-/// status 409, and stmcginnis/gofish#75 for `RAC0218` with status 503. `SYS518` means that the BMC
-/// is busy (sushy's `connector.py` retries such a request).
+/// Dell iDRAC. The sources of the error responses are:
+/// - `PSU501` with status 409: dell/dellemc-openmanage-ansible-modules#132.
+/// - `RAC0218` with status 503: stmcginnis/gofish#75.
+/// - `SYS518`, which means that the BMC is busy: sushy's `connector.py`, which retries such a
+///   request.
 pub const IDRAC: Personality = Personality {
     name: "idrac",
     file: "idrac",

@@ -1,5 +1,5 @@
-//! Vendors' extensions of and deviations from the Redfish standard, as data. They add no cost to a
-//! BMC without quirks.
+//! Quirks of simulated BMCs: the ways in which a vendor extends the Redfish standard or deviates
+//! from it, described as data. A BMC without quirks has no extra cost.
 
 /// The quirks of one firmware.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,10 +28,10 @@ pub struct RedfishQuirks {
     pub one_message: bool,
 }
 
-/// The resource that holds the settings for the next boot.
+/// The Redfish resource that holds the settings for the next boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BootSettings {
-    /// Its path segment below the system.
+    /// The last segment of the resource's path, which is below `Systems/{id}`.
     pub id: &'static str,
     /// Whether the system resource also shows the boot override.
     pub in_system: bool,
@@ -42,7 +42,8 @@ pub struct BootSettings {
 /// The setting that makes a machine boot from its virtual drive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MediaBoot {
-    /// This `BootSourceOverrideTarget`. With other targets, the machine boots from its disk.
+    /// The boot override, with this value of `BootSourceOverrideTarget`. With any other value, the
+    /// machine boots from its disk.
     Target(&'static str),
     /// The Dell manager attribute `ServerBoot.1.FirstBootDevice`. On such a BMC, the boot override
     /// `Cd` selects the physical drive instead of the virtual one.
@@ -54,7 +55,7 @@ pub enum MediaBoot {
 pub struct Drive {
     /// `Id`.
     pub id: &'static str,
-    /// `MediaTypes`; empty if it names none.
+    /// `MediaTypes`; empty if the drive lists no media types.
     pub types: &'static [&'static str],
     /// Whether the drive has the insert and eject actions.
     pub has_actions: bool,
@@ -70,7 +71,7 @@ pub const CD: Drive = Drive {
     refusal: None,
 };
 
-/// A service that follows the standard.
+/// The values for a BMC that follows the standard and has no quirks.
 pub const STANDARD: RedfishQuirks = RedfishQuirks {
     boot_settings: None,
     boot_targets: &["None", "Pxe", "Hdd", "Cd", "Usb", "BiosSetup", "UefiHttp"],

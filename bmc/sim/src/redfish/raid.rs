@@ -1,4 +1,5 @@
-//! The RAID controller of a simulated machine: `Storage/2`, with six disks.
+//! The RAID controller of a simulated machine. It has six disks, and its Redfish path is
+//! `Systems/{id}/Storage/2`.
 
 use super::ROOT;
 use super::message::{RedfishResponse, Request};
@@ -13,7 +14,7 @@ use std::collections::BTreeMap;
 const DRIVES: u32 = 6;
 const DRIVE_BYTES: u64 = 960 << 30;
 
-/// A change that a task makes to the volumes.
+/// A change that a Redfish task makes to the RAID volumes.
 #[derive(Clone, Debug)]
 pub(super) enum Change {
     Create(Value),
@@ -39,7 +40,7 @@ fn drives(base: &str) -> Vec<Value> {
 }
 
 impl Raid {
-    /// Whether the BMC applies changes only during the next boot of its machine.
+    /// Whether the BMC applies RAID changes only during the next boot of its machine.
     pub(super) fn needs_restart(core: &Core) -> bool {
         core.personality.file == "idrac"
     }
@@ -106,7 +107,7 @@ impl Raid {
         })))
     }
 
-    /// Handles reads, and requests for invalid changes.
+    /// Handles the requests for which `change` returns `None`: reads, and invalid changes.
     pub(super) fn handle(
         &self,
         core: &Core,

@@ -1,7 +1,7 @@
-//! A BMC that replays the recorded resources of a real BMC, and changes them as the Redfish
-//! standard specifies: power, boot override, settings for the next boot, BIOS and virtual drives.
-//! Details that the standard leaves open, such as error messages, come from the BMC's `Personality`
-//! (the description of the imitated vendor firmware).
+//! A simulated BMC that replays the recorded Redfish resources of a real BMC. Requests change these
+//! resources as the Redfish standard specifies. This covers power, boot override, settings for the
+//! next boot, BIOS and virtual drives. Details that the standard leaves open, such as error
+//! messages, come from the BMC's `Personality` (the description of the imitated vendor firmware).
 
 use super::message::{RedfishResponse, Request};
 use super::resource::power_state;
@@ -18,7 +18,8 @@ use std::sync::Arc;
 /// The suffix of the annotation that lists a property's allowed values.
 const ALLOWED: &str = "@Redfish.AllowableValues";
 
-/// One machine that replays a recording. All systems of the recording share one power state.
+/// One machine that replays a recording. If the recording has several `ComputerSystem` resources,
+/// they all share one power state.
 #[derive(Clone, Debug)]
 pub struct Recorded {
     tree: Arc<Tree>,
@@ -26,7 +27,7 @@ pub struct Recorded {
     changed: BTreeMap<Box<str>, Value>,
     /// BIOS settings that are pending until the next boot, by the path of their resource.
     pending: BTreeMap<Box<str>, Map<String, Value>>,
-    /// The machine's boot count at the last call of `settle`.
+    /// How many times the machine had booted at the last call of `settle`.
     starts: u32,
     /// The boot override target of the last boot.
     booted: Box<str>,
@@ -35,7 +36,7 @@ pub struct Recorded {
 }
 
 impl Recorded {
-    /// A machine as it was recorded.
+    /// Creates a machine in the recorded state.
     #[must_use]
     pub fn new(tree: Arc<Tree>) -> Self {
         Self {
@@ -193,8 +194,9 @@ impl Recorded {
         kind.is_some_and(|kind| kind.starts_with("#Bios."))
     }
 
-    /// Returns a system's allowed reset types, if it lists them in the action or in its
-    /// `ActionInfo`.
+    /// Returns the allowed reset types of a system. The system can list them in its
+    /// `ComputerSystem.Reset` action or in that action's `ActionInfo` resource. Returns `None` if
+    /// neither has a list.
     fn reset_types<'a>(&'a self, system: &'a Value) -> Option<Vec<&'a str>> {
         let action = system.pointer("/Actions/#ComputerSystem.Reset")?;
         let own = action.get(format!("ResetType{ALLOWED}"));
@@ -225,7 +227,8 @@ impl Recorded {
         RedfishResponse::empty(204)
     }
 
-    /// Applies a `PATCH` of existing properties; an invalid property rejects the whole request.
+    /// Applies a `PATCH`, which can only change existing properties. If any property is invalid,
+    /// the whole request is rejected.
     fn patch(&mut self, core: &Core, request: &Request<'_>) -> RedfishResponse {
         let path = key(request.path);
         let Ok(Value::Object(changes)) = serde_json::from_slice(request.body) else {
@@ -255,7 +258,8 @@ impl Recorded {
             pending.extend(attributes.clone());
             return RedfishResponse::empty(204);
         }
-        // A boot override in the settings resource also appears in the system.
+        // If the request sets the boot override in a settings object, apply the change to the
+        // system resource as well.
         let shown_in = owner.as_deref().filter(|_| changes.contains_key("Boot"));
         for place in shown_in.into_iter().chain([path]) {
             self.edit(place, |resource| merge(resource, &changes));

@@ -1,4 +1,4 @@
-//! The actions that restart a simulated BMC, and that reset its secure boot keys.
+//! The Redfish actions that restart a simulated BMC or reset its machine's secure boot keys.
 
 use super::RedfishService;
 use super::message::{RedfishResponse, Request};

@@ -1,4 +1,5 @@
-//! The session table of a simulated Redfish service: bounded, with idle expiry.
+//! The table of a simulated BMC's Redfish sessions. The number of sessions is limited, and idle
+//! sessions expire.
 
 use baton_model::env::Mono;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// Ends idle sessions and returns their number.
+    /// Ends the sessions that have been idle for at least `idle`, and returns how many were ended.
     pub(super) fn expire(&mut self, now: Mono, idle: Duration) -> u64 {
         if self.open.is_empty() {
             return 0;

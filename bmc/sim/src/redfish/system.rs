@@ -1,5 +1,5 @@
-//! The system of a simulated Redfish service: power state, boot override, ETags, and the reset
-//! action.
+//! The `ComputerSystem` resource of a simulated Redfish service: power state, boot override, ETags,
+//! and the reset action.
 
 use super::boot::Boot;
 use super::message::{RedfishResponse, Request};
@@ -16,11 +16,12 @@ use serde_json::{Value, json};
 use std::fmt::Write as _;
 use uuid::Uuid;
 
-/// The key of the boot override in a `PATCH` body.
+/// The JSON key of the boot override in a `PATCH` body, with its quotes.
 const BOOT: &[u8] = b"\"Boot\"";
 
 impl RedfishService {
-    /// Handles the system resource, or its settings resource for the next boot.
+    /// Handles the system resource or, if `is_settings` is true, the resource with the system's
+    /// settings for the next boot.
     pub(super) fn system(
         &mut self,
         core: &mut Core,
@@ -61,7 +62,7 @@ impl RedfishService {
         }
     }
 
-    /// Handles the chassis resource; `PATCH` switches its indicator LED.
+    /// Handles the chassis resource; `PATCH` turns its indicator LED on or off.
     pub(super) fn chassis(
         &mut self,
         core: &mut Core,
@@ -84,7 +85,7 @@ impl RedfishService {
         })
     }
 
-    /// Handles the SecureBoot resource (DSP2046); `PATCH` switches secure boot.
+    /// Handles the SecureBoot resource (DSP2046); `PATCH` enables or disables secure boot.
     pub(super) fn secure_boot(&mut self, core: &Core, request: &Request<'_>) -> RedfishResponse {
         let etag = format!("\"{}\"", u8::from(self.secure_boot));
         match *request.method {
@@ -194,7 +195,8 @@ fn serial(number: u32) -> String {
     format!("SIM{number:07}")
 }
 
-/// A little more than the longest system body, so that the buffer never has to grow.
+/// Initial capacity of the buffer for a system's JSON. The capacity is a little more than the
+/// longest such JSON, so that the buffer never has to grow.
 const SYSTEM_BYTES: usize = 2560;
 
 /// Writes the system's JSON without serde, because this body is requested thousands of times a
@@ -315,7 +317,7 @@ fn write_list(out: &mut String, list: &[&str]) {
     }
 }
 
-// --- Reset --------------------------------------------------------------------------------------
+// --- Reset ---------------------------------------------------------------------------------------
 
 /// Handles `ComputerSystem.Reset`. `is_known` returns whether the BMC supports a `ResetType`.
 pub(super) fn reset(

@@ -1,5 +1,5 @@
-//! The resources of a real BMC, read from a folder in the form of DMTF's mockups:
-//! `redfish/v1/…/index.json`.
+//! A recording of a real BMC's Redfish resources. It is read from a folder that has the layout of
+//! DMTF's mockups: `redfish/v1/…/index.json`.
 
 use super::ROOT;
 use serde_json::Value;
@@ -14,9 +14,10 @@ const BYTES_MAX: u64 = 256 << 20;
 /// Maximum nesting of folders. Recorded machines have up to 15 levels.
 const DEPTH_MAX: u8 = 32;
 
-/// Real BMCs can send bytes that are not valid UTF-8, which a `String` cannot hold. Each such byte
-/// is stored as the character `RAW + byte`, in Unicode's last private use area, and `body` converts
-/// it back.
+/// The first of the Unicode characters that represent invalid bytes. Real BMCs can send bytes that
+/// are not valid UTF-8, which a `String` cannot hold. Each such byte is stored as the character
+/// `RAW + byte`, in Unicode's last private use area. `body` converts the character back to the
+/// byte.
 const RAW: u32 = 0x0010_ff00;
 
 /// An error in reading a recording.
@@ -58,7 +59,7 @@ pub enum TreeError {
     },
 }
 
-/// The recorded resources by their paths, without a trailing slash.
+/// The recorded resources, indexed by path. The paths have no trailing slash.
 #[derive(Debug)]
 pub struct Tree {
     resources: BTreeMap<Box<str>, Value>,
@@ -83,7 +84,7 @@ pub(super) fn link<'a>(resource: &'a Value, pointer: &str) -> Option<&'a str> {
 }
 
 impl Tree {
-    /// Reads a folder: all files that are called `index.json`.
+    /// Reads a recording from all files named `index.json` below `folder`.
     ///
     /// # Errors
     /// [`TreeError`]
@@ -143,7 +144,8 @@ impl Tree {
         for entry in std::fs::read_dir(folder).map_err(cannot(folder))? {
             let entry = entry.map_err(cannot(folder))?;
             let entry_path = entry.path();
-            // Symbolic links are not followed, so the recursion ends.
+            // `file_type` does not follow symbolic links, so a link cycle cannot cause endless
+            // recursion.
             let kind = entry.file_type().map_err(cannot(&entry_path))?;
             let name = entry.file_name().to_string_lossy().into_owned();
             if kind.is_dir() {

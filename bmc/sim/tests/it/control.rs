@@ -1,4 +1,5 @@
-//! Tests of the control endpoint: its reads, changes and error responses.
+//! Tests of the BMC simulator's HTTP control endpoint: requests that read state, requests that
+//! change it, and error responses.
 
 use baton_bmc_sim::{Farm, FarmConfig, Layout};
 use baton_model::env::Mono;

@@ -160,8 +160,8 @@ async fn a_wrong_password_is_refused() {
         assert!(!output.ok, "{output:?}");
         assert!(output.err.contains("RAKP 2 HMAC is invalid"), "{output:?}");
     }
-    // ipmitool 1.8.19 exits without sending the RAKP 3 that reports the failure, so the BMC counts
-    // no refused login.
+    // When ipmitool 1.8.19 detects the wrong password in RAKP 2, it exits without reporting the
+    // failure in a RAKP 3. So the BMC does not count a refused login.
     let totals = farm.totals();
     assert_eq!((totals.logins, totals.power_commands), (0, 0));
     assert_eq!(farm.edges(), 0);

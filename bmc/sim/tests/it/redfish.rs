@@ -31,7 +31,7 @@ async fn farm(layout: Layout) -> Farm {
     Farm::start(config).await.unwrap()
 }
 
-/// Returns a TLS configuration that trusts only the farm's CA.
+/// Returns a TLS configuration that trusts only the CA of the simulated BMCs in `farm`.
 fn trust(farm: &Farm) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     let ca = CertificateDer::from_pem_slice(farm.ca_pem().unwrap().as_bytes()).unwrap();

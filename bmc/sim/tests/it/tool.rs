@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::process::Command;
 
-/// Timeout for one command; long enough even on a machine that is compiling at the same time.
+/// Timeout for one command. It is long enough even if the test host is busy compiling.
 const TOOL_MAX: Duration = Duration::from_secs(60);
 
 /// The exit status and output of a program.

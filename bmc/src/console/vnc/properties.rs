@@ -20,7 +20,8 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
     builder.enable_all().build().unwrap().block_on(future)
 }
 
-/// Sends `script` and nothing more, and returns what baton has sent until it closed the connection.
+/// Sends the bytes of `script` to baton and closes the sending side. Returns all bytes that baton
+/// sends before it closes the connection.
 async fn play(mut peer: TcpStream, script: &[u8]) -> Vec<u8> {
     peer.write_all(script).await.unwrap();
     peer.shutdown().await.unwrap();
@@ -31,7 +32,8 @@ async fn play(mut peer: TcpStream, script: &[u8]) -> Vec<u8> {
     received
 }
 
-/// Whether baton gets a session with a server that sends `script`, and what baton has sent.
+/// Lets baton log in at a fake VNC server that sends `script`. Returns whether the login succeeded,
+/// and the bytes that baton sent.
 async fn log_in_at(script: &[u8], password: &str) -> (bool, Vec<u8>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let vnc = VncTarget {
@@ -97,8 +99,9 @@ proptest! {
         let (head, response) = sent.split_at(13);
         prop_assert_eq!(head, [&VERSION[..], &[if needs_password { PASSWORD } else { NONE }]].concat());
         prop_assert_eq!(response.len(), if needs_password { 16 } else { 0 });
-        // The response to the challenge depends on the first eight characters of the password, and
-        // on no others.
+        // The response to the challenge depends only on the first eight characters of the password.
+        // So cutting the password to eight characters changes nothing, but cutting it to seven
+        // changes the response.
         let sent_with = |password: &str| block_on(log_in_at(&script, password)).1;
         prop_assert_eq!(&sent_with(&password[..8]), &sent);
         prop_assert_eq!(sent_with(&password[..7]) != sent, needs_password);

@@ -11,11 +11,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 impl IpmiClient {
-    /// Makes one call, and returns within `budget`.
+    /// Makes one call to the BMC, and returns within the time limit `budget`.
     ///
     /// # Errors
-    /// [`BmcError::Unsupported`] for operations that IPMI lacks, [`BmcError::SessionOver`] if the
-    /// BMC session of a command has ended; otherwise see [`BmcError`].
+    /// [`BmcError::Unsupported`] for operations that IPMI lacks. [`BmcError::SessionOver`] if the
+    /// call is a command that must be sent in a specific BMC session, and that session has ended.
+    /// Otherwise see [`BmcError`].
     pub async fn call(
         &self,
         target: &Arc<IpmiTarget>,
@@ -47,8 +48,8 @@ impl IpmiClient {
                 .map(CallResponse::Boot),
             Call::ReadSensors(source) => {
                 let call = SensorCall::new(self, target, budget);
-                // Boxed, because otherwise the future of every power state read would be as large
-                // as this one.
+                // The future of `read` is large, so it is boxed. Otherwise it would enlarge the
+                // future of this whole function, even for a simple power state read.
                 Box::pin(call.read(source))
                     .await
                     .map(CallResponse::SensorPart)
@@ -75,15 +76,16 @@ impl IpmiClient {
                 let sent = self.send(target, command, *id, budget).await;
                 sent.map(|()| CallResponse::Done)
             }
-            // The command is bound to a session that is not an IPMI session. So the node was
-            // switched to IPMI after that session was opened, and the session does not belong to
-            // this BMC.
+            // The command must be sent in a specific BMC session, and that session is not an IPMI
+            // session. So the node was reconfigured to use IPMI after the session was opened, and
+            // the session does not belong to this BMC.
             Call::Send { .. } => Err(errors.session_over()),
             Call::EndSession(BmcSession::Ipmi(id)) => {
                 if self.session_ids(target).is_some_and(|own| own.bmc == *id) {
-                    // The session to end is the one that this client still uses: an earlier actor
-                    // of the node opened it in this same process. Close it as our own session,
-                    // because `close_session_by_id` is only for the sessions of other clients.
+                    // This client itself still uses the session that is to be ended. That happens
+                    // if this process has managed the node before and opened the session then.
+                    // Close the session with `forget`, because `close_session_by_id` is only for
+                    // the sessions of other clients.
                     self.forget(target).await;
                 } else {
                     self.close_session_by_id(target, *id, budget).await?;
@@ -97,8 +99,8 @@ impl IpmiClient {
         }
     }
 
-    /// Sends one command, but only in the IPMI session whose BMC-side id is `session`. Commands
-    /// that are unsafe to repeat are sent only once.
+    /// Sends one command, but only in the IPMI session to which the BMC has assigned the id
+    /// `session`. Commands that are unsafe to repeat are sent only once.
     async fn send(
         &self,
         target: &Arc<IpmiTarget>,

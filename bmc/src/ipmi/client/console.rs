@@ -23,16 +23,17 @@ use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// How long one command may take.
+/// Time limit for one IPMI command.
 const BUDGET: Duration = Duration::from_secs(10);
-/// Idle time after which the session is checked. A BMC ends an idle session after a minute
-/// (§6.12.15), and does not notify clients when it restarts.
+/// Idle time after which baton checks that the console's IPMI session is still alive. A BMC ends an
+/// idle session after a minute (§6.12.15), and does not notify clients when it restarts.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
-/// Maximum keystrokes in one packet. Such a packet fits the smallest BMC buffers. With one packet
-/// per round trip of 10 ms, the throughput is 3 KB/s.
+/// Maximum keystrokes in one packet. Such a packet fits the smallest BMC buffers. Only one packet
+/// is in flight at a time, so with a round trip of 10 ms the throughput is about 3 KB/s (100
+/// packets of 32 bytes).
 const KEYS_MAX: usize = 32;
 /// Time before unacknowledged keystrokes are sent again. A BMC can delay its acknowledgement by
-/// some 100 ms, to send it together with the echo of the keystrokes.
+/// about 100 ms, in order to send the acknowledgement together with the echo of the keystrokes.
 const REPEAT_AFTER: Duration = Duration::from_millis(500);
 /// The session counts as lost after this many unacknowledged sends, which take four seconds (8 ×
 /// `REPEAT_AFTER`).
@@ -109,9 +110,9 @@ impl Console {
     async fn activate(&mut self, terminal: &dyn Terminal) -> Result<(), BmcError> {
         let activate = Job::Raw(RawCommand::ACTIVATE_CONSOLE, None);
         match self.run(activate).await {
-            // Another IPMI session has the console, so take the console away from it. If that
-            // session belongs to a conductor that has died, it would otherwise keep the console for
-            // a minute, until the BMC expires it.
+            // Another IPMI session has the console, so take the console away from that session. The
+            // session can belong to a conductor that has died. Such a session would block the
+            // console for a minute, until the BMC expires the session.
             Err(BmcError::Busy { .. }) if terminal.has_priority() => {
                 self.run(Job::Raw(RawCommand::DEACTIVATE_CONSOLE, None))
                     .await?;
@@ -166,8 +167,8 @@ impl Console {
             .unreachable("the session of the serial console has ended"))
     }
 
-    /// Returns the new console output in the received datagram, or `None` if it is not a packet of
-    /// this console.
+    /// Returns the new console output in the received datagram, or `None` if the datagram does not
+    /// belong to this console.
     fn take(&mut self, length: usize) -> Option<&[u8]> {
         let mut last = self.last;
         let new = self.drive(|conversation, now, datagram, io| {
@@ -199,7 +200,7 @@ impl Console {
         };
         let result = step(&mut self.conversation, now, &self.datagram, &mut io);
         if !self.out.is_empty() {
-            // A failed send is treated like a lost datagram, and is retransmitted.
+            // A datagram that cannot be sent is treated as lost, and is retransmitted later.
             drop(self.socket.try_send(&self.out));
         }
         result

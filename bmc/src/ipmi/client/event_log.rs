@@ -1,6 +1,6 @@
-//! Reads and clears the System Event Log. baton wants only the newest records, but each record
-//! links only to the next newer one. So the id of the record at which to start reading has to be
-//! estimated.
+//! Reads and clears the System Event Log (SEL) over IPMI. baton wants only the newest records, but
+//! the log cannot be read backwards: each record links only to the next newer one. So baton
+//! estimates the id of the record at which to start reading.
 
 use super::sensors::{SensorCall, job, or_empty};
 use crate::ipmi::session::{Job, errors::ErrorBuilder};
@@ -11,12 +11,13 @@ use crate::ipmi::wire::sensor::NO_RECORD;
 use crate::mark::mark_of;
 use baton_model::machine::{BmcError, LOG_ENTRIES_MAX, LogPart, LogSource};
 
-/// The ids that mean the first and the last record.
+/// The special record ids that select the first and the last record.
 const FIRST: u16 = 0;
 const LAST: u16 = 0xFFFF;
 
 impl SensorCall<'_> {
-    /// Reads one record, or reads the summary of the log and checks whether it has changed.
+    /// If `source` names a record, reads that record. Otherwise reads the summary of the log, and
+    /// checks whether the summary differs from the one that `source` describes.
     pub(super) async fn read_log(&self, source: &LogSource) -> Result<LogPart, BmcError> {
         let mut part = LogPart::default();
         if let LogSource::Record(id) = *source {
@@ -84,8 +85,8 @@ impl SensorCall<'_> {
         .garbled("the answer is cut short")
     }
 
-    /// Tells the BMC to erase the log. The commands are sent only in the IPMI session whose
-    /// BMC-side id is `session`.
+    /// Tells the BMC to erase the log. The commands are sent only in the IPMI session to which the
+    /// BMC has assigned the id `session`.
     pub(super) async fn clear_log(&self, session: u32) -> Result<(), BmcError> {
         let send = |raw| self.request(Job::Raw(raw, Some(session)));
         let reserved = or_empty(send(RawCommand::new(NetFn::STORAGE, RESERVE_LOG, [])).await)?;

@@ -1,7 +1,7 @@
 //! A least-recently-used list of slots, which are indices into the table of BMCs (`table.rs`). It
 //! is a doubly linked list over those indices. `touch`, `remove` and `oldest` take constant time.
 
-/// No slot.
+/// The link value that means "no slot".
 const NIL: u32 = u32::MAX;
 
 #[derive(Clone, Copy)]
@@ -11,7 +11,7 @@ struct Node {
     listed: bool,
 }
 
-/// The list. Slots are small integers; memory grows with the largest one.
+/// The list. Slots must be small integers, because memory use grows with the largest slot number.
 pub(super) struct Lru {
     nodes: Vec<Node>,
     newest: u32,
@@ -69,7 +69,7 @@ impl Lru {
         self.length += 1;
     }
 
-    /// Takes `slot` out if it is listed.
+    /// Removes `slot` from the list, if it is in the list.
     pub(super) fn remove(&mut self, slot: u32) {
         let Some(node) = self.nodes.get_mut(slot as usize) else {
             return;

@@ -1,9 +1,12 @@
 //! `IpmiClient`: calls thousands of BMCs over a few shared UDP sockets.
 //!
-//! A call starts on its caller's thread and is finished by the task of its socket; no task, socket
-//! or timer is created per call. Calls to one BMC run one after another. Each call has a `budget`,
-//! which is its time limit. The sync pool (the conductor's scheduler for all BMC calls) decides
-//! what an error means for the node, and whether to retry after the budget has run out.
+//! A call starts on its caller's thread, and the task that serves the call's socket finishes it. No
+//! task, socket or timer is created per call. Calls to one BMC run one after another. Each call has
+//! a `budget`, which is its time limit.
+//!
+//! The sync pool (the conductor's scheduler for all BMC calls) decides what an error means for the
+//! node, and whether to retry after the budget has run out. In this file, "session" means an IPMI
+//! session, and its "BMC-side id" is the session id that the BMC assigned.
 
 mod calls;
 mod console;
@@ -41,21 +44,21 @@ use tokio_util::task::AbortOnDropHandle;
 /// Timeout for closing one session. If the BMC does not respond, it expires the session itself
 /// within 63 s (§6.12.15).
 const CLOSE_BUDGET: Duration = Duration::from_secs(1);
-/// Maximum sessions that are closed concurrently at shutdown. The responses to 128 requests fit in
-/// a socket receive buffer of the default size.
+/// Maximum number of sessions that are closed concurrently at shutdown. The responses to 128 Close
+/// Session requests fit in a socket receive buffer of the default size.
 const CLOSE_AT_ONCE: usize = 128;
 
 /// Settings of the IPMI client.
 #[derive(Clone, Copy, Debug)]
 pub struct IpmiSettings {
-    /// UDP sockets per address family. Two per core avoid lock contention; each has its own receive
-    /// buffer.
+    /// Number of UDP sockets per address family. Two sockets per CPU core avoid lock contention.
+    /// Each socket has its own receive buffer.
     pub sockets: usize,
-    /// Maximum total number of idle sessions kept open. Each uses about 1.5 KiB of memory in this
-    /// process, and one of the few session slots of its BMC.
+    /// Maximum total number of idle sessions that are kept open. Each such session uses about 1.5
+    /// KiB of memory in this process, and counts towards its BMC's low limit of sessions.
     pub warm_sessions_max: usize,
-    /// Whether to disable the timeout with which a BMC forgets a requested boot device after one
-    /// minute. This is the default for nodes that have no setting of their own.
+    /// By default, a BMC forgets a requested boot device after one minute. If this is true, baton
+    /// disables that timeout. A node can override this value with a setting of its own.
     pub keep_boot: bool,
 }
 
@@ -75,7 +78,8 @@ impl From<&IpmiSection> for IpmiSettings {
         // compile error.
         let IpmiSection {
             disable_boot_timeout,
-            // Used by the scheduler of BMC calls (the sync pool): see `Config::pool_settings`.
+            // This option is used by the scheduler of BMC calls (the sync pool), not by this
+            // client: see `Config::pool_settings`.
             min_command_interval: _,
         } = section;
         Self {
@@ -105,8 +109,8 @@ pub struct IpmiStats {
     pub warm_sessions: u64,
 }
 
-/// The IPMI client. Dropping it ends its tasks at once; [`IpmiClient::close`] closes the sessions
-/// first.
+/// The IPMI client. Dropping the client ends its tasks at once and leaves its sessions open. Call
+/// [`IpmiClient::close`] first to close the sessions.
 pub struct IpmiClient {
     v4: Vec<Arc<Shard>>,
     v6: Vec<Arc<Shard>>,
@@ -128,10 +132,12 @@ impl std::fmt::Debug for IpmiClient {
 }
 
 impl IpmiClient {
-    /// Binds the sockets and starts their tasks on the current runtime. Session ids, the random
-    /// numbers of key exchanges and initialisation vectors are drawn from generators seeded by
-    /// `entropy`, which must be unpredictable outside of simulations. If the conductor's host has
-    /// no IPv6, BMCs with IPv6 addresses are unreachable and all else works.
+    /// Binds the sockets and starts their tasks on the current runtime. If the conductor's host has
+    /// no IPv6, the client still works, but cannot reach BMCs with IPv6 addresses.
+    ///
+    /// `entropy` seeds the generators for session ids, for the random numbers of key exchanges, and
+    /// for initialisation vectors. Except in simulations, `entropy` must therefore be
+    /// unpredictable.
     ///
     /// # Errors
     /// No IPv4 socket could be made.
@@ -167,10 +173,10 @@ impl IpmiClient {
         })
     }
 
-    /// Reads the power state.
+    /// Reads the power state. Returns within `budget`.
     ///
     /// # Errors
-    /// See [`BmcError`]; never later than `budget`.
+    /// See [`BmcError`].
     pub async fn power_state(
         &self,
         target: &Arc<IpmiTarget>,
@@ -180,12 +186,13 @@ impl IpmiClient {
         status.await.map(|status| status.power())
     }
 
-    /// Sends one power command and returns once the BMC has accepted it. Retransmission never
-    /// executes a reset, cycle or NMI twice; if no response arrives, the call fails with
-    /// [`BmcError::Silent`] and the outcome is unknown.
+    /// Sends one power command and returns when the BMC has accepted it, at the latest after
+    /// `budget`. A retransmission never makes the BMC execute a reset, power cycle or NMI twice. If
+    /// no response arrives, the call fails with [`BmcError::Silent`], and it is unknown whether the
+    /// BMC executed the command.
     ///
     /// # Errors
-    /// See [`BmcError`]; never later than `budget`.
+    /// See [`BmcError`].
     pub async fn power_action(
         &self,
         target: &Arc<IpmiTarget>,
@@ -197,13 +204,16 @@ impl IpmiClient {
     }
 
     /// Sends one power command, but only in the IPMI session whose BMC-side id is `session`. After
-    /// that session has been closed, the command has no effect. So a conductor that resumes after a
-    /// long pause cannot switch the machine if another conductor has closed its session in the
-    /// meantime.
+    /// that session has been closed, the command has no effect.
+    ///
+    /// This protects against a conductor that resumes after a long pause. If another conductor has
+    /// closed the paused conductor's IPMI session in the meantime, the paused conductor can no
+    /// longer power the machine on or off.
     ///
     /// # Errors
-    /// [`BmcError::SessionOver`] if this client has already seen the session end;
-    /// [`BmcError::Silent`] if the session has ended only at the BMC; otherwise see [`BmcError`].
+    /// [`BmcError::SessionOver`] if this client already knows that the session has ended.
+    /// [`BmcError::Silent`] if the BMC has ended the session without this client's knowledge.
+    /// Otherwise see [`BmcError`].
     pub async fn power_action_in_session(
         &self,
         target: &Arc<IpmiTarget>,
@@ -215,10 +225,10 @@ impl IpmiClient {
         self.run(target, job, budget).await.map(drop)
     }
 
-    /// Reads the boot device and boot mode of the machine.
+    /// Reads the boot device and boot mode of the machine. Returns within `budget`.
     ///
     /// # Errors
-    /// See [`BmcError`]; never later than `budget`.
+    /// See [`BmcError`].
     pub async fn boot_state(
         &self,
         target: &Arc<IpmiTarget>,
@@ -227,9 +237,9 @@ impl IpmiClient {
         self.query(target, Job::GetBoot, decode_flags, budget).await
     }
 
-    /// Sets the boot flags. If `keep_boot` is set, first disables the timeout that clears the flags
-    /// after one minute. A BMC without that timeout declines the request, and that error is
-    /// ignored.
+    /// Sets the boot flags. If `keep_boot` is set, first asks the BMC to disable the timeout that
+    /// clears the flags after one minute. A BMC without that timeout declines this first request,
+    /// and that error is ignored.
     async fn boot_from(
         &self,
         target: &Arc<IpmiTarget>,
@@ -260,10 +270,11 @@ impl IpmiClient {
         self.run(target, set, remaining()).await.map(drop)
     }
 
-    /// Reads the vendor, model and firmware version of the BMC (Get Device ID).
+    /// Reads the vendor, model and firmware version of the BMC (Get Device ID). Returns within
+    /// `budget`.
     ///
     /// # Errors
-    /// See [`BmcError`]; never later than `budget`.
+    /// See [`BmcError`].
     pub async fn identify(
         &self,
         target: &Arc<IpmiTarget>,
@@ -273,18 +284,19 @@ impl IpmiClient {
         device.await.map(|device| vendor::identity(&device))
     }
 
-    /// Ensures that a session is open and alive, and returns its ids. A conductor that later takes
-    /// over the node needs the BMC-side id to close the session with [`Self::close_session_by_id`].
+    /// Ensures that a session is open and alive, and returns its ids within `budget`. A conductor
+    /// that later takes over the node needs the BMC-side id to close the session with
+    /// [`Self::close_session_by_id`].
     ///
     /// # Errors
-    /// See [`BmcError`]; never later than `budget`.
+    /// See [`BmcError`].
     pub async fn open_session(
         &self,
         target: &Arc<IpmiTarget>,
         budget: Duration,
     ) -> Result<SessionIds, BmcError> {
         self.run(target, Job::Open, budget).await?;
-        // Another call may have closed the session in the meantime.
+        // The session can be missing here, if another call has closed it in the meantime.
         let over = || ErrorBuilder::new(target, Job::Open).session_over();
         self.session_ids(target).ok_or_else(over)
     }
@@ -297,12 +309,12 @@ impl IpmiClient {
         self.shard(address)?.session_ids(address, target)
     }
 
-    /// Closes another session of the BMC by its BMC-side id, from a session of our own. Returns
-    /// whether that session still existed; either way it is gone. Needs administrator rights at the
-    /// BMC.
+    /// Closes the session of another client, given by its BMC-side id. The request is sent in this
+    /// client's own session, and needs administrator rights at the BMC. Returns within `budget`:
+    /// true if the other session was closed, false if it no longer existed.
     ///
     /// # Errors
-    /// See [`BmcError`]; never later than `budget`.
+    /// See [`BmcError`].
     pub async fn close_session_by_id(
         &self,
         target: &Arc<IpmiTarget>,
@@ -386,7 +398,7 @@ impl IpmiClient {
         shards.get(usize::try_from(at).ok()?)
     }
 
-    /// Runs a job and decodes the data of its response.
+    /// Sends the IPMI request that `job` describes, and decodes the data of the response.
     async fn query<T>(
         &self,
         target: &Arc<IpmiTarget>,

@@ -1,4 +1,5 @@
-//! Resolves host names of BMCs with the system resolver, and caches them briefly.
+//! Resolves host names of BMCs with the operating system's resolver, and caches the addresses
+//! briefly.
 
 use std::collections::HashMap;
 use std::io;
@@ -7,9 +8,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long an address is cached. The system resolver has its own caches, which use the TTL of the
-/// DNS record. But each lookup there occupies a blocking thread, and this cache avoids one lookup
-/// per call while many BMCs are polled.
+/// How long an address is cached. The operating system's resolver has its own caches, which use the
+/// TTL of the DNS record. But every call of that resolver occupies a blocking thread. Without the
+/// cache here, polling many BMCs would need such a thread for every IPMI call.
 const CACHE_TTL: Duration = Duration::from_secs(30);
 /// Maximum number of cached names. A full cache is cleared, which only costs new lookups.
 const NAMES_MAX: usize = 131_072;

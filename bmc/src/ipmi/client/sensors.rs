@@ -14,11 +14,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Bytes of a record that are requested at once. They fit into the smallest message that a BMC must
-/// handle (§6.14).
+/// Number of bytes of a record that are requested at once. A piece of this size fits into the
+/// smallest message that a BMC must handle (IPMI 2.0 §6.14).
 const PIECE_BYTES: u8 = 16;
 
-/// One call for sensors or the event log.
+/// The context of one BMC call that reads sensors or accesses the event log. All IPMI requests of
+/// the call share one deadline.
 pub(super) struct SensorCall<'a> {
     client: &'a IpmiClient,
     pub(super) target: &'a Arc<IpmiTarget>,
@@ -38,7 +39,9 @@ impl<'a> SensorCall<'a> {
         }
     }
 
-    /// Reads one sensor, or fetches one sensor data record and returns the sources to read next.
+    /// Reads one sensor, or fetches one sensor data record, depending on `source`. After a fetch,
+    /// the result lists what the caller should read next: the sensor that the record describes, and
+    /// the next record.
     pub(super) async fn read(&self, source: &SensorSource) -> Result<SensorPart, BmcError> {
         let id = match source {
             SensorSource::Described(record) => return self.reading(record).await,
@@ -46,8 +49,9 @@ impl<'a> SensorCall<'a> {
             SensorSource::All | SensorSource::Resource(_) => 0,
         };
         let (record, next) = match self.record(id).await {
-            // A Reserve SDR Repository command from another client cancels our reservation, and the
-            // BMC then declines the read. So try once more.
+            // `record` first reserves the repository of sensor data records. If another client then
+            // reserves the repository too, our reservation is cancelled and the BMC declines the
+            // read. So try once more.
             Err(BmcError::Declined { .. }) => self.record(id).await?,
             result => result?,
         };
@@ -79,8 +83,8 @@ impl<'a> SensorCall<'a> {
         Ok(part)
     }
 
-    /// Fetches a record (only its header if it does not describe a sensor) and the id of the next
-    /// record.
+    /// Fetches a sensor data record, and the id of the next record. If the record does not describe
+    /// a sensor, only its header is fetched.
     async fn record(&self, id: u16) -> Result<(Vec<u8>, u16), BmcError> {
         let reserved = or_empty(self.request(job(NetFn::STORAGE, RESERVE, [])).await)?;
         let [r0, r1] = reserved.first_chunk().copied().unwrap_or_default();
@@ -121,9 +125,9 @@ pub(super) fn job<const N: usize>(netfn: NetFn, number: u8, data: [u8; N]) -> Jo
     Job::Sensors(RawCommand::new(netfn, number, data))
 }
 
-/// Turns the errors `Declined` and `Unsupported` into an empty reply. Used for requests that a
-/// working BMC can reject: reservations, which are optional in IPMI, and reading the sensor of an
-/// empty hardware slot.
+/// Turns the errors `Declined` and `Unsupported` into an empty reply. Used for two kinds of request
+/// that a working BMC can reject. One is reserving the sensor repository or the event log, which is
+/// optional in IPMI. The other is reading the sensor of an empty hardware slot.
 pub(super) fn or_empty(result: Result<Reply, BmcError>) -> Result<Reply, BmcError> {
     match result {
         Err(BmcError::Declined { .. } | BmcError::Unsupported { .. }) => Ok(Reply::default()),

@@ -19,7 +19,8 @@ use tokio::net::UdpSocket;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
-/// Datagrams read before timers and other tasks get a turn: about a millisecond of work.
+/// Maximum number of datagrams that are read before timers and other tasks get a turn. Handling
+/// that many takes about a millisecond.
 const BATCH_MAX: usize = 128;
 /// Requested size of the receive buffer. The kernel grants up to `net.core.rmem_max`. Several
 /// thousand BMCs may respond at once, and each response needs about 1 KiB.
@@ -56,19 +57,20 @@ pub(super) struct Shard {
     /// The zero point of the `Mono` timestamps that are passed to the table.
     epoch: Instant,
     table: Mutex<Table>,
-    /// When the task will next wake up. A call with an earlier timer wakes the task through
-    /// `rearm`.
+    /// When the socket's task will next wake up. If a call sets a timer that is due earlier, the
+    /// call wakes the task through `rearm`.
     wake_at: AtomicU64,
     rearm: Notify,
     pub(super) counters: Counters,
 }
 
 thread_local! {
-    /// A buffer for `with_table`, which calls on this thread reuse to avoid allocations.
+    /// The `Effects` buffer of `with_table`. All IPMI calls on this thread reuse the buffer to
+    /// avoid allocations.
     static EFFECTS: Cell<Option<Box<Effects>>> = const { Cell::new(None) };
 }
 
-/// Cancels a running or queued call when its future is dropped.
+/// Cancels a running or queued call when the call's future is dropped.
 struct CancelGuard<'a> {
     shard: &'a Shard,
     id: Option<CallId>,
@@ -84,11 +86,11 @@ impl Drop for CancelGuard<'_> {
 }
 
 impl Shard {
-    /// Binds a socket to `local`, an unspecified address of either family.
+    /// Binds a socket to `local`, which is the IPv4 or IPv6 wildcard address.
     pub(super) fn bind(local: SocketAddr, rng: StdRng, warm_max: usize) -> io::Result<Self> {
         let socket = std::net::UdpSocket::bind(local)?;
         socket.set_nonblocking(true)?;
-        // A smaller buffer only means more retransmissions under load.
+        // A failure is tolerable: a smaller buffer only causes more retransmissions under load.
         if let Err(error) = socket2::SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER) {
             tracing::debug!(%error, "could not increase the receive buffer of the IPMI socket");
         }
@@ -107,8 +109,9 @@ impl Shard {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        // Lock poisoning is ignored. The runtime has already counted the panic that caused it, and
-        // every call in the table still ends at its deadline.
+        // Lock poisoning is ignored. The panic that poisoned the lock has already been counted by
+        // the async runtime. The table remains usable, because every call in it still ends at its
+        // deadline.
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -205,9 +208,11 @@ impl Shard {
             }
         }
         // `send_failed` has either ended or postponed each failed call, so those calls have nothing
-        // more to send now. If a call has ended, the next queued call has started and put its first
-        // datagram into `fx`. That datagram is dropped here. The timer of the new call retransmits
-        // it, and that send then gets the same error.
+        // more to send now.
+        //
+        // But ending a call starts the next queued call for the same BMC, which puts its first
+        // datagram into `fx`. `fx.clear()` below drops that datagram unsent. The timer of the new
+        // call retransmits the datagram later, and the new call then gets the same send error.
         for (caller, result) in fx.done.drain(..) {
             drop(caller.send(result));
         }

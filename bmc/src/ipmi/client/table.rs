@@ -1,7 +1,7 @@
 //! The state of all BMCs that are called through one UDP socket. Each BMC (a `Peer`) has a slot in
-//! the table, with its protocol state machine (`Conversation`), queued calls and timer. An IPMI
-//! session that is open but idle is called warm. A periodic sweep closes warm sessions that are too
-//! old.
+//! the table. The slot holds the BMC's protocol state machine (`Conversation`), queued calls and
+//! timer. An IPMI session that is open but idle is called warm. A periodic sweep closes the warm
+//! sessions that have been idle for too long.
 //!
 //! This module has no sockets and no clock: every method takes the time as an argument, and puts
 //! datagrams and finished calls into [`Effects`]. Each BMC runs one call at a time; further calls
@@ -23,18 +23,21 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Maximum calls that can be queued for one BMC. The sync pool (the conductor's scheduler for BMC
-/// calls) sends one at a time; a few more come from operators.
+/// Maximum number of calls that can be queued for one BMC. The sync pool (the conductor's scheduler
+/// for BMC calls) makes only one call at a time to a BMC. Requests of operators add a few more
+/// calls.
 const WAITING_MAX: usize = 16;
-/// Maximum BMCs tracked per socket. With 4 sockets that is 262,144, twice the largest fleet we aim
-/// at. Above the limit, the BMC that has been idle longest is evicted from the table, and its
-/// cipher suite has to be negotiated again at its next call.
+/// Maximum number of BMCs tracked per socket. With the default of 4 sockets that makes 262,144
+/// BMCs, twice the largest fleet that baton is designed for. Above the limit, the BMC that has been
+/// idle longest is evicted from the table, and its cipher suite has to be negotiated again at its
+/// next call.
 const PEERS_MAX: usize = 65_536;
 /// Maximum idle sessions closed in one sweep, so that a sweep never holds the table for longer than
 /// about a millisecond.
 const SWEEP_MAX: usize = 128;
-/// Interval of the sweep. A session is closed after [`IDLE_MAX`] (50 s), and BMCs expire it after
-/// 57 s at the earliest, so the sweep has 7 s to get to it.
+/// Interval of the sweep. The sweep closes a session that has been idle for [`IDLE_MAX`] (50 s). A
+/// BMC expires an idle session after 57 s at the earliest. So the sweep has 7 s in which to close
+/// the session before the BMC does.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 /// Delay before a datagram is sent again after the kernel's send buffer was full.
 const POSTPONE: Duration = Duration::from_millis(5);
@@ -54,8 +57,8 @@ pub(super) struct Outgoing {
     pub(super) to: SocketAddr,
     pub(super) start: usize,
     pub(super) end: usize,
-    /// The call to notify if the send fails. `None` if no call waits for a response, as for Close
-    /// Session.
+    /// The call that fails or is postponed if this datagram cannot be sent. `None` if no call waits
+    /// for a response, for example for a Close Session request.
     pub(super) call: Option<CallId>,
 }
 
@@ -94,8 +97,8 @@ struct Peer {
     waiting: VecDeque<QueuedJob>,
     /// When the timer of the conversation is due.
     due: Mono,
-    /// The time of this slot's valid entry in `timers`. Other entries for the slot are stale and
-    /// are skipped.
+    /// The time of this slot's valid entry in `Table::timers`. Other entries for the slot in that
+    /// heap are stale and are skipped.
     armed: Option<Mono>,
 }
 
@@ -135,7 +138,7 @@ impl Table {
         }
     }
 
-    /// When [`Self::fire`] is next needed.
+    /// The time at which [`Self::fire`] must be called next.
     pub(super) fn wake_at(&self) -> Mono {
         let timer = self
             .timers
@@ -148,7 +151,7 @@ impl Table {
         }
     }
 
-    /// Number of idle warm sessions.
+    /// Number of warm (open but idle) sessions.
     pub(super) fn warm_sessions(&self) -> usize {
         self.warm.len()
     }
@@ -272,8 +275,8 @@ impl Table {
         Ok(())
     }
 
-    /// Runs timers that are due, and ends sessions that were idle for long. Call again at
-    /// [`Self::wake_at`].
+    /// Runs the timers that are due, and closes sessions that have been idle for too long. Call
+    /// again at [`Self::wake_at`].
     pub(super) fn fire(&mut self, now: Mono, fx: &mut Effects) {
         while let Some(&Reverse((at, slot))) = self.timers.peek() {
             if at > now {
@@ -353,7 +356,8 @@ impl Table {
         self.peers.get_mut(slot as usize)?.as_mut()
     }
 
-    /// Returns the slot of a BMC, and creates it if needed. Returns `None` if all slots are busy.
+    /// Returns the slot of a BMC, and creates the slot if needed. Returns `None` if the table is
+    /// full and has no idle BMC to evict.
     fn slot_of(
         &mut self,
         address: SocketAddr,
@@ -442,8 +446,8 @@ impl Table {
         let Some(Some(peer)) = self.peers.get_mut(slot as usize) else {
             return;
         };
-        // `retarget` is needed even if the session stays the same: with IPMI bridging, several
-        // machines share one session, and the target selects the machine.
+        // `retarget` is needed even if the IPMI session stays the same. With IPMI bridging, several
+        // machines behind one BMC share a session, and `call.target` selects the machine.
         peer.conversation.retarget(call.target);
         peer.running = Some((call.serial, call.caller));
         self.out.clear();
@@ -534,9 +538,10 @@ impl Table {
         }
     }
 
-    /// Stores `due` as the time of the peer's conversation timer. The peer must be woken at `due`
-    /// or at the first deadline of its queued calls, whichever is earlier. An entry is added to
-    /// `timers` only if the peer's existing entry would fire later than that.
+    /// Stores `due` as the time of the peer's conversation timer, and schedules the peer's next
+    /// wake-up. The wake-up is at `due` or at the first deadline of the peer's queued calls,
+    /// whichever is earlier. An entry is added to `timers` only if the peer's existing entry would
+    /// fire later than this wake-up.
     fn arm(&mut self, slot: u32, due: Mono) {
         let Some(Some(peer)) = self.peers.get_mut(slot as usize) else {
             return;
@@ -553,8 +558,8 @@ impl Table {
         }
     }
 
-    /// Closes idle sessions before their BMCs expire them, to free session slots; a BMC may have
-    /// only four.
+    /// Closes idle sessions before their BMCs expire them. This makes room for other sessions: some
+    /// BMCs allow only four.
     fn sweep(&mut self, now: Mono, fx: &mut Effects) {
         if now < self.sweep_at || self.warm.len() == 0 {
             return;
@@ -573,10 +578,12 @@ impl Table {
             self.warm.remove(slot);
             self.close_session(slot, fx);
         }
-        // More sessions may be stale. Sweep again at once, but release the table lock in between.
+        // The loop has reached `SWEEP_MAX`, so there can be more sessions to close. Make the next
+        // sweep due at once; the table lock is released before that sweep runs.
         self.sweep_at = now;
     }
 }
 
-/// The sweep relies on idle sessions growing stale in the order of their last use.
+/// Checks that the sweep's interval is shorter than the idle time after which it closes a session.
+/// The sweep also relies on idle sessions becoming too old in the order of their last use.
 const _: () = assert!(IDLE_MAX.as_secs() > SWEEP_EVERY.as_secs());

@@ -1,11 +1,11 @@
 //! IPMI bridging, where a BMC forwards commands to the controllers of machines behind it, such as
 //! blades. This module decides which commands are forwarded, and how failures are reported.
 //!
-//! A missing controller is never reported as an unresponsive BMC, because the sync pool (the
-//! scheduler for BMC calls) would then stop calling the other machines behind that BMC. The two
-//! cases can look the same, because some BMCs send nothing until the controller has responded. So
-//! each job first sends a request that the BMC itself answers, and only then sends its bridged
-//! command.
+//! A missing controller must not be reported as an unresponsive BMC, because the sync pool (the
+//! scheduler for BMC calls) would then stop calling the other machines behind that BMC. A missing
+//! controller and an unresponsive BMC can look the same, because some BMCs send nothing until the
+//! controller has responded. To tell them apart, each `Job` (one operation on a BMC) first sends a
+//! request that the BMC itself answers, and only then sends its bridged command.
 
 use super::Job;
 use super::errors::ErrorBuilder;

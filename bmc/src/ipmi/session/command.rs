@@ -1,5 +1,5 @@
-//! Runs a job in an open session: sets the privilege level that it needs, sends its command, and
-//! interprets the response.
+//! Runs a `Job` (one operation on a BMC) in an open IPMI session: sets the privilege level that the
+//! job needs, sends the job's command, and interprets the response.
 
 use super::bridge;
 use super::errors::ErrorBuilder;
@@ -21,7 +21,8 @@ use std::time::Duration;
 const PROCESSING_DELAY: Duration = Duration::from_secs(2);
 
 impl Conversation {
-    /// Decides what the job needs next from the open session, and sends it.
+    /// Decides which request the running job needs next in the open session, and sends that
+    /// request.
     pub(super) fn proceed(&mut self, now: Mono, io: &mut Io<'_>) -> Progress {
         let (Phase::Open(link), Some(running)) = (&mut self.phase, &mut self.running) else {
             return self.waiting();
@@ -100,8 +101,8 @@ impl Conversation {
                 return Ok(self.finish(Err(error)));
             }
             link.privilege = level.unwrap_or(self.target.privilege);
-            // Treat the requested level as granted even if the BMC granted less; requesting it
-            // again would loop.
+            // Treat the requested privilege level as granted even if the BMC granted a lower one.
+            // Otherwise `proceed` would request the level again and again.
             link.privilege = link.privilege.max(self.target.privilege);
             self.observe(false, now);
             return Ok(self.proceed(now, io));
@@ -136,12 +137,14 @@ impl Conversation {
     }
 
     /// Handles the completion code "duplicate request" (table 5-2, CFh), with which the BMC refuses
-    /// a request whose number it has seen before.
+    /// a request whose sequence number it has seen before.
     ///
-    /// Usually the request was a retransmission, and the BMC is still processing the original. The
-    /// response to the original will then arrive; `ipmitool` waits for it too. But that response
-    /// can be lost, or the BMC can know the number from an earlier session. So the next
-    /// retransmission gets a new request number, unless the command must not run twice (`frozen`).
+    /// Usually the refused request was a retransmission, and the BMC is still processing the
+    /// original. The response to the original will then arrive; `ipmitool` waits for that response
+    /// too. But waiting is not always enough: the response can be lost, or the BMC can remember the
+    /// number from an earlier session. So the next retransmission gets a new sequence number. The
+    /// exception is a command that must not run twice: its datagram is kept in `frozen` and is
+    /// never renumbered.
     fn handle_duplicate(&mut self, now: Mono) -> Progress {
         let (Phase::Open(link), Some(running)) = (&mut self.phase, &mut self.running) else {
             return self.waiting();
@@ -171,8 +174,8 @@ fn conclude(
     errors: ErrorBuilder<'_>,
 ) -> Result<Reply, BmcError> {
     match (job, code) {
-        // For `Job::Close`, any completion code counts as success, because our own session is
-        // discarded in any case.
+        // For `Job::Close`, any completion code counts as success, because this client discards its
+        // session regardless of the response.
         (Job::Close, _) | (_, CompletionCode::OK) => Ok(data.into()),
         // §22.19: 87h means that no session has this id.
         (Job::CloseById(_), CompletionCode::INVALID_SESSION_ID) => Err(errors.session_over()),
@@ -187,8 +190,8 @@ fn conclude(
         (Job::Raw(RawCommand::ACTIVATE_CONSOLE, _), CompletionCode(0x81)) => {
             Err(errors.declined("serial over LAN is disabled in its settings"))
         }
-        // After a timeout it is possible that the command was carried out. So do not report "busy",
-        // which tells the caller that it was not.
+        // After the completion code "timeout", it is possible that the command was carried out. So
+        // do not report "busy", which would tell the caller that the command was not carried out.
         (job, CompletionCode::TIMEOUT) if job.at_most_once() => Err(errors.garbled(code)),
         _ => Err(errors.code(code)),
     }

@@ -1,27 +1,27 @@
-//! The serial console in an open session: acknowledges each packet, and filters out retransmitted
-//! characters.
+//! Serial over LAN in an open IPMI session: acknowledges each console packet from the BMC, and
+//! filters out retransmitted characters.
 
 use super::{Conversation, Ignored, Io, Phase};
 use crate::ipmi::wire::console::ConsolePacket;
 use crate::ipmi::wire::packet::{Packet, PayloadType};
 use baton_model::env::Mono;
 
-/// The state of the last console packet from the BMC. It detects a retransmission after a lost
-/// acknowledgement.
+/// What baton remembers of the last console packet from the BMC. If baton's acknowledgement is
+/// lost, the BMC sends the packet again, and this state identifies the retransmission.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LastConsolePacket {
     number: u8,
     characters: usize,
     /// The BMC has closed the console.
     pub is_over: bool,
-    /// The number of our packet that the BMC acknowledged last, and how many keystrokes of that
-    /// packet the BMC accepted.
+    /// The BMC's latest acknowledgement: the sequence number of baton's packet, and how many
+    /// keystrokes of that packet the BMC accepted.
     pub receipt: Option<(u8, usize)>,
 }
 
 impl Conversation {
-    /// Puts a packet with the keystrokes in `text` into `io.out`. The BMC detects a retransmission
-    /// by `number`.
+    /// Builds a packet with the keystrokes in `text`, and puts it into `io.out`. `number` is the
+    /// packet's sequence number, by which the BMC detects a retransmission.
     pub fn send_keys(&mut self, number: u8, text: &[u8], io: &mut Io<'_>) {
         if let Phase::Open(link) = &mut self.phase {
             let packet = ConsolePacket {
@@ -67,8 +67,8 @@ impl Conversation {
         if number == 0 {
             return Ok(0);
         }
-        // A retransmitted packet can have new characters appended. Only those that were in the
-        // earlier copy are `known`.
+        // When the BMC retransmits a packet, it can append new characters. `known` is the number of
+        // characters that the earlier copy of the packet already contained.
         let known = if number == last.number {
             last.characters
         } else {

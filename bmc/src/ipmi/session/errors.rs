@@ -1,5 +1,5 @@
-//! Builds the errors of IPMI jobs, with messages for operators, from the status and completion
-//! codes of the BMC.
+//! Converts the status codes and completion codes of a BMC into errors of IPMI operations, with
+//! messages for operators.
 
 use super::job::Job;
 use crate::ipmi::wire::code::{CompletionCode, RmcpStatus};
@@ -8,11 +8,11 @@ use baton_model::machine::BmcError;
 use std::fmt::Display;
 use std::time::Duration;
 
-/// The message that `ipmitool` prints when the BMC's proof of the password is wrong; operators are
-/// familiar with it.
+/// The message that `ipmitool` prints when the HMAC in RAKP 2 does not match the configured
+/// password. baton uses the same message because operators are familiar with it.
 pub(super) const RAKP2_HMAC: &str = "RAKP 2 HMAC is invalid";
-/// The message for a wrong check value in RAKP 4. The password was accepted at that point, so a
-/// wrong K_G is the likely cause.
+/// The message for a wrong check value in RAKP 4. The password has already been accepted at that
+/// point, so the likely cause is a wrong BMC key (K_G).
 pub(super) const RAKP4_CHECK: &str =
     "RAKP 4 message has invalid integrity check value; is ipmi_hex_kg_key right?";
 
@@ -31,7 +31,8 @@ impl<'a> ErrorBuilder<'a> {
         }
     }
 
-    /// `address:port`, with brackets around IPv6, and the controller behind it.
+    /// Names the BMC for error messages: `address:port`, with brackets around an IPv6 address. With
+    /// IPMI bridging, the bridged controller is appended.
     pub(crate) fn bmc(&self) -> Box<str> {
         let IpmiTarget { address, port, .. } = self.target;
         let behind = self
@@ -116,7 +117,8 @@ impl<'a> ErrorBuilder<'a> {
         }
     }
 
-    /// Converts an error status in the handshake response named `message`.
+    /// Converts the error `status` of a handshake response. `message` is the name of that response,
+    /// such as "RAKP 4".
     pub(super) fn status(&self, message: &'static str, status: RmcpStatus) -> BmcError {
         let reason = format!("Error in {message} message : {status}");
         match status {
@@ -162,8 +164,9 @@ impl<'a> ErrorBuilder<'a> {
         }
     }
 
-    /// Converts a failure of Set Session Privilege Level. Unless the BMC is busy, the BMC account
-    /// is not allowed the level in the node's `ipmi_priv_level` (§22.18: 80h, 81h).
+    /// Converts a failure of Set Session Privilege Level. If the BMC is not busy, the failure means
+    /// that the node's `ipmi_priv_level` is higher than the BMC account is allowed to use (§22.18:
+    /// 80h, 81h).
     pub(super) fn privilege(&self, code: CompletionCode) -> BmcError {
         if code.is_busy() {
             return self.busy(code);

@@ -1,8 +1,8 @@
-//! Opens an RMCP+ session: Open Session, RAKP 1 and 2, RAKP 3 and 4 (§13.15), and finds a cipher
-//! suite that the BMC supports.
+//! Opens an RMCP+ session: Open Session, RAKP 1 and 2, RAKP 3 and 4 (IPMI 2.0 §13.15). Also finds
+//! out which of the two cipher suites, 3 and 17, the BMC supports.
 //!
-//! `Handshake` tracks the stage and builds the current message. `Conversation` decides when to send
-//! it and when to start over.
+//! `Handshake` tracks the stage and builds the current message. `Conversation`, the protocol state
+//! machine for one BMC, decides when to send that message and when to start over.
 
 use super::errors::{ErrorBuilder, RAKP2_HMAC, RAKP4_CHECK};
 use super::{Ignored, Io};
@@ -17,8 +17,8 @@ use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::machine::BmcError;
 use rand::Rng as _;
 
-/// After this many unanswered Open Session Requests, the other suite is tried: some old BMCs drop
-/// proposals that they do not support instead of refusing them.
+/// After this many unanswered Open Session Requests, the other cipher suite is tried. The reason is
+/// that some old BMCs silently drop a request for an unsupported suite instead of refusing it.
 const SENDS_PER_SUITE: u32 = 2;
 
 /// Each handshake message has a tag byte, which the response echoes. These constants are offsets
@@ -28,7 +28,8 @@ const TAG_SUITE_17: u8 = 0;
 const TAG_SUITE_3: u8 = 1;
 const TAG_RAKP1: u8 = 2;
 const TAG_RAKP3: u8 = 3;
-/// Tags that one handshake uses up, a power of two.
+/// Number of tag values that one handshake uses. It must be a power of two, because the first tag
+/// is aligned with a bit mask.
 const TAGS: u8 = 4;
 
 /// The message that was sent last.
@@ -42,8 +43,8 @@ enum Stage {
 pub(super) struct Handshake {
     stage: Stage,
     suite: CipherSuite,
-    /// Only `suite` is tried, because it is configured for the node or has worked with this BMC
-    /// before.
+    /// Whether `suite` is the only cipher suite to try. That is the case if the suite is configured
+    /// for the node, or has worked with this BMC before.
     settled: bool,
     /// The BMC has already refused the other of the two cipher suites (3 and 17).
     refused: bool,
@@ -67,7 +68,7 @@ pub(super) enum Advance {
     Failed(BmcError),
 }
 
-/// The outcome of a handshake.
+/// The session keys and session ids that a successful handshake yields.
 pub(super) struct Opened {
     pub(super) keys: TrafficKeys,
     pub(super) console_id: u32,
@@ -83,7 +84,8 @@ impl Handshake {
         last_tag: u8,
         io: &mut Io<'_>,
     ) -> Self {
-        // The tag is unpredictable to attackers, and differs from that of the previous handshake.
+        // Choose a random first tag, so that attackers cannot predict it. It must also differ from
+        // the first tag of the previous handshake.
         let [random, ..] = io.rng.next_u32().to_le_bytes();
         let mut tag = random & !(TAGS - 1);
         if tag == last_tag {
@@ -98,7 +100,7 @@ impl Handshake {
             settled: suite.is_some(),
             refused: false,
             tag,
-            // 0 means "no session" (§13.6).
+            // The id must not be 0, which means "no session" (§13.6).
             console_id: io.rng.next_u32().max(1),
             bmc_id: 0,
             console_random,
@@ -107,7 +109,7 @@ impl Handshake {
         }
     }
 
-    /// The first of its message tags.
+    /// The first message tag of this handshake.
     pub(super) const fn tag(&self) -> u8 {
         self.tag
     }
@@ -146,7 +148,8 @@ impl Handshake {
         })
     }
 
-    /// Puts the current stage's message into `io.out`; `sent` counts earlier sends of it.
+    /// Puts the current stage's message into `io.out`. `sent` is how often that message has been
+    /// sent before.
     pub(super) fn send(&mut self, target: &IpmiTarget, sent: u32, io: &mut Io<'_>) {
         match &self.stage {
             Stage::Open => {
@@ -256,7 +259,8 @@ impl Handshake {
                 self.send(target, 0, io);
                 Ok(Advance::Sent)
             }
-            // A duplicate refusal of the suite that was already abandoned.
+            // The BMC has refused a cipher suite a second time, and this handshake has already
+            // moved on to the other suite. Ignore the duplicate.
             Err(status) if status.is_cipher_refusal() && self.refused && suite != self.suite => {
                 Err(Ignored::Unexpected)
             }
@@ -288,7 +292,8 @@ impl Handshake {
         let password = target.password.expose().as_bytes();
         let exchange = self.exchange(target);
         if !exchange.rakp2_code(password).matches(granted.code) {
-            // Frees the half-open session at the BMC (§13.22: a status other than 0 ends it).
+            // Send a RAKP 3 with an error status, which makes the BMC free the half-open session
+            // (§13.22).
             self.send_rakp3(Err(RmcpStatus::INVALID_CHECK_VALUE), io);
             return Ok(Advance::Failed(errors.refused(RAKP2_HMAC)));
         }

@@ -1,4 +1,7 @@
 //! The jobs that a `Conversation` (the IPMI state machine for one BMC) can run, and their results.
+//!
+//! A "session" here is an RMCP+ session with the BMC. Its "BMC-side id" is the session id that the
+//! BMC has assigned to it. Section numbers refer to the IPMI 2.0 specification.
 
 use crate::ipmi::wire::boot::BootOption;
 use crate::ipmi::wire::command::{Command, ControlAction};
@@ -12,22 +15,24 @@ pub enum Job {
     PowerState,
     /// Change the power state.
     Control(ControlAction),
-    /// Change the power state, but only in the open session with this BMC-side id. After that
+    /// Change the power state, but only if the open session has this BMC-side id. So after that
     /// session has been closed, the command can no longer take effect.
     ControlIn(ControlAction, u32),
     /// Read the vendor, model and firmware version of the BMC (Get Device ID).
     Identify,
     /// Read the boot flags.
     GetBoot,
-    /// Set a boot option, in the open session with this BMC-side id if one is named.
+    /// Set a boot option. If a BMC-side session id is given, the command is sent only in that
+    /// session.
     SetBoot(BootOption, Option<u32>),
-    /// Send bytes as they are, in the open session with this BMC-side id if one is named.
+    /// Send a command that is given as raw bytes. If a BMC-side session id is given, the command is
+    /// sent only in that session.
     Raw(RawCommand, Option<u32>),
     /// Send a read-only request for sensors or the event log.
     Sensors(RawCommand),
     /// Make sure that a session is open.
     Open,
-    /// End another session of this BMC by its BMC-side id.
+    /// Close another session at this BMC, which is given by its BMC-side id.
     CloseById(u32),
     /// End our own session.
     Close,
@@ -38,7 +43,8 @@ pub enum Job {
 pub struct SessionIds {
     /// The id that the BMC puts into packets to us.
     pub console: u32,
-    /// The id that we put into packets to the BMC; Close Session takes this one.
+    /// The id that we put into packets to the BMC. The Close Session command also names a session
+    /// by this id.
     pub bmc: u32,
 }
 
@@ -47,7 +53,8 @@ pub struct SessionIds {
 pub type Reply = Box<[u8]>;
 
 impl Job {
-    /// Returns the name of the job for error messages: that of `ipmitool`, where it has one.
+    /// Returns the name of the job for error messages. If `ipmitool` has an equivalent command, the
+    /// name of that command is used.
     #[must_use]
     pub const fn operation(self) -> &'static str {
         match self {
@@ -114,7 +121,7 @@ impl Job {
         }
     }
 
-    /// The privilege level its command needs (appendix G).
+    /// Returns the privilege level that the job's command needs (appendix G).
     pub(super) const fn privilege(self) -> Privilege {
         match self {
             Self::PowerState | Self::Identify | Self::Sensors(_) => Privilege::User,

@@ -20,7 +20,8 @@ use baton_model::env::Mono;
 use rand::Rng as _;
 
 /// The session is replaced when this many of the 64 request numbers can no longer be used (see
-/// `Link::retired`). With half of the numbers left, none is reused too soon.
+/// `Link::retired`). Until then, more than half of the numbers remain in rotation, so no number is
+/// reused too soon.
 const RETIRED_MAX: u32 = 32;
 
 /// One open session.
@@ -33,10 +34,11 @@ pub(super) struct Link {
     window: SequenceWindow,
     /// Number of the current request.
     request: u8,
-    /// The first number of the current request, before any `renumber`.
+    /// The number that the current request had at first, before any call of `renumber`.
     first_request: u8,
-    /// If the current request is bridged to a controller behind the BMC: one bit for each request
-    /// number under which it was sent, until that controller responds.
+    /// One bit for each request number under which the current request was sent, if the request is
+    /// bridged (forwarded by the BMC to another controller). The bits are cleared when that
+    /// controller responds.
     pending: u64,
     /// One bit for each number of an earlier bridged request that got no response. These numbers
     /// are not reused. A late response does not always say which controller (blade) sent it, so it
@@ -130,7 +132,8 @@ impl Link {
         }
     }
 
-    /// Puts a packet into `io.out`.
+    /// Encrypts and signs `body` under the next session sequence number, and puts the packet into
+    /// `io.out`.
     pub(super) fn seal(&mut self, kind: PayloadType, body: &impl Encode, io: &mut Io<'_>) {
         // The counter does not wrap in practice: that takes 49 days at one packet per millisecond,
         // and a session lasts an hour.
@@ -141,8 +144,8 @@ impl Link {
             .seal(io.out, kind, self.bmc_id, self.sent, iv, body);
     }
 
-    /// Verifies and decrypts a packet of this kind. Its sequence number is marked as used only on
-    /// success.
+    /// Verifies a packet, which must have the payload type `kind`, and decrypts it into `clear`.
+    /// The packet's sequence number is marked as used only on success.
     pub(super) fn open(
         &mut self,
         packet: &Packet20<'_>,
@@ -161,8 +164,8 @@ impl Link {
     }
 
     /// Decrypts a response and checks that it belongs to `command`. With a `bridge`, the result can
-    /// also be the response to Send Message, with which an intermediate controller confirms that it
-    /// forwards the request.
+    /// also be a mere confirmation that an intermediate controller forwards the request. Such a
+    /// confirmation is the response to Send Message.
     pub(super) fn receive<'a>(
         &mut self,
         packet: &Packet20<'_>,

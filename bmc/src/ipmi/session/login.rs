@@ -1,19 +1,20 @@
-//! Opens a session for a job, from Open Session Request to RAKP 4, and starts over if the login
-//! stalls.
+//! Logs in to a BMC: opens an RMCP+ session, from Open Session Request to RAKP 4, and starts over
+//! if the login stalls.
 //!
-//! Only the Open Session Request is retransmitted. RAKP 1 and RAKP 3 change the state of the BMC:
-//! OpenBMC generates a new random number for each RAKP 1 (phosphor-net-ipmid,
-//! `command/rakp12.cpp`), and treats a RAKP 3 for the previous number as a wrong password. So a
-//! login with a missing response starts over, as in `ipmitool` (`src/plugins/lanplus/lanplus.c`).
+//! Only the Open Session Request is retransmitted, because RAKP 1 and RAKP 3 change the state of
+//! the BMC. OpenBMC generates a new random number for each RAKP 1 (phosphor-net-ipmid,
+//! `command/rakp12.cpp`). If a RAKP 3 was computed from the previous random number, OpenBMC treats
+//! that as a wrong password. So a login with a missing response starts over, as in `ipmitool`
+//! (`src/plugins/lanplus/lanplus.c`).
 
 use super::handshake::{Advance, Handshake};
 use super::link::Link;
 use super::{Conversation, Io, Phase, Progress};
 use baton_model::env::Mono;
 
-/// Maximum logins per job that end with `Advance::Lost`, which means that the BMC aborted the login
-/// although the credentials are right. One retry is worth trying. More are risky: the BMC can count
-/// each attempt as a failed login, and BMCs lock accounts after a few failures.
+/// Maximum number of logins per job that end with `Advance::Lost`. That outcome means that the BMC
+/// aborted the login although the credentials are right. One retry is worth trying. More are risky:
+/// the BMC can count each attempt as a failed login, and BMCs lock accounts after a few failures.
 const LOST_MAX: u32 = 2;
 
 impl Conversation {

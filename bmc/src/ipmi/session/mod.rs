@@ -1,10 +1,12 @@
-//! The protocol state machine for one BMC (a "conversation"), without sockets or clocks. Its inputs
-//! are datagrams, timers and jobs; its outputs are datagrams, the next deadline and results.
+//! The IPMI state machine for one BMC (a "conversation"), without sockets or clocks. Its inputs are
+//! datagrams, timers and jobs (requests such as "read the power state"). Its outputs are datagrams,
+//! the next deadline and results.
 //!
-//! It opens a session when it needs one (`login`), keeps it open for a bounded time, retransmits
-//! requests until the job's deadline (`command`), and opens a new session when the BMC has dropped
-//! the old one. Invariant: a command that must not run twice ([`Job::at_most_once`]) is sent in
-//! only one session, with only one sequence number.
+//! The conversation opens an RMCP+ session when a job needs one (module `login`), and keeps the
+//! session open for a bounded time. It retransmits requests until the job's deadline (module
+//! `command`), and opens a new session when the BMC has dropped the old one. Invariant: a command
+//! that must not run twice ([`Job::at_most_once`]) is sent in only one session, with only one
+//! sequence number.
 
 mod bridge;
 mod command;
@@ -39,11 +41,11 @@ use timing::Timing;
 /// A session that was idle for this long is not reused. BMCs end idle sessions after 60 s, give or
 /// take 3 (§6.12.15); the margin covers network delay and slow clocks.
 pub const IDLE_MAX: Duration = Duration::from_secs(50);
-/// A session is replaced at this age even if it is in use, so that changed rights and keys take
-/// effect.
+/// A session is replaced at this age even if it is in use, so that changes to the BMC account's
+/// privileges and keys take effect.
 pub const LIFE_MAX: Duration = Duration::from_secs(3600);
-/// If a session was idle for this long, a harmless request first checks that the session is still
-/// alive, before a command that must not run twice is sent in it.
+/// Applies to commands that must not run twice. If the session has been idle for this long, such a
+/// command is preceded by a harmless request, which checks that the session is still alive.
 const CHECK_AFTER: Duration = Duration::from_secs(5);
 /// After this many unanswered sends, a session that an earlier job opened counts as lost, and a new
 /// login starts. The limit does not apply to a session that the current job opened. In that case
@@ -53,14 +55,14 @@ const SENDS_WARM: u32 = 2;
 /// The limit is higher, because packet loss is then likelier than a lost session.
 const SENDS_FRESH: u32 = 3;
 
-/// The buffers and the random generator that a conversation uses. `out` holds the one datagram to
-/// send, or is empty.
+/// The buffers and the random generator that a conversation uses.
 pub struct Io<'a> {
-    /// The datagram to send.
+    /// The one datagram to send, or empty if there is none.
     pub out: &'a mut Vec<u8>,
     /// Buffer for decrypted payloads.
     pub clear: &'a mut Vec<u8>,
-    /// Session ids, randoms and initialisation vectors come from here; it must be unpredictable.
+    /// The source of session ids, random numbers for the key exchange, and initialisation vectors.
+    /// It must be unpredictable.
     pub rng: &'a mut StdRng,
 }
 
@@ -98,7 +100,7 @@ enum Phase {
     Open(Box<Link>),
 }
 
-/// The request of a job that is waiting for its response in an open session.
+/// Which of a job's requests is currently waiting for its response in the open session.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum JobStage {
     /// Set Session Privilege Level, either to raise the level or to check that the session is
@@ -122,7 +124,7 @@ struct Running {
     frozen: Option<Box<[u8]>>,
     /// Datagrams sent for the job in all.
     sends: u32,
-    /// Datagrams sent for the current message.
+    /// Datagrams sent for the message that is currently waiting for its response.
     sends_here: u32,
     /// Logins that were begun.
     logins: u32,
@@ -161,7 +163,7 @@ impl Conversation {
         }
     }
 
-    /// Returns the current target.
+    /// Returns the current target: the BMC's address and credentials, and the machine to manage.
     #[must_use]
     pub const fn target(&self) -> &Arc<IpmiTarget> {
         &self.target
@@ -169,7 +171,7 @@ impl Conversation {
 
     /// Switches to another machine, or other credentials, at the same BMC. The cipher suite and
     /// round-trip estimates are kept. An open session is kept only if the new target can use it
-    /// too. If not, the session is discarded without telling the BMC, so call
+    /// too. Otherwise the session is discarded without telling the BMC, so in that case call
     /// [`Self::close_session`] first.
     pub fn retarget(&mut self, target: Arc<IpmiTarget>) {
         if !self.target.shares_session_with(&target) {
@@ -187,7 +189,7 @@ impl Conversation {
         }
     }
 
-    /// The suite that worked last.
+    /// Returns the cipher suite that last worked with this BMC.
     #[must_use]
     pub const fn cipher_suite(&self) -> Option<CipherSuite> {
         self.learned
@@ -205,7 +207,8 @@ impl Conversation {
         self.running.is_some()
     }
 
-    /// Whether an open session is too old to be used again.
+    /// Whether the open session must not be used again: it has been idle for too long, is too old,
+    /// or has too few usable request numbers left.
     #[must_use]
     pub fn is_stale(&self, now: Mono) -> bool {
         match &self.phase {
@@ -316,9 +319,10 @@ impl Conversation {
             self.phase = Phase::Closed;
             return self.finish(Err(error));
         }
-        // Do not retransmit a bridged command that must not run twice. The bridge could forward the
-        // copy, so that the command runs twice. Or it could answer the copy with "busy", and the
-        // caller would wrongly conclude that the command was not carried out.
+        // A bridged command is one that the BMC forwards to another controller. Do not retransmit
+        // such a command if it must not run twice. The BMC could forward the copy, so that the
+        // command runs twice. Or the BMC could answer the copy with "busy", and the caller would
+        // wrongly conclude that the command was not carried out.
         if is_bridged && running.frozen.is_some() && running.sends_here > 0 {
             return Progress::Waiting(running.deadline);
         }
@@ -352,8 +356,8 @@ impl Conversation {
         }
     }
 
-    /// Schedules the last datagram to be sent again at `at`, because the kernel could not accept
-    /// it.
+    /// Schedules another attempt at `at` to send the last datagram, which the kernel could not
+    /// accept.
     pub fn postpone(&mut self, at: Mono) -> Progress {
         if let Some(running) = &mut self.running {
             running.repeat_at = at;

@@ -58,7 +58,8 @@ struct FakeBmc {
     username: &'static str,
     password: &'static str,
     kg: Option<&'static [u8]>,
-    /// Drops proposals of unknown suites instead of refusing them.
+    /// Silently ignores an Open Session Request for an unknown cipher suite, instead of refusing
+    /// it.
     mute_about_suites: bool,
     power_on: bool,
     sessions: Vec<(u32, FakeSession)>,
@@ -66,16 +67,18 @@ struct FakeBmc {
     refuse_open: Option<RmcpStatus>,
     refuse_command: Option<CompletionCode>,
     needs_level_to_read: bool,
-    /// How many times it rejects a correct RAKP 3 as a wrong password.
+    /// How many times the BMC rejects a correct RAKP 3 as a wrong password.
     mistakes: u32,
     resets: u32,
     opened: u32,
     closed: u32,
     /// The number of datagrams received.
     received: u32,
-    /// The sequence numbers of the bridged requests that it received. No blade responds.
+    /// The sequence numbers of the received requests that were to be bridged (forwarded) to a
+    /// blade. No blade ever responds.
     bridged: Vec<u8>,
-    /// Returns the confirmation for the `n`-th bridged request, or `None` for no response.
+    /// Returns the completion code with which the BMC answers the Send Message of the `n`-th
+    /// bridged request, or `None` for no response.
     confirm: fn(usize) -> Option<CompletionCode>,
 }
 
@@ -335,7 +338,7 @@ struct World {
     bmc: FakeBmc,
     now: Mono,
     rng: StdRng,
-    /// Whether the next datagram, either way, is lost.
+    /// Decides whether the next datagram, in either direction, is lost.
     lose: Box<dyn FnMut() -> bool>,
     responses: Vec<Vec<u8>>,
 }
@@ -646,8 +649,8 @@ fn a_command_bound_to_a_session_leaves_in_no_other() {
     let off = Job::ControlIn(ControlAction::PowerDown, ids.bmc);
     assert_eq!(world.run(off).map(drop), Ok(()));
     assert!(!world.bmc.power_on);
-    // Simulate that a conductor has taken over the node and closed the session. The BMC ignores the
-    // late command, and no new session is opened for that command.
+    // Simulate that another conductor (baton process) has taken over the node and closed this BMC
+    // session. The BMC ignores the late command, and no new session is opened for that command.
     world.bmc.sessions.clear();
     let on = Job::ControlIn(ControlAction::PowerUp, ids.bmc);
     assert!(matches!(world.run(on), Err(BmcError::Silent { .. })));
@@ -721,8 +724,8 @@ fn packet_sequence(packet: &Packet<'_>) -> u32 {
 }
 
 proptest! {
-    /// For any pattern of packet loss: the job ends in time, a reset never runs twice, and a read
-    /// succeeds once the loss stops.
+    /// For any pattern of packet loss: each job ends by its deadline, a hard reset of the machine
+    /// never runs twice, and a read succeeds after the loss has stopped.
     #[test]
     fn loss_never_doubles_a_reset(losses in proptest::collection::vec(any::<bool>(), 0..40), jobs in 1usize..6) {
         let mut world = World::new(target());
@@ -744,7 +747,7 @@ proptest! {
         prop_assert_eq!(world.read(), ON);
     }
 
-    /// A conversation ends by its deadline, whatever the BMC sends at any stage.
+    /// A job ends by its deadline, no matter what the BMC sends at any stage.
     #[test]
     fn arbitrary_answers_end_in_time(payloads in proptest::collection::vec(
         (0u8..0x40, proptest::collection::vec(any::<u8>(), 0..64)), 0..30)) {

@@ -8,7 +8,8 @@ pub(super) const FIRST: Duration = Duration::from_millis(600);
 /// Minimum timeout. Even a BMC that usually responds in 1 ms can stall briefly, as it has one small
 /// processor.
 const MIN: Duration = Duration::from_millis(250);
-/// Maximum backoff, so that a call of a few seconds still gets several sends.
+/// Maximum timeout after backoff, so that a request is still sent several times in a call that
+/// lasts only a few seconds.
 const MAX: Duration = Duration::from_secs(2);
 /// Maximum timeout for a BMC whose measured round trip is longer than [`MAX`]. Such a BMC needs
 /// longer timeouts: some BMCs process every retransmission in turn, and would never catch up if
@@ -22,9 +23,9 @@ const DOUBLINGS_MAX: u32 = 4;
 /// Minimum timeout for a key exchange message. OpenBMC checks the password before it responds,
 /// which takes 200 ms, and more than a second under load (openbmc-test-automation issue 2111).
 const EXCHANGE_MIN: Duration = Duration::from_secs(2);
-/// The key exchange timeout doubles after this many unanswered logins, and not after each one. The
-/// likelier cause of two unanswered logins is packet loss, and not that a fast BMC suddenly needs
-/// longer than the timeout.
+/// The key exchange timeout doubles after this many unanswered logins, and not after each one. An
+/// unanswered login is more likely caused by packet loss than by a fast BMC that has suddenly
+/// become slow.
 const LOGINS_PER_DOUBLING: u32 = 2;
 
 /// Smoothed round-trip time and its variation.
@@ -66,8 +67,8 @@ impl Timing {
         first.saturating_mul(1 << doublings).min(first.max(MAX))
     }
 
-    /// Returns the timeout for a key exchange message in the `begun`-th consecutive login (counted
-    /// from 1).
+    /// Returns the timeout for a key exchange (RAKP) message. `begun` is the number of consecutive
+    /// logins begun so far, including the current one.
     pub(super) fn exchange_wait(&self, begun: u32) -> Duration {
         let first = self.overdue().unwrap_or_default();
         let doublings = begun.saturating_sub(1) / LOGINS_PER_DOUBLING;

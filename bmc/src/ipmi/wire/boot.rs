@@ -1,5 +1,6 @@
-//! Boot options (§28.12 Set System Boot Options, §28.13 Get System Boot Options, table 28-14):
-//! which device, for how long, in which mode.
+//! Boot options: the device to boot from, whether for the next boot or for all boots, and whether
+//! in UEFI or legacy mode (IPMI 2.0 §28.12 Set System Boot Options, §28.13 Get System Boot Options,
+//! table 28-14).
 
 use super::WireError;
 use super::reader::Reader;
@@ -12,14 +13,14 @@ pub const BOOT_FLAGS: u8 = 5;
 /// Parameter 3, bit 3: the BMC keeps the boot flags even if no power command arrives within 60 s.
 const KEEP_WITHOUT_COMMAND: u8 = 0x08;
 
-/// Parameter 5, data 1: the flags are valid.
+/// Parameter 5, data byte 1: the flags are valid.
 const VALID: u8 = 0x80;
-/// Parameter 5, data 1: for all future boots, not the next one only.
+/// Parameter 5, data byte 1: the flags apply to all future boots, not only to the next one.
 const PERSISTENT: u8 = 0x40;
-/// Parameter 5, data 1: UEFI rather than PC boot.
+/// Parameter 5, data byte 1: UEFI rather than legacy BIOS boot.
 const EFI: u8 = 0x20;
 
-/// The selector of each device in data 2, bits 5 to 2.
+/// The number ("selector") that stands for each device in parameter 5, data byte 2, bits 5 to 2.
 const SELECTORS: [(BootDevice, u8); 5] = [
     (BootDevice::Pxe, 1),
     (BootDevice::Disk, 2),
@@ -28,13 +29,13 @@ const SELECTORS: [(BootDevice, u8); 5] = [
     (BootDevice::Bios, 6),
 ];
 
-/// A boot option as it is set.
+/// A boot option that baton sets with Set System Boot Options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum BootOption {
     /// Disables the timeout that clears the boot flags after a minute.
     Keep,
-    /// The boot flags: data bytes 1 and 2 of parameter 5. Its other three data bytes are sent as
-    /// zero, which overrides no firmware setting.
+    /// The boot flags: data bytes 1 and 2 of parameter 5. The parameter's other three data bytes
+    /// are sent as zero, which leaves the firmware's settings as they are.
     Flags([u8; 2]),
 }
 

@@ -15,7 +15,7 @@ const TRACK_REQUEST: u8 = 0x40;
 /// Offset of the sender's address in a response.
 const RESPONDER_AT: usize = 3;
 
-/// A request for the target of a bridge.
+/// A request, together with the route to the controller that it is meant for (the target).
 #[derive(Clone, Copy, Debug)]
 pub struct Bridged<'a>(pub Bridge, pub Request<'a>);
 

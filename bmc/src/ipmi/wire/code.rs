@@ -55,8 +55,8 @@ impl CompletionCode {
         )
     }
 
-    /// Returns the description from the specification, as `ipmitool` prints it; empty for codes
-    /// that it does not name.
+    /// Returns the description from the specification, as `ipmitool` prints it. The text is empty
+    /// for an unknown code.
     #[must_use]
     pub const fn text(self) -> &'static str {
         match self.0 {
@@ -149,7 +149,7 @@ impl RmcpStatus {
 
     /// Whether a login could succeed with a different cipher suite. `invalid role` is included
     /// because some BMCs return it for a suite that is not allowed at the requested privilege
-    /// level; Ironic does the same.
+    /// level. Ironic also tries another suite after that status.
     #[must_use]
     pub const fn is_cipher_refusal(self) -> bool {
         matches!(
@@ -165,7 +165,7 @@ impl RmcpStatus {
         )
     }
 
-    /// Whether the BMC only lacks the resources for another session.
+    /// Whether the login was refused only because the BMC lacks the resources for another session.
     #[must_use]
     pub const fn is_busy(self) -> bool {
         matches!(self, Self::NO_RESOURCES | Self::NO_RESOURCES_FOR_ROLE)

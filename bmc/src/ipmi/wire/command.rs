@@ -17,7 +17,7 @@ use baton_model::machine::{Health, PowerReading};
 pub trait PrivilegeNumber: Sized {
     /// The wire number.
     fn number(self) -> u8;
-    /// The meaning of a wire number.
+    /// Converts a wire number into a privilege level.
     fn from_number(number: u8) -> Option<Self>;
 }
 
@@ -74,7 +74,7 @@ impl ControlAction {
         }
     }
 
-    /// The meaning of a wire number.
+    /// Converts a wire number into an action.
     #[must_use]
     pub const fn from_number(number: u8) -> Option<Self> {
         match number & 0x0F {
@@ -96,7 +96,7 @@ pub enum Command {
     GetAuthCapabilities {
         /// Channel number; Eh is "this channel".
         channel: u8,
-        /// Privilege level that will be requested.
+        /// The privilege level that the client intends to request for its session.
         privilege: Privilege,
         /// Asks for the RMCP+ data as well.
         extended: bool,
@@ -359,8 +359,9 @@ pub struct AuthCapabilities {
     pub channel: u8,
     /// Bit per IPMI 1.5 authentication type: bit `n` is type number `n`.
     pub auth_types: u8,
-    /// Login options: bit 5 K_G is set, bit 4 no per-message authentication, bit 3 no user level
-    /// authentication, bit 2 named users, bit 1 null users, bit 0 anonymous login.
+    /// Login options, as bit flags. Bit 5: the BMC key K_G is set. Bit 4: per-message
+    /// authentication is off. Bit 3: user level authentication is off. Bit 2: named users exist.
+    /// Bit 1: users with an empty name exist. Bit 0: anonymous login is enabled.
     pub login: u8,
     /// The channel speaks IPMI 2.0 RMCP+.
     pub rmcp_plus: bool,
@@ -420,7 +421,7 @@ pub fn decode_privilege(data: &[u8]) -> Result<Privilege, WireError> {
     Privilege::from_number(level).ok_or(WireError::Malformed("privilege level"))
 }
 
-/// Response to Get Chassis Status (§28.2, table 28-3), as far as power goes.
+/// The power state and the fault flags from the response to Get Chassis Status (§28.2, table 28-3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChassisStatus {
     /// System power is on.

@@ -8,8 +8,8 @@ const DEACTIVATED: u8 = 0x10;
 /// Status bit from the BMC: not all characters were accepted.
 const NACK: u8 = 0x40;
 
-/// Characters from the sender, an acknowledgement (`receipt`) of the other side's characters, or
-/// both.
+/// A console packet. It carries characters from its sender, or an acknowledgement (`receipt`) of
+/// the other side's characters, or both.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ConsolePacket<'a> {
     /// The packet's sequence number, 1 to 15; 0 if it is only an acknowledgement.

@@ -1,5 +1,7 @@
-//! Cryptography of RMCP+ sessions for cipher suites 3 and 17: key exchange codes, session keys,
-//! sealing and opening of packets (§13.28 to §13.32).
+//! Cryptography of RMCP+ sessions for cipher suites 3 and 17: key exchange codes, session keys, and
+//! the encryption and signing of packets (IPMI 2.0 §13.28 to §13.32).
+//!
+//! A "code" here is an HMAC value. As in the specification, "console" means the client.
 
 use super::packet::{Packet20, PayloadType, RMCP_HEADER, begin_v20, patch_length};
 use super::rakp::Algorithms;
@@ -17,8 +19,8 @@ pub use baton_model::driver::ipmi::CipherSuite;
 /// Size in bytes of an AES-CBC-128 block, and of the initialisation vector at the start of an
 /// encrypted payload (§13.29.2).
 const BLOCK: usize = 16;
-/// Length in bytes of "Const 1" and "Const 2" (§13.32), from which the session keys are derived. It
-/// is the same for every hash function.
+/// Length in bytes of "Const 1" and "Const 2" (§13.32), the constants from which the session keys
+/// are derived. The length is the same for every hash function.
 const KEY_CONSTANT: usize = 20;
 /// The value of the "next header" field, which is always RMCP (§13.28, table 13-8).
 const NEXT_HEADER: u8 = 0x07;
@@ -178,11 +180,11 @@ pub struct Exchange<'a> {
     pub console_random: [u8; 16],
     /// R_C, the BMC's random number.
     pub bmc_random: [u8; 16],
-    /// GUID_C.
+    /// GUID_C, the BMC's GUID.
     pub guid: [u8; 16],
     /// Role_M, the whole role byte of RAKP 1.
     pub role: u8,
-    /// UName_M.
+    /// UName_M, the user name of the BMC account.
     pub username: &'a [u8],
 }
 
@@ -252,8 +254,8 @@ impl Exchange<'_> {
     }
 }
 
-/// Truncates a password or K_G to 20 bytes. The specified zero padding is not needed, because HMAC
-/// pads with zeros anyway.
+/// Truncates a password or K_G to 20 bytes. The specification also pads shorter keys with zeros.
+/// That is not needed here, because HMAC does so anyway.
 fn key_bytes(key: &[u8]) -> &[u8] {
     key.get(..KEY_MAX).unwrap_or(key)
 }
@@ -284,8 +286,8 @@ impl TrafficKeys {
         self.suite
     }
 
-    /// Appends an encrypted and signed packet. `session` is the receiver's id; `iv` must be
-    /// unpredictable.
+    /// Appends an encrypted and signed packet to `out`. `session` is the receiver's session id.
+    /// `iv` must be unpredictable.
     pub fn seal<B: Encode + ?Sized>(
         &self,
         out: &mut Vec<u8>,
@@ -315,9 +317,9 @@ impl TrafficKeys {
         }
         let payload = out.len().saturating_sub(payload_at);
         patch_length(out, length_at, payload);
-        // Integrity trailer: FFh bytes, then the pad length and the next header byte. The FFh bytes
-        // pad the signed part, including those last two bytes, to a multiple of four (§13.28, table
-        // 13-8).
+        // Integrity trailer: FFh bytes, then the pad length and the next header byte. The number of
+        // FFh bytes is chosen so that the length of the signed part, which includes this trailer,
+        // is a multiple of four (§13.28, table 13-8).
         let covered_at = start.saturating_add(RMCP_HEADER.len());
         let covered = out.len().saturating_sub(covered_at);
         let pad = 4usize.wrapping_sub(covered.wrapping_add(2) % 4) % 4;

@@ -18,7 +18,7 @@ pub const CLEAR: u8 = 0x47;
 pub const STANDARD: u8 = 0x02;
 /// Records of this type and higher have no timestamp.
 const TIMELESS: u8 = 0xE0;
-/// Timestamps up to this value are relative to the start of the BMC (§37.1).
+/// Timestamps up to this value are not dates, but seconds since the BMC started (§37.1).
 const UPTIME_MAX: u32 = 0x2000_0000;
 const MEMORY: u8 = 0x0C;
 
@@ -26,7 +26,8 @@ const MEMORY: u8 = 0x0C;
 /// of data.
 pub type Record = [u8; 16];
 
-/// Converts a record into a log entry.
+/// Converts a record into an event log entry. `controller` is the address of the machine's
+/// controller; the entry names a sensor number only if the sensor belongs to that controller.
 #[must_use]
 pub fn entry(record: &Record, controller: u8) -> LogEntry {
     let [_, _, content @ ..] = *record;
@@ -99,8 +100,8 @@ const fn subject(sensor_type: u8) -> Option<&'static str> {
 
 /// Returns the severity and text of each event that a sensor can report, indexed by event offset
 /// (tables 42-2 and 42-3). IPMI defines no severities, so they are baton's own: an event is
-/// critical if it stops the machine or needs a repair. No event that a tenant's instance causes in
-/// normal operation is critical.
+/// critical if it stops the machine or needs a repair. Events that a tenant causes by using the
+/// machine normally are never critical.
 #[rustfmt::skip]
 const fn events(event_type: u8, sensor_type: u8) -> &'static [(Health, &'static str)] {
     match (event_type, sensor_type) {

@@ -48,11 +48,12 @@ pub struct Request<'a> {
 /// A response message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Response<'a> {
-    /// The network function of the *request* (even); the odd one is on the wire.
+    /// The network function of the *request*, which is even. On the wire, the response has the next
+    /// odd number.
     pub netfn: NetFn,
     /// Logical unit that answered.
     pub lun: u8,
-    /// Number of the request.
+    /// Sequence number of the request.
     pub sequence: u8,
     /// The requester's address, echoed.
     pub requester: u8,
@@ -64,7 +65,8 @@ pub struct Response<'a> {
     pub data: &'a [u8],
 }
 
-/// Two's complement of the sum: a block and its checksum add up to zero (§13.8, §5.2.2 of IPMB).
+/// Returns the two's complement of the sum of `bytes`, so that the bytes and their checksum add up
+/// to zero (§13.8, §5.2.2 of IPMB).
 fn checksum(bytes: &[u8]) -> u8 {
     bytes
         .iter()

@@ -47,7 +47,8 @@ pub enum WireError {
     /// One of the two checksums of an IPMI message is wrong.
     #[error("the IPMI message has a wrong checksum")]
     Checksum,
-    /// The integrity check value does not belong to these bytes under this key.
+    /// The packet's integrity check value (HMAC) does not match the one computed with the session
+    /// key.
     #[error("the integrity check value is wrong")]
     Integrity,
     /// The packet is unencrypted or unsigned, although its session requires both encryption and a

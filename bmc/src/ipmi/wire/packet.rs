@@ -7,8 +7,8 @@
 use super::reader::Reader;
 use super::{DATAGRAM_MAX, Encode, WireError};
 
-/// Version 1.0, reserved, sequence number 255 (no RMCP acknowledge), class IPMI (§13.1.3, table
-/// 13-6).
+/// The four bytes of the RMCP header: version 1.0, a reserved byte, sequence number 255 (which asks
+/// for no RMCP acknowledgement), and the message class IPMI (§13.1.3, table 13-6).
 pub const RMCP_HEADER: [u8; 4] = [0x06, 0x00, 0xFF, 0x07];
 /// RMCP class of ASF messages (presence ping).
 const RMCP_CLASS_ASF: u8 = 0x06;
@@ -26,7 +26,7 @@ pub(super) const FORMAT_RMCP_PLUS: u8 = 0x06;
 pub enum AuthType {
     /// No authentication code.
     None,
-    /// Keyed MD2. baton decodes the header and never uses it.
+    /// Keyed MD2. baton can decode a header with this type, but never authenticates with MD2.
     Md2,
     /// Keyed MD5.
     Md5,
@@ -49,7 +49,8 @@ impl AuthType {
         }
     }
 
-    /// The meaning of a wire number; `None` for reserved ones and RMCP+.
+    /// Converts a wire number into an authentication type; `None` for reserved numbers and for the
+    /// number that marks the RMCP+ format.
     #[must_use]
     pub const fn from_number(number: u8) -> Option<Self> {
         match number {
@@ -148,8 +149,8 @@ pub struct Packet20<'a> {
     pub sequence: u32,
     /// The payload, still encrypted if `encrypted`.
     pub payload: &'a [u8],
-    /// The bytes from the authentication type to the end of the datagram. They are the bytes that
-    /// the integrity code covers, followed by that code.
+    /// The rest of the datagram, starting at the authentication type. It consists of the signed
+    /// bytes, followed by the integrity code (their HMAC).
     pub(super) covered: &'a [u8],
 }
 
@@ -238,8 +239,8 @@ fn decode_v20(covered: &[u8]) -> Result<Packet20<'_>, WireError> {
     })
 }
 
-/// Appends an RMCP+ packet outside of a session: session id and sequence number 0, no protection
-/// (§13.6).
+/// Appends an RMCP+ packet that is sent outside of a session. Its session id and sequence number
+/// are 0, and it is neither encrypted nor signed (§13.6).
 pub fn encode_setup<B: Encode + ?Sized>(out: &mut Vec<u8>, kind: PayloadType, body: &B) {
     let length_at = begin_v20(out, kind, false, 0, 0);
     let start = out.len();

@@ -10,7 +10,8 @@ use super::{Encode, USERNAME_MAX, WireError};
 /// Bit 4 of the role byte: look the user up by name alone (§13.20).
 pub const ROLE_NAME_ONLY: u8 = 0x10;
 
-/// The three algorithm numbers of a proposal (tables 13-17, 13-18, 13-19).
+/// The numbers of the three algorithms that make up a cipher suite, as proposed when a session is
+/// opened (tables 13-17, 13-18, 13-19).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Algorithms {
     /// 0 none, 1 RAKP-HMAC-SHA1, 2 RAKP-HMAC-MD5, 3 RAKP-HMAC-SHA256.
@@ -172,7 +173,8 @@ pub struct Rakp1<'a> {
     pub bmc_id: u32,
     /// The console's random number.
     pub console_random: [u8; 16],
-    /// Requested privilege in bits 3:0, [`ROLE_NAME_ONLY`]. The whole byte goes into the hashes.
+    /// The requested privilege level in bits 3:0, and the flag [`ROLE_NAME_ONLY`] in bit 4. The
+    /// whole byte is an input of the authentication codes.
     pub role: u8,
     /// User name, at most [`USERNAME_MAX`] bytes.
     pub username: &'a [u8],
@@ -316,7 +318,7 @@ impl<'a> Rakp3<'a> {
     }
 }
 
-/// RAKP Message 4 (§13.23): the session is open.
+/// RAKP Message 4 (§13.23): the BMC confirms that the session is open, or refuses it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rakp4<'a> {
     /// Tag of RAKP 3.

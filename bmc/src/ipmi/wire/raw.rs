@@ -3,10 +3,11 @@
 
 use super::message::NetFn;
 
-/// Maximum number of data bytes in a raw command. Vendor-specific commands have one or two dozen.
+/// Maximum number of data bytes in a raw command. Vendor-specific commands have one or two dozen
+/// data bytes.
 pub const RAW_DATA_MAX: usize = 48;
 
-/// A command of which only the bytes are known.
+/// A command that is given as bytes, which baton does not interpret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct RawCommand {
     /// Network function of the request, even.
@@ -23,7 +24,8 @@ impl RawCommand {
     /// Warm Reset of the BMC (IPMI 2.0 §20.3).
     pub const WARM_RESET: Self = Self::of(NetFn::APP, 0x03);
 
-    /// Activate Payload (§24.1): the first serial console, encrypted and signed.
+    /// Activate Payload (§24.1): opens the first serial-over-LAN console, with encrypted and signed
+    /// packets.
     pub const ACTIVATE_CONSOLE: Self = {
         let mut raw = Self::of(NetFn::APP, 0x48);
         [raw.data[0], raw.data[1], raw.data[2]] = [0x01, 0x01, 0xC0];
@@ -31,7 +33,8 @@ impl RawCommand {
         raw
     };
 
-    /// Deactivate Payload (§24.2): the first serial console, whichever session has it.
+    /// Deactivate Payload (§24.2): closes the first serial-over-LAN console, even if another
+    /// session has opened it.
     pub const DEACTIVATE_CONSOLE: Self = {
         let mut raw = Self::ACTIVATE_CONSOLE;
         (raw.number, raw.data[2]) = (0x49, 0);

@@ -1,5 +1,5 @@
-//! Sensor data records (§43.1, §43.2), and the conversion of a raw reading with its record (§35.14,
-//! §36.3).
+//! IPMI sensor data records (SDRs), each of which describes one sensor (§43.1, §43.2). Also
+//! converts a sensor's raw reading into a value, using the sensor's record (§35.14, §36.3).
 
 use super::message::BMC_ADDRESS;
 use baton_model::machine::{Health, Measure, Sensor, SensorId, SensorKind, Unit};
@@ -16,18 +16,19 @@ pub const NO_RECORD: u16 = 0xFFFF;
 pub const HEADER_BYTES: u8 = 5;
 /// Bytes of the longest record of a sensor.
 pub const RECORD_BYTES_MAX: u8 = 64;
-/// The type of a record with a formula for values.
+/// The record type "full sensor record", which has a formula for converting raw readings.
 pub const FULL: u8 = 0x01;
-/// The type of a record without a formula for values.
+/// The record type "compact sensor record", which has no formula for converting raw readings.
 pub const COMPACT: u8 = 0x02;
 /// The reading type of a sensor that compares its value with limits (table 42-1).
 pub const THRESHOLD: u8 = 0x01;
-/// The reading type of a sensor whose states are those of its sensor type (table 42-3).
+/// The reading type "sensor-specific": the meaning of the sensor's states depends on its sensor
+/// type (table 42-3).
 pub const SPECIFIC: u8 = 0x6F;
 
-/// Whether the sensor with this owner address and LUN belongs to LUN 0 of `controller`. The
-/// standard BMC address is accepted too, because a blade gives either that address or its address
-/// in the chassis as the owner of its sensors.
+/// Whether a sensor belongs to LUN 0 of `controller`. `owner` and `lun` are the address and LUN
+/// that the BMC reports for the sensor. The standard BMC address is accepted too, because some
+/// blades report that address instead of their own address in the chassis.
 pub(super) const fn is_own([owner, lun]: [u8; 2], controller: u8) -> bool {
     (owner == controller || owner == BMC_ADDRESS) && lun & 3 == 0
 }
@@ -42,7 +43,8 @@ pub struct SensorRecord<'a> {
     kind: SensorKind,
     unit: Option<Unit>,
     name: &'a [u8],
-    /// Bit masks of the states that mean a warning, and of the states that are critical.
+    /// Two bit masks of sensor states: first the states that mean a warning, then the critical
+    /// states.
     bad: [u16; 2],
 }
 
@@ -148,8 +150,8 @@ impl<'a> SensorRecord<'a> {
     }
 
     /// Converts a raw reading with the formula `(M * raw + B * 10^K1) * 10^K2`, whose coefficients
-    /// are in the record. If the record asks for it, returns the reciprocal. For any other
-    /// conversion function, returns `None`.
+    /// are in the record. The record can also name a linearisation function to apply to the result.
+    /// Only `1/x` is supported; for any other such function, returns `None`.
     fn measure(&self, raw: u8) -> Option<Measure> {
         let &[format, _, _, formula, m, m_high, b, b_high, _, exponents] =
             self.bytes.get(20..)?.first_chunk()?;

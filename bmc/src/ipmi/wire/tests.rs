@@ -48,8 +48,8 @@ fn setup<B: Encode>(kind: PayloadType, body: &B) -> String {
     hex(&out)
 }
 
-/// Every datagram of a session that reads the power state once, both directions, with fixed
-/// randoms.
+/// Returns every datagram, in both directions, of a session that reads the power state once. The
+/// random numbers of the key exchange are fixed.
 fn whole_session(suite: CipherSuite) -> Vec<String> {
     let exchange = exchange(suite);
     let keys = exchange.session_keys(PASSWORD, None);
@@ -183,7 +183,7 @@ fn a_sealed_message_opens_and_nothing_else_does() {
             let mut clear = Vec::new();
             keys.open(&packet, &mut clear).unwrap();
             assert_eq!(clear, body);
-            // Every single-bit flip behind the RMCP header is noticed.
+            // Flipping one bit in any byte after the RMCP header makes the packet invalid.
             for at in 4..datagram.len() {
                 let mut bad = datagram.clone();
                 bad[at] ^= 1 << (at % 8);

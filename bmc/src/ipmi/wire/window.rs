@@ -7,9 +7,9 @@ pub const BEHIND_MAX: u32 = 16;
 /// Tracks the highest sequence number seen, and which of the [`BEHIND_MAX`] numbers below it were
 /// seen.
 ///
-/// A higher number is always accepted, however far ahead it is. That is safe because the integrity
-/// code covers the number, so an attacker cannot forge it. A limit would break a session
-/// permanently after a burst of lost packets.
+/// A higher number is always accepted, however far ahead it is. That is safe, because the packet's
+/// integrity code (HMAC) covers the number, so an attacker cannot forge the number. A limit on how
+/// far ahead a number can be would break the session permanently after a burst of lost packets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SequenceWindow {
     highest: u32,
@@ -18,8 +18,8 @@ pub struct SequenceWindow {
 }
 
 impl SequenceWindow {
-    /// A window of a session that received nothing yet; sequence numbers start with 1 (§13.6: 0 is
-    /// for no session).
+    /// Creates the window for a session that has received nothing yet. Sequence numbers start with
+    /// 1, because 0 marks packets outside of a session (§13.6).
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -28,7 +28,8 @@ impl SequenceWindow {
         }
     }
 
-    /// Whether `sequence` is new. Call [`Self::accept`] only once the packet's integrity is proven.
+    /// Whether `sequence` is new and not too old. Call [`Self::accept`] only after the packet's
+    /// integrity has been verified.
     #[must_use]
     pub fn is_fresh(self, sequence: u32) -> bool {
         if sequence == 0 {

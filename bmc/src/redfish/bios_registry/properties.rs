@@ -1,5 +1,6 @@
-//! Property tests with generated registries: the result describes exactly the machine's settings,
-//! and depends on nothing else.
+//! Property tests of `describe` with generated BIOS attribute registries. The result must describe
+//! exactly the BIOS settings that the machine has, and must not depend on anything else in the
+//! registry.
 
 use super::*;
 use crate::redfish::strategies::json;
@@ -50,8 +51,9 @@ proptest! {
             prop_assert_eq!(json!(row), json!([lower, upper, read_only]));
         }
 
-        // Machines of one model share one stored description. So its id must not depend on the
-        // order of the attributes, on help texts or on compression.
+        // Machines of one model share one stored description of their settings. So the id of the
+        // description must not depend on the order of the attributes, on help texts or on
+        // compression.
         attributes.reverse();
         attributes.iter_mut().for_each(|one| one["HelpText"] = help.clone());
         let packed = gzip(&file(&attributes));

@@ -222,7 +222,7 @@ fn any_json() -> impl Strategy<Value = Value> {
     })
 }
 
-/// Runs every parser; a panic is the failure.
+/// Runs every parser on `body`. The test fails if a parser panics.
 fn parse_all(body: &[u8]) {
     let fast = power_state(body);
     black_box(error_message(body));

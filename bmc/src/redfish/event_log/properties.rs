@@ -1,5 +1,5 @@
-//! Property tests with generated log entries: their order and their identifying hash ("mark") are
-//! stable despite the quirks of BMCs.
+//! Property tests with generated entries of a BMC's event log. The order of the entries, and the
+//! hash that identifies each entry (its "mark"), must be stable despite the quirks of BMCs.
 
 use super::*;
 use crate::redfish::strategies::damaged;

@@ -1,5 +1,6 @@
-//! Property tests with generated Redfish tasks. A task counts as done, or its job as safe to send
-//! again, only if the BMC reports that.
+//! Property tests with generated Redfish tasks. baton must treat a task as done only if the BMC
+//! reports success. It must treat a firmware update as safe to repeat only if the BMC reports that
+//! it could not download the file.
 
 use super::*;
 use crate::redfish::strategies::damaged;
@@ -66,7 +67,8 @@ proptest! {
         prop_assert!(shown.starts_with("Exception") && !shown.contains(&token), "{}", shown);
     }
 
-    /// The text of an error response is shortened before it is masked.
+    /// The text of an error response is truncated before firmware URLs are masked, so a URL can be
+    /// cut off after its secret token.
     #[test]
     fn the_token_in_a_shortened_address_is_not_quoted_either(padding in 250..300_usize, token in "[A-Z]{8}") {
         let message = format!("{} http://h/node/{token}/firmware/a.bin", "a".repeat(padding));

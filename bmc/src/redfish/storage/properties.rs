@@ -22,7 +22,8 @@ fn healthy_drive() -> Value {
     })
 }
 
-/// Returns JSON pointers with values. Each pair alone makes a disk unfit for a new volume.
+/// Returns changes to a Drive resource, each as a JSON pointer and a value. Any one of these
+/// changes makes the disk unfit for a new volume.
 fn obstacles() -> Vec<(&'static str, Value)> {
     vec![
         ("/Oem/Dell/DellPhysicalDisk/RaidStatus", json!("Foreign")),
@@ -64,8 +65,9 @@ proptest! {
         prop_assert!(drive(&at(resource)).unfit.is_some());
     }
 
-    /// If a volume lists no disks, no disk of its controller is chosen for a new volume, which is
-    /// safe. If it listed only some of its disks, its other disks would look free.
+    /// A parsed volume must list either all of its disks or none. With an empty list, baton chooses
+    /// no disk of that controller for a new volume, which is safe. With a partial list, the
+    /// unlisted disks would look free.
     #[test]
     fn a_volume_has_all_of_its_disks_or_none(
         ids in btree_set(0..9_u8, 1..5),

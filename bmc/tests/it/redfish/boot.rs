@@ -21,8 +21,8 @@ async fn state(world: &World, machine: &Machine) -> BootState {
     }
 }
 
-/// Some vendors send weak ETags, some keep the boot override in a settings resource, and some have
-/// their own boot target for the virtual drive.
+/// The simulated vendors differ: some send weak ETags, some keep the boot override in a settings
+/// resource, and some use a vendor-specific boot target for the virtual drive.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_simulated_maker_boots_as_it_is_told() {
     let world = World::start(9).await;
@@ -64,8 +64,9 @@ async fn every_simulated_maker_boots_as_it_is_told() {
 /// The received PATCH requests: path, `If-Match` and body.
 type Changes = Arc<Mutex<Vec<(String, Option<String>, Value)>>>;
 
-/// Starts a BMC whose system has a boot override and the ETag `version`. `on_patch` produces the
-/// response to each PATCH. `settings` is `Boot` of the settings resource.
+/// Starts a BMC whose ComputerSystem has a boot override and the ETag `version`. `on_patch`
+/// produces the response to each PATCH. `settings` is the `Boot` property of the ComputerSystem's
+/// settings resource.
 async fn with_patch_handler(
     version: &'static str,
     settings: Value,

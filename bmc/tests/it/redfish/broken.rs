@@ -168,7 +168,7 @@ async fn an_answer_nobody_asked_for_is_never_taken_for_the_next_one() {
         let word = answers.lock().expect("not poisoned").pop();
         let body = json!({"PowerState": word.unwrap_or("Paused")}).to_string();
         let mut bytes = http(&format!("Content-Length: {}", body.len()), &body);
-        // A second response follows at once, as a smuggled or misplaced one would.
+        // Append a second response that no request has asked for, as in HTTP response smuggling.
         bytes.extend(http("Content-Length: 23", r#"{"PowerState":"Smuggle"}"#));
         Reply::Bytes(bytes)
     })
@@ -261,7 +261,7 @@ proptest! {
 
 #[tokio::test]
 async fn a_system_that_names_itself_as_its_own_members_ends() {
-    // Everything is a collection with one member: itself.
+    // Every resource is a collection whose only member is that same resource.
     let server = Server::plain(|seen| {
         json_response(&json!({
             "Systems": {"@odata.id": seen.path}, "Members": [{"@odata.id": seen.path}],

@@ -1,4 +1,5 @@
-//! BIOS settings, inventory, lights and subscriptions: our client against the simulator.
+//! Tests of our Redfish client against the BMC simulator: BIOS settings, inventory, indicator LEDs
+//! and event subscriptions.
 
 use super::BUDGET;
 use super::Calls as _;

@@ -1,4 +1,5 @@
-//! Event logs in each order, and with each way of handling `$top` and `$skip`.
+//! Tests of reading Redfish event logs from BMCs that differ in the order of the log entries, and
+//! in how they handle `$top` and `$skip`.
 
 use super::fake::{FakeBmc, json_response};
 use super::sensors::link;
@@ -25,7 +26,8 @@ fn entry(id: &str) -> Value {
     json!({"Id": id, "Created": "1970-01-01T01:00:01+01:00", "Message": format!("{id}\u{1b}[2J\u{202e}{PASSWORD}")})
 }
 
-/// A page of a full log, which drops an entry for each new one.
+/// Returns the page of the event log that `query` selects. The log is full, so it holds only the
+/// last `size` entries, up to the ID `newest`.
 fn page(quirk: Quirk, size: usize, newest: usize, query: &str) -> Value {
     let mut ids = Vec::from_iter((newest + 1 - size..=newest).map(|id| id.to_string()));
     let number = |key| {

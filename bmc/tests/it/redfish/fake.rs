@@ -13,7 +13,7 @@ pub(crate) struct State {
     pub(crate) allowed: Option<Vec<&'static str>>,
     pub(crate) allowed_in_action_info: bool,
     pub(crate) manufacturer: &'static str,
-    /// Added to the service root.
+    /// Extra properties for the Redfish service root.
     pub(crate) root: Value,
     pub(crate) password: String,
     pub(crate) offers_sessions: bool,
@@ -30,7 +30,7 @@ pub(crate) struct State {
     pub(crate) reset_response: Option<(u16, String)>,
 }
 
-/// Shared between the test and the server.
+/// The fake BMC. Clones share one `State`, so the test can inspect what the server has changed.
 #[derive(Clone)]
 pub(crate) struct FakeBmc(Arc<Mutex<State>>);
 
@@ -67,7 +67,7 @@ impl FakeBmc {
         self.0.lock().expect("not poisoned")
     }
 
-    /// The handler for a server.
+    /// Returns a request handler to pass to a test `Server`.
     pub(crate) fn handler(&self) -> impl Fn(&RecordedRequest) -> Reply + Send + Sync + 'static {
         let bmc = self.clone();
         move |seen| bmc.respond(seen)

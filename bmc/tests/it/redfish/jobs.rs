@@ -1,4 +1,5 @@
-//! Jobs and their tasks, against BMCs that respond in the formats of several vendors.
+//! Tests of BMC jobs (such as firmware updates and RAID changes) and of the Redfish tasks that
+//! report their progress. The fake BMCs respond in the formats of several vendors.
 
 use super::fake::{FakeBmc, json_response};
 use super::server::{Server, http_response};
@@ -14,7 +15,8 @@ pub(super) fn start(job: Job) -> Call {
     }
 }
 
-/// A BMC whose system links to these resources.
+/// Starts a BMC that serves `resources`, which are keyed by path. Its ComputerSystem links to
+/// `/all` (storage), `/manager` and `/service` (Dell's RAID service).
 async fn serving(resources: Value) -> Server {
     let bmc = FakeBmc::new();
     let system = bmc.state().system_path;

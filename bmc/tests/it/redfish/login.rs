@@ -83,9 +83,9 @@ async fn a_storm_of_401_ends_after_one_new_login() {
     assert!(lines.len() <= 7, "{lines:?}");
 }
 
-/// 403 means that an authenticated user lacks a permission (DSP0266). It means a refused login only
-/// for the request that logs in: the POST of a session, or the first request with basic
-/// authentication.
+/// 403 means that an authenticated user lacks a permission (DSP0266). The client treats 403 as a
+/// refused login only if the request itself logs in. That is the POST that creates a session, or
+/// the first request with basic authentication.
 #[tokio::test]
 async fn a_user_without_a_right_is_no_refused_login() {
     for (auth, at, refused) in [
@@ -159,7 +159,7 @@ async fn basic_credentials_that_have_worked_are_not_refused_by_403() {
     );
 }
 
-/// Some services return 403 for a session that has ended.
+/// Some BMCs return 403 for a Redfish session that has ended.
 #[tokio::test]
 async fn a_session_that_has_done_nothing_in_this_call_is_renewed_after_403() {
     let handler = FakeBmc::new().handler();
@@ -442,7 +442,8 @@ async fn a_command_bound_to_a_session_dies_with_it() {
         assert!(matches!(error, BmcError::SessionOver { .. }), "{error}");
     }
     assert_eq!(bmc.state().resets, ["ForceOff"]);
-    // Reads, and commands that are not bound to a session, continue in a new session.
+    // The command above was bound to the ended Redfish session. Reads and unbound commands still
+    // work, because the client opens a new session for them.
     assert_eq!(
         late.power_state(&target, BUDGET).await,
         Ok(PowerReading::Off)

@@ -81,7 +81,8 @@ async fn an_image_that_is_inserted_later_is_waited_for() {
     world.act(machine, insert(IMAGE)).await;
     assert_eq!(image_in(&world, machine).as_deref(), Some(IMAGE));
 
-    // An insertion that outlasts the call fails with "busy", and the next call resumes it.
+    // If inserting the medium takes longer than the call's time limit, the call fails with "busy".
+    // The next call resumes the insertion.
     world.farm.heal(machine.number);
     world.act(machine, eject(None)).await;
     world.inject(machine, Fault::SlowMedia { for_ms: 2000 });
@@ -107,7 +108,7 @@ async fn an_image_that_is_inserted_later_is_waited_for() {
     world.farm.stop().await;
 }
 
-/// Dell's BMC returns 500 while it ejects.
+/// Dell's BMC returns HTTP 500 while it is still ejecting the previous medium.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_drive_that_still_ejects_is_told_again() {
     let world = World::of(18, vec![&IDRAC]).await;
@@ -182,7 +183,8 @@ async fn a_drive_that_does_not_tell_whether_it_is_full_is_taken_by_its_image() {
     assert_eq!(ejections.load(Ordering::SeqCst), 1);
 }
 
-/// The URL of a ramdisk is a secret, and some BMCs quote the URL that they refuse.
+/// The URL of a ramdisk image contains a secret token, and some BMCs quote the URL in their error
+/// message.
 #[tokio::test]
 async fn the_address_of_an_image_does_not_reach_an_error() {
     let drives = json!([{"MediaTypes": ["CD"], "Inserted": false}]);

@@ -33,9 +33,10 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Longer than anything here takes, even on a busy machine.
+/// The time limit of one call. It is longer than any call in these tests takes, even on a busy
+/// host.
 const BUDGET: Duration = Duration::from_secs(20);
-/// The password of every fake BMC; long enough to be recognised wherever it leaks.
+/// The password of every fake BMC. It is distinctive, so tests can search output for leaks of it.
 const PASSWORD: &str = "correct-horse-battery";
 
 fn client() -> RedfishClient {
@@ -91,7 +92,8 @@ trait Calls {
         }
     }
 
-    /// Sends a command only in `session`, or in any session if that is `None`.
+    /// Sends a command in the Redfish session whose path is `session`. With `None`, the client can
+    /// use any session.
     async fn send_in(
         &self,
         target: &Arc<RedfishTarget>,

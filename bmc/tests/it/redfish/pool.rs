@@ -1,4 +1,5 @@
-//! The state that is kept per BMC is bounded and expires.
+//! Tests that the Redfish client limits how much state it keeps for BMCs, and that this state
+//! expires.
 
 use super::fake::FakeBmc;
 use super::server::Server;

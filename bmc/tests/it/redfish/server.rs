@@ -12,7 +12,7 @@ use tokio_rustls::TlsAcceptor;
 pub(crate) struct RecordedRequest {
     pub(crate) method: String,
     pub(crate) path: String,
-    /// Lower-case names.
+    /// The headers, with their names in lower case.
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) body: String,
 }
@@ -25,7 +25,7 @@ impl RecordedRequest {
             .map(|(_, value)| value.as_str())
     }
 
-    /// `GET /path`.
+    /// Returns the method and the path, such as `GET /path`.
     pub(crate) fn line(&self) -> String {
         format!("{} {}", self.method, self.path)
     }
@@ -59,7 +59,7 @@ pub(crate) fn http_response(status: u16, headers: &[(&str, &str)], body: &str) -
 
 type Handler = dyn Fn(&RecordedRequest) -> Reply + Send + Sync;
 
-/// A running server. Ends with the test's runtime.
+/// A running server. It stops when the test's Tokio runtime shuts down.
 pub(crate) struct Server {
     pub(crate) origin: String,
     seen: Arc<Mutex<Vec<RecordedRequest>>>,
@@ -126,12 +126,12 @@ impl Server {
         server
     }
 
-    /// Returns the requests that were received since the last call.
+    /// Returns the requests received so far, and clears the list.
     pub(crate) fn take_requests(&self) -> Vec<RecordedRequest> {
         std::mem::take(&mut *self.seen.lock().expect("not poisoned"))
     }
 
-    /// The request lines since the last call.
+    /// Like `take_requests`, but returns only the method and path of each request.
     pub(crate) fn take_lines(&self) -> Vec<String> {
         self.take_requests()
             .iter()

@@ -1,9 +1,9 @@
-//! Our client against `sushy-emulator` (PyPI `sushy-tools`) with its fake driver: the server that
-//! OpenStack's own Redfish library is tested with. It responds in HTTP/1.0 and applies power
-//! changes some seconds later.
+//! Tests of our Redfish client against `sushy-emulator` (PyPI `sushy-tools`) with the emulator's
+//! fake driver. OpenStack tests its own Redfish library with this server. The emulator responds in
+//! HTTP/1.0, and applies a power change some seconds after the request.
 //!
-//! The program is searched in `$BATON_VENV/bin`, then in `.venv/bin` of the workspace, then in
-//! `PATH`.
+//! The tests look for the program in `$BATON_VENV/bin`, then in `.venv/bin` of the workspace, then
+//! in `PATH`.
 
 use super::Calls as _;
 use super::server::{Server, http_response};
@@ -25,7 +25,7 @@ use tokio::process::{Child, Command};
 /// bcrypt of [`PASSWORD`], at the lowest cost.
 const PASSWORD_HASH: &str = "$2b$04$ndh8GIRUggRxsCeW7/jOverUYhhid81Jr6yNzMWtxA8nEMUpJ2t6y";
 
-/// The UUIDs of systems, without their last digit.
+/// The common prefix of the emulated ComputerSystems' UUIDs. Only the last digit is missing.
 const SYSTEM: &str = "27946b59-9e44-4fa7-8e91-f3527a1ef09";
 
 /// A running emulator; killed when dropped.

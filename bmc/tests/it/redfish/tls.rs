@@ -1,4 +1,5 @@
-//! Certificates, resumption, and BMCs whose TLS is too old.
+//! Tests of TLS in the Redfish client: certificates, session resumption, and BMCs whose TLS version
+//! is too old.
 
 use super::fake::FakeBmc;
 use super::server::{Reply, Server};
@@ -133,7 +134,8 @@ async fn checks_the_certificate_as_configured() {
     }
 }
 
-/// After its CA was removed, a BMC is not trusted through a cached CA or a resumed TLS session.
+/// After a BMC's CA certificate is removed, the client must stop trusting the BMC. Neither a cached
+/// copy of the certificate nor a resumed TLS session must keep the trust alive.
 #[tokio::test]
 async fn a_ca_that_was_removed_is_trusted_no_more() {
     let (authority, stranger) = (Authority::new(), Authority::new());
@@ -261,8 +263,8 @@ async fn reconnects_resume_the_tls_session() {
     }
 }
 
-/// Simple servers close the connection without a TLS `close_notify`, which also ends a response
-/// that has no length.
+/// Simple servers close the connection without a TLS `close_notify`. The client must accept such a
+/// close as the end of a response without `Content-Length`, but must reject truncated JSON.
 #[tokio::test]
 async fn an_answer_may_end_with_its_connection_and_half_of_one_is_none() {
     let identity = Identity::self_signed();
@@ -362,8 +364,8 @@ async fn answers_with(bytes: &'static [u8]) -> String {
 
 #[tokio::test]
 async fn a_bmc_with_old_tls_is_named_as_such() {
-    // A fatal alert, protocol_version (70) and handshake_failure (40), as TLS 1.0 servers send them
-    // (RFC 8446 §6).
+    // Two fatal alerts that TLS 1.0 servers send: `protocol_version` (70) and `handshake_failure`
+    // (40) (RFC 8446 §6).
     for alert in [
         &b"\x15\x03\x01\x00\x02\x02\x46"[..],
         b"\x15\x03\x01\x00\x02\x02\x28",

@@ -12,8 +12,8 @@ use http_body_util::{BodyExt as _, Full};
 use serde_json::json;
 use std::time::Duration;
 
-/// Starts `count` simulated machines at `127.2.<third>.*`. For each, a firmware update with `file`
-/// is requested; its upload starts at the first poll.
+/// Starts `count` simulated machines at `127.2.<third>.*`, and requests a firmware update with
+/// `file` for each. The upload of the file starts only when the update's task is first polled.
 async fn uploading(third: u8, count: usize, file: Bytes) -> World {
     let world = World::of(third, vec![&OPENBMC; count]).await;
     world.client.set_firmware(move |_| {

@@ -21,7 +21,7 @@ async fn inventory(server: &Server, budget: Duration) -> Result<Inventory, BmcEr
     }
 }
 
-/// Starts a BMC with two network cards. `intercept` may override any response.
+/// Starts a BMC whose machine has two NICs. `intercept` can override any response.
 async fn with_cards(
     intercept: impl Fn(&RecordedRequest) -> Option<Reply> + Send + Sync + 'static,
 ) -> Server {
@@ -123,7 +123,8 @@ async fn what_no_client_can_read_fails_the_call_and_says_why() {
     }
 }
 
-/// An uninitialised serial number consists of 0xFF bytes, and some names are in Latin-1.
+/// BMCs can send invalid UTF-8: an uninitialised serial number consists of 0xFF bytes, and some
+/// names are in Latin-1.
 #[tokio::test]
 async fn bytes_that_are_no_text_do_not_hide_the_rest() {
     let world = World::of(19, vec![&GENERIC]).await;
@@ -166,8 +167,9 @@ async fn a_bmc_that_breaks_each_connection_at_its_second_request_is_managed_all_
     world.farm.stop().await;
 }
 
-/// It is possible that the BMC has closed an idle connection. If a command were sent on it and
-/// failed, it would be unknown whether the command was carried out.
+/// A power command must use a new connection, because the BMC might have closed the idle one. If
+/// the command failed on the idle connection, the client could not tell whether the BMC had carried
+/// it out.
 #[tokio::test]
 async fn a_power_command_does_not_leave_on_a_connection_that_has_rested() {
     let bmc = FakeBmc::new();

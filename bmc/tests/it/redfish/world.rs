@@ -29,8 +29,8 @@ pub(super) struct World {
 }
 
 impl World {
-    /// Starts one machine of each personality that has no licence restriction. Their addresses are
-    /// `127.2.<third>.*`.
+    /// Starts one machine of each personality, except the personalities that lack a licence for
+    /// some features. The machines' addresses are `127.2.<third>.*`.
     pub(super) async fn start(third: u8) -> Self {
         let all = personality::ALL.iter().copied();
         let all = all.filter(|one| one.quirks.unlicensed.is_none());

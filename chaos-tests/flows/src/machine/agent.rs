@@ -1,7 +1,8 @@
-//! The fake deploy agent, as the node core sees it through `ProvisionCall`.
+//! The fake deploy agent. baton's provisioning code calls it through `ProvisionCall`.
 //!
-//! Like ironic-python-agent, the agent keeps only the steps of its current boot, accepts commands
-//! only with its token, and stops responding after a rescue or a lockdown.
+//! Like ironic-python-agent, the agent remembers only the steps that it has run since the machine
+//! booted. It accepts only commands that carry its token, and stops responding after a rescue or a
+//! lockdown.
 
 use super::{Event, Machine};
 use baton_model::env::Mono;
@@ -31,7 +32,7 @@ pub(super) struct Agent {
     token: Box<str>,
     next_heartbeat: Mono,
     is_serving: bool,
-    /// The steps that have ended, and whether each has succeeded.
+    /// Whether each finished step succeeded, in the order in which the steps ran.
     ended: Vec<bool>,
     /// The step that runs, and when it ends.
     running: Option<(String, Mono)>,
@@ -83,10 +84,11 @@ fn steps(flow: Flow) -> AgentSteps {
 }
 
 impl Machine {
-    /// Carries out a call that a conductor has made for this record of the node.
+    /// Carries out a conductor's provisioning call. `node` is that conductor's copy of the node
+    /// record.
     ///
     /// # Errors
-    /// The agent cannot be reached, or refuses.
+    /// The agent cannot be reached, or refuses the call.
     pub fn provision(
         &mut self,
         node: &NodeRecord,

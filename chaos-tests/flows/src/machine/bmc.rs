@@ -1,4 +1,4 @@
-//! The BMC: sessions, reads and commands.
+//! The BMC of the fake machine: login sessions, reads and commands.
 
 use super::{Edge, Event, Machine, agent};
 use baton_model::json::Json;

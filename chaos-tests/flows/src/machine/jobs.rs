@@ -1,7 +1,8 @@
-//! The jobs of the BMC: firmware and RAID volumes.
+//! The jobs of the fake machine's BMC: firmware updates and changes of RAID volumes.
 //!
-//! A job writes for a while after the BMC has accepted it. New BIOS firmware takes effect at the
-//! next boot. A controller that stages its jobs, as Dell's do, begins them at the next boot.
+//! After the BMC has accepted a job, the job spends some time writing to the hardware. New BIOS
+//! firmware takes effect at the next boot. The RAID controller can be set to stage its jobs, as
+//! Dell's controllers do: RAID jobs then begin only at the next boot.
 
 use super::Machine;
 use baton_model::env::Mono;
@@ -19,13 +20,13 @@ enum Stage {
 
 #[derive(Clone, Debug)]
 pub(super) struct Jobs {
-    /// How long a job writes.
+    /// How long a job takes to write to the hardware.
     writes: Duration,
     tasks: Vec<(Job, Stage)>,
     stages_raid: bool,
     controller: Controller,
     bios: u32,
-    /// The version of the BIOS from the next start on.
+    /// The BIOS version that takes effect at the next boot.
     next_bios: u32,
     bmc: u32,
 }
@@ -64,8 +65,8 @@ impl Jobs {
         }
     }
 
-    /// Accepts a job. Returns a description, which is the same if the job is sent again, and the
-    /// receipt.
+    /// Accepts a job. Returns a description of the job, and the BMC's receipt. A job that is sent
+    /// twice gets the same description both times.
     pub(super) fn accept(&mut self, job: &Job, now: Mono) -> (String, Receipt) {
         let description = match job {
             Job::Flash { address, .. } => format!("flash {}", file_name(address)),
@@ -168,7 +169,7 @@ fn file_name(address: &str) -> &str {
 }
 
 impl Machine {
-    /// Whether a firmware or RAID job writes now.
+    /// Whether a firmware or RAID job is writing to the hardware now.
     #[must_use]
     pub fn is_writing(&self) -> bool {
         self.jobs.next_event().is_some()

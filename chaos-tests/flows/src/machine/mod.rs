@@ -1,8 +1,8 @@
 //! A fake machine with its BMC, its deploy agent, its switch port and its storage.
 //!
-//! The machine has no clock: the caller passes the time to [`Machine::advance`]. It refuses the
-//! commands that a real machine refuses, and executes all others, however harmful. The journal
-//! records the harm.
+//! The machine has no clock: the caller passes the time to [`Machine::advance`]. The machine
+//! refuses the commands that a real machine refuses, and executes all others, however harmful. It
+//! records its events in a list, the journal, in which tests can then find the harm.
 
 mod agent;
 mod bmc;
@@ -25,27 +25,28 @@ use std::time::Duration;
 /// The durations of a machine's activities.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Durations {
-    /// From power-on until the firmware loads a system.
+    /// The power-on self-test: from power-on until the firmware loads an operating system.
     pub self_test: Duration,
     /// Each step of the deploy agent.
     pub step: Duration,
-    /// Between two heartbeats.
+    /// The interval between two heartbeats of the deploy agent.
     pub heartbeat: Duration,
-    /// How long a firmware or RAID job writes. This should be longer than power sync needs to
-    /// switch a machine back to its recorded power state.
+    /// How long a firmware or RAID job writes to the hardware. This should be longer than power
+    /// sync needs to restore a machine's recorded power state, so that tests notice if power sync
+    /// disturbs a job.
     pub job: Duration,
 }
 
 /// An entry of a machine's journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
-    /// Its power has changed.
+    /// The machine was powered on, powered off or reset.
     Power {
         /// The kind of change.
         edge: Edge,
-        /// True if a conductor commanded the change, false if a person switched the machine.
+        /// True if a conductor commanded the change, false if a person pressed the power button.
         is_commanded: bool,
-        /// A firmware or RAID job was writing.
+        /// Whether a firmware or RAID job was writing to the hardware at that moment.
         in_job: bool,
     },
     /// The BMC has accepted the job of this description.
@@ -69,14 +70,14 @@ pub enum Edge {
     Reset,
 }
 
-/// The system that a machine runs, or will run after its self-test.
+/// The operating system that a machine runs, or will run after its self-test.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum System {
-    /// It is off, or has found nothing to boot.
+    /// The machine is off, or has found nothing to boot.
     Nothing,
-    /// The system on its disk.
+    /// The operating system on the machine's disk.
     Disk,
-    /// An instance on a medium or a volume.
+    /// A tenant's instance that runs from a virtual medium or a remote volume.
     Live,
     /// The ramdisk with the deploy agent.
     Ramdisk,
@@ -102,7 +103,7 @@ pub struct Machine {
     last_session: u32,
     jobs: Jobs,
     connections: Connections,
-    /// The step that the agent fails at, once.
+    /// The step at which the agent will fail. It fails only one time.
     failing_step: Option<String>,
     /// The number of upcoming ramdisk boots that hang.
     hanging_boots: u32,
@@ -135,7 +136,7 @@ impl Machine {
         }
     }
 
-    /// Makes the deploy agent fail once at this step.
+    /// Makes the deploy agent fail the next time it runs this step.
     pub fn fail_at(&mut self, step: &str) {
         self.failing_step = Some(step.to_owned());
     }
@@ -156,7 +157,7 @@ impl Machine {
         &self.journal
     }
 
-    /// Whether it has power.
+    /// Whether the machine is powered on.
     #[must_use]
     pub const fn is_on(&self) -> bool {
         self.is_on
@@ -168,14 +169,14 @@ impl Machine {
         self.medium.as_deref()
     }
 
-    /// Its networks and volumes.
+    /// Returns the networks and volumes that the machine is connected to.
     #[must_use]
     pub const fn connections(&self) -> &Connections {
         &self.connections
     }
 
-    /// Returns the system that the machine runs, or will run after its self-test. Conductors serve
-    /// boot files according to `node`.
+    /// Returns the operating system that the machine runs, or will run after its self-test. The
+    /// record `node` determines which boot files the conductors serve to the machine.
     #[must_use]
     pub fn system(&self, node: &NodeRecord) -> System {
         self.self_test
@@ -247,7 +248,8 @@ impl Machine {
         }
     }
 
-    /// Returns the system that boots from a device. The firmware falls back to the disk.
+    /// Returns the operating system that the machine boots from `device`. If `device` has nothing
+    /// to boot, the firmware falls back to the disk.
     fn load(&self, device: BootDevice, node: &NodeRecord) -> System {
         let is_network = device == BootDevice::Pxe;
         // Conductors serve a ramdisk over the network only until the agent in that ramdisk has
@@ -264,8 +266,9 @@ impl Machine {
         }
     }
 
-    /// Starts the agent if it can get a valid token. An ISO image contains the token of the boot it
-    /// was built for; after a network boot, the agent looks the token up.
+    /// Starts the agent if it can get a valid token. An ISO image has a token built in, which is
+    /// valid only for the boot that the image was built for. After a network boot, the agent gets
+    /// its token from the lookup API.
     fn start_agent(&mut self, device: BootDevice, node: &NodeRecord) {
         if self.hanging_boots > 0 {
             self.hanging_boots -= 1;

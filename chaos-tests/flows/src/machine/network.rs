@@ -15,9 +15,9 @@ use uuid::Uuid;
 pub struct Connections {
     /// Whether the machine has a port in the network of the deploy agent.
     pub ramdisk: bool,
-    /// The tenants whose ports are bound to it.
+    /// The tenants whose Neutron ports are bound to the machine.
     pub networks: BTreeSet<Uuid>,
-    /// The tenants whose volumes are attached to it.
+    /// The tenants whose volumes are attached to the machine.
     pub volumes: BTreeSet<Uuid>,
 }
 
@@ -36,9 +36,9 @@ impl Connections {
         !self.volumes.is_empty()
     }
 
-    /// Removes unwanted connections, and then adds the wanted ones. The ports of tenants other than
-    /// the node's current instance are removed only by a clean-up, or when the machine leaves all
-    /// networks.
+    /// Removes unwanted connections, and then adds the wanted ones. Normally the only tenant port
+    /// that is removed is that of the node's current instance. Other tenants' ports are removed
+    /// only by a clean-up (`Rewiring::CleanUp`), or if `wanted` is `Network::Nothing`.
     pub(super) fn connect(&mut self, node: &NodeRecord, wanted: Network) {
         let reason = match node.intent.as_ref().map(|intent| &intent.kind) {
             Some(IntentKind::Connect(why)) => Some(why),
@@ -69,8 +69,9 @@ impl Connections {
 }
 
 impl Machine {
-    /// Applies the last request of a `ProvisionCall::Connect` that arrives after its conductor has
-    /// lost the node. `node` is that conductor's outdated record.
+    /// Simulates a `ProvisionCall::Connect` whose last Neutron or Cinder request is delayed until
+    /// another conductor has taken over the node. `node` is the sender's outdated copy of the
+    /// record.
     pub fn connect_late(&mut self, node: &NodeRecord, wanted: Network) {
         self.record(Event::LateRequest);
         match wanted {

@@ -1,6 +1,6 @@
-//! Runs a scenario once without faults, and then again from each of its points with each fault. A
-//! point is a place where the flow can be interrupted: an effect, such as a call or a proposal, or
-//! a wait.
+//! Runs a provisioning scenario once without faults, and then again for each pair of a point and a
+//! fault. A point is a place where the scenario can be interrupted: a wait, a call to the machine
+//! or a service, or a proposal for the Raft log.
 
 use crate::faults::{Fault, Promise};
 use crate::planted::Bug;
@@ -30,12 +30,13 @@ pub(crate) struct Report {
     pub(crate) findings: Vec<Finding>,
 }
 
-/// The stable states from which the node of a scenario has already been brought back to
-/// `available`.
+/// Fingerprints of the end states from which an earlier run has already brought the node back to
+/// `available`. Later runs need not repeat that recovery.
 type Recovered = BTreeSet<String>;
 
-/// Runs to the end after a fault, and checks the outcome that the manual promises (`promise`). A
-/// node that has not reached the goal must get back to `available` by ordinary requests.
+/// Runs the scenario to its end after a fault, and checks the outcome that the manual promises
+/// (`promise`). If the node has not reached the state `goal`, ordinary requests must be able to
+/// bring it back to `available`.
 fn conclude(
     world: &mut World,
     goal: State,
@@ -75,8 +76,8 @@ fn conclude(
     Ok(())
 }
 
-/// Returns a key that is equal for equivalent points, such as repeated polls, so that only the
-/// first is explored.
+/// Returns a key that is the same for equivalent points, such as repeated polls. Faults are
+/// injected only at the first point with each key.
 fn signature(world: &World, point: &Point) -> (String, u64, usize) {
     let what = match point {
         Point::Effect(Effect::Call { call, .. }) => format!("{call:?}"),
@@ -95,7 +96,8 @@ impl Report {
             return;
         }
         let mut seen = Vec::new();
-        // One finding is enough to show that a planted bug is detected.
+        // If the test has inserted a deliberate `bug`, stop at the first finding: it proves that
+        // the bug is detected.
         while let Some(point) = world
             .next_point()
             .filter(|_| bug.is_none() || self.findings.is_empty())
@@ -167,7 +169,8 @@ fn all_hold(scenarios: impl IntoIterator<Item = Scenario>) {
     }
 }
 
-/// Four tests for each group of scenarios: with and without fast track and `disable_power_off`.
+/// Generates four tests for each group of scenarios: one for each combination of fast track and
+/// `disable_power_off`.
 macro_rules! survive_every_interruption {
     ($($group:ident: $scenarios:expr;)*) => {$(
         mod $group {

@@ -1,7 +1,9 @@
-//! The ways to interrupt a provisioning flow, and what the manual promises after each.
+//! The ways to interrupt a provisioning flow (such as a deployment or a cleaning), and the outcome
+//! that the manual promises after each interruption.
 //!
 //! The core is the code that decides what happens next with a node. An effect is an action that the
-//! core requests, such as a call to the BMC or a proposal for the Raft log.
+//! core requests, such as a call to the BMC or a proposal for the Raft log. Faults are injected at
+//! a point: at an effect, or while the core waits.
 
 use crate::world::{LateCall, Point, World};
 use baton_engine::interface::{CallError, Effect, Input};
@@ -24,7 +26,8 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Somewhat longer than baton polls for the result of a job whose response is lost.
+/// If the BMC's response to a job is lost, baton polls for the job's result for a limited time.
+/// This is somewhat longer than that time.
 const JOB_LIMIT: Duration = Duration::from_secs(3 * 3600);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -37,14 +40,16 @@ pub(crate) enum Fault {
     Refused,
     /// The conductor dies before the effect.
     KillBefore,
-    /// The conductor dies after the effect, before its response.
+    /// The conductor dies after the effect, but before it receives the response.
     KillAfter,
-    /// Like `KillAfter`, with a takeover so slow that the machine has booted. Its agent sends a
-    /// heartbeat while the first command of the next conductor is in flight.
+    /// Like `KillAfter`, but another conductor takes over so late that the machine has booted
+    /// meanwhile. The machine's agent sends a heartbeat while the new conductor's first command is
+    /// in flight.
     Outage,
-    /// The conductor is paused, and its call arrives this many seconds after the takeover.
+    /// The conductor is paused, and its call arrives this many seconds after another conductor has
+    /// taken over.
     Late(u64),
-    /// An administrator breaks the lock before the effect.
+    /// An administrator forcibly releases ("breaks") the node's lock before the effect.
     BreakBefore,
     /// An administrator breaks the lock after the effect, and the user immediately tries to get the
     /// node back to `available`.
@@ -55,7 +60,8 @@ pub(crate) enum Fault {
     Power(PowerRequest),
     /// Somebody switches a booting machine off at the rack.
     PowerButton,
-    /// Maintenance for half a minute. Steps pause, or they fail.
+    /// The node is in maintenance for half a minute. Meanwhile its steps pause if `pauses` is true,
+    /// and fail otherwise.
     Maintenance {
         pauses: bool,
     },
@@ -92,13 +98,14 @@ impl Fault {
         Self::Maintenance { pauses: false },
     ];
 
-    /// Whether this fault can happen at this point, and differs from the same fault at a
-    /// neighbouring point.
+    /// Whether to inject this fault at this point. That is so if the fault can happen here, and if
+    /// injecting it at a neighbouring point would not test the same thing.
     pub(crate) fn applies(self, node: &NodeRecord, point: &Point) -> bool {
         let call = call_of(point);
         let is_proposal = matches!(point, Point::Effect(Effect::Propose { .. }));
         let changes = is_proposal || call.is_some_and(Call::needs_lease);
-        // Anywhere else a request is refused or waits for the lock, and nothing else happens.
+        // A user's request can interrupt the flow only at a proposal or in a waiting state. At any
+        // other point, the request is just refused or waits for the node's lock.
         let meets_request = is_proposal || node.provision_state.is_waiting();
         match self {
             Self::Lost => is_proposal || call.is_some(),
@@ -113,7 +120,7 @@ impl Fault {
         }
     }
 
-    /// Takes the world past the point, with this fault.
+    /// Injects this fault at `point`, and advances the simulation past that point.
     pub(crate) fn inject(self, world: &mut World, point: Point) -> Result<Promise, Violation> {
         world.log(|| format!("!!! {self:?}"));
         let call = call_of(&point).cloned();
@@ -127,8 +134,8 @@ impl Fault {
                 promise = match &call {
                     _ if self == Self::Refused => Promise::MayFail,
                     Some(call) => after_lost_response(call),
-                    // The outcome of the proposal is unknown, so the conductor resumes its own work
-                    // as in a takeover.
+                    // The conductor does not know whether its proposal was committed. So it resumes
+                    // the flow from the stored record, as a new conductor would after a takeover.
                     None => after_takeover(world.node()),
                 };
                 allow_for_job(world);
@@ -146,7 +153,8 @@ impl Fault {
                         call,
                         node,
                     });
-                    // The repair takes at most as long as the request was delayed.
+                    // Wait `delay` for the late call to arrive, and at most `delay` again for baton
+                    // to repair its effect.
                     world.keep_busy(delay * 2);
                 }
                 promise = after_takeover(world.node());
@@ -155,7 +163,8 @@ impl Fault {
                     world.outage(Duration::from_secs(10));
                     world.heartbeat_races = true;
                     if world.node().provision_state.is_waiting() && !world.operator.is_done() {
-                        // The waiting state may end before the user's next request is accepted.
+                        // The node might leave the waiting state before the user's next request is
+                        // accepted.
                         promise = Promise::MayFail;
                     }
                 }
@@ -190,7 +199,8 @@ impl Fault {
             Self::Abort => request(verb(Verb::Abort)),
             Self::Undeploy => {
                 request(verb(Verb::Delete));
-                // Its cleaning pauses while the node is in maintenance.
+                // The cleaning that follows the undeployment would pause while the node is in
+                // maintenance.
                 world.operator.ends_maintenance = true;
             }
             Self::Power(action) => request(power(action, Caller::Operator)),
@@ -256,8 +266,8 @@ const fn call_of(point: &Point) -> Option<&Call> {
     }
 }
 
-/// Breaks the lock. If provisioning work held the lock, checks that the same Raft log entry has
-/// also ended that work.
+/// Breaks the node's lock. If a provisioning operation held the lock, checks that the Raft log
+/// entry that broke the lock has also ended that operation.
 fn break_lock(world: &mut World) -> Result<(), Violation> {
     let had_work = world.node().has_provision_lock();
     world.operator.abandon_script();
@@ -277,7 +287,8 @@ fn running_step(node: &NodeRecord) -> Value {
     step.unwrap_or_default()
 }
 
-/// Whether the record has announced a job but has not stored its response.
+/// Whether it is unknown if the BMC got a job: the node record says that the job is being sent, but
+/// does not hold the BMC's response.
 fn job_is_in_doubt(node: &NodeRecord) -> bool {
     let write = node
         .intent
@@ -294,8 +305,9 @@ fn allow_for_job(world: &mut World) {
     }
 }
 
-/// Returns what the manual's page on takeover promises: all work continues, except a reboot step
-/// and a job with an unknown outcome.
+/// Returns what the manual promises when another conductor takes over the node. The flow completes,
+/// unless it was in a step that cannot be repeated (`reboot`, `trigger_servicewait`) or had sent a
+/// job whose outcome is unknown.
 fn after_takeover(node: &NodeRecord) -> Promise {
     let step = running_step(node);
     let is_repeatable = step["step"] != "reboot" && step["step"] != "trigger_servicewait";
@@ -306,8 +318,9 @@ fn after_takeover(node: &NodeRecord) -> Promise {
     }
 }
 
-/// Returns the promise for a lost response: a call is retried, unless that could execute it twice.
-/// After a rescue the agent no longer responds.
+/// Returns the promise for a call whose response is lost. baton retries the call and the flow
+/// completes, with two exceptions: a BMC command that must not run twice, and the rescue command,
+/// after which the agent no longer responds.
 fn after_lost_response(call: &Call) -> Promise {
     match call {
         Call::Send { command, .. } if !command.is_repeatable() => Promise::MayFail,

@@ -1,4 +1,5 @@
-//! Every flow is interrupted at every effect; `chaos-tests/README.md` describes how.
+//! Tests that interrupt every provisioning operation (deployment, cleaning and so on) at every
+//! external call and every write to the Raft log. `chaos-tests/README.md` describes how.
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 

@@ -1,4 +1,5 @@
-//! The user of the node: follows a script, and retries a request until it is accepted.
+//! The simulated operator of the node, who sends the requests of a script and retries each one
+//! until it is accepted.
 
 use crate::world::World;
 use baton_flows::nodes::instance_info;
@@ -14,22 +15,23 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// A request is retried after this time, which is longer than a request waits for the lock.
+/// The delay before a request is retried. It is longer than the time for which baton lets a request
+/// wait for the node's lock.
 const RETRY: Duration = Duration::from_secs(12);
 
-/// One line of a script: a request, sent when the node is in a state.
+/// One line of a script: `request` is sent when the node is in `state`.
 #[derive(Clone, Debug)]
 pub(crate) struct Line {
     pub(crate) state: State,
     pub(crate) request: NodeRequest,
-    /// Whether the request waits until the deploy agent has called.
+    /// Whether the request is sent only after the deploy agent has called back.
     pub(crate) awaits_agent: bool,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Operator {
     script: VecDeque<Line>,
-    /// Requests that were accepted.
+    /// The number of requests that were accepted.
     accepted: u32,
     retry_at: Option<Mono>,
     /// When the operator ends a maintenance.
@@ -83,7 +85,8 @@ impl Operator {
     fn due(&mut self, node: &NodeRecord, now: Mono) -> Option<NodeRequest> {
         if node.requests.contains(&self.request_id()) {
             self.script.pop_front();
-            // Requests that fail at once must not keep time from passing.
+            // On the way back to `available`, pause between requests. Otherwise a series of
+            // requests that fail immediately would keep the simulated clock from advancing.
             let pause = self.recovers.then_some(now + Duration::from_secs(1));
             (self.accepted, self.retry_at) = (self.accepted + 1, pause);
         }
@@ -131,16 +134,17 @@ impl World {
         }
         self.log(|| format!("request {request:?}"));
         self.operator.retry_at = Some(self.now + RETRY);
-        // This operator does not end a maintenance that baton has set, so in that case the script
-        // ends here.
+        // If baton has set maintenance because of a fault, only a recovering operator (`recovers`)
+        // continues. Otherwise this request does not keep the test running, so the script ends
+        // here.
         if self.operator.recovers || node.fault.is_none() {
             self.keep_busy(Duration::ZERO);
         }
         self.request(self.operator.request_id(), request);
     }
 
-    /// Ends a maintenance when that is due. As the manual instructs, the operator first checks the
-    /// tasks of the BMC.
+    /// Ends the node's maintenance when that is due. As the manual instructs, the operator first
+    /// waits until the BMC runs no job.
     fn end_maintenance(&mut self) {
         let (now, node) = (self.now, self.node().clone());
         if self.operator.ends_maintenance && node.maintenance {

@@ -23,20 +23,21 @@ pub(crate) enum Bug {
     SkipImage,
     KeepMedium,
     KeepToken,
-    /// A reset of a machine that runs its agent is not sent.
+    /// A command to reset the machine is dropped if the deploy agent is running.
     NoRestart,
     SendJobTwice,
-    /// Work that ends during a job sets no maintenance.
+    /// A provisioning operation that ends while a BMC job runs does not put the node into
+    /// maintenance.
     ForgetJob,
     /// A reset is sent as a power cycle.
     CycleForReset,
-    /// A request that switches the machine off is recorded as one that leaves it on.
+    /// A request that powers the machine off is recorded as if the machine stayed on.
     ForgetPowerOff,
     /// A machine does not leave the network of its tenant.
     KeepTenantPort,
     /// The effects of a previous conductor's delayed requests are not repaired.
     NoRepair,
-    /// A broken lock does not end its work.
+    /// Breaking the node's lock does not end the operation that held the lock.
     BreakLeavesState,
 }
 
@@ -70,7 +71,8 @@ impl Bug {
         Vec::from_iter((!is_dropped).then_some(changed))
     }
 
-    /// Modifies the changes of a proposal before it is committed.
+    /// Applies this bug to the node changes of a proposed Raft log entry, before the entry is
+    /// committed.
     pub(crate) fn change_entry(self, changes: &mut Vec<NodeChange>) {
         let ends_power_request = changes.contains(&NodeChange::TargetPower(None));
         changes.retain_mut(|change| match (self, change) {

@@ -1,4 +1,5 @@
-//! Tests of the specific results of interrupting a flow, beyond the invariants.
+//! Tests of the specific results of interrupting a provisioning flow, such as a cleaning. The
+//! general invariants do not cover these results.
 
 use crate::scenarios::{self, Scenario};
 use crate::steps;
@@ -109,7 +110,8 @@ fn after_a_lock_is_broken_during_a_job_only_an_operator_switches_the_machine() {
 
 #[test]
 fn a_command_that_breaks_a_safety_rule_is_refused_where_it_is_sent() {
-    // The flag is set after the request was checked, so only the engine can catch it.
+    // `disable_power_off` is set only after the clean request was accepted. So baton can refuse
+    // `power.power_off` only when it is about to send the command.
     let steps = ["deploy.burnin_cpu", "power.power_off"];
     let scenario = scenarios::clean("clean", &steps, State::CleanFailed);
     let mut world = World::until(&scenario, runs_step);
@@ -233,8 +235,9 @@ fn an_abort_ends_the_ramdisk_and_a_failure_leaves_it_for_diagnosis() {
     }
 }
 
-/// The feature level says which stored formats the cluster is allowed to use. At level 2, a
-/// conductor of the previous release must be able to read all stored data and continue the work.
+/// The feature level is the version of the data format that the cluster is allowed to store. At
+/// level 2, a conductor of the previous release must be able to read all stored data and continue a
+/// running flow.
 #[test]
 fn during_an_upgrade_flows_end_as_usual_and_store_nothing_of_feature_level_3() {
     let all = [scenarios::deployments(), scenarios::early_ends()];
@@ -246,7 +249,8 @@ fn during_an_upgrade_flows_end_as_usual_and_store_nothing_of_feature_level_3() {
     for mut scenario in all.into_iter().flatten().filter(has_no_power_request) {
         scenario.level = 2;
         let mut world = World::new(&scenario);
-        // Without the clean-up of level 3, an aborted service still leaves its ramdisk running.
+        // Turn off the invariant checks. The clean-up after an abort needs level 3, so at level 2
+        // an aborted servicing leaves its ramdisk running.
         world.checker = None;
         while let Some(point) = world.next_point() {
             assert!(!format!("{point:?}").contains("Unfinished"), "{point:?}");

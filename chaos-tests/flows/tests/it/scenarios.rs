@@ -1,4 +1,5 @@
-//! The scenarios: a node, its machine, its user's requests, and the expected final state.
+//! The scenarios to test. Each consists of a node, its fake machine, its user's requests, and the
+//! expected final state.
 
 use crate::operator::Line;
 use crate::world::NODE;
@@ -14,8 +15,8 @@ use baton_model::port::node::NodeRequest;
 use baton_model::settings::NodeSettings;
 use std::time::Duration;
 
-/// A firmware or RAID job lasts longer than power sync needs to switch a machine back to its
-/// recorded state.
+/// `job` (a firmware or RAID job) is longer than power sync needs to restore a machine's recorded
+/// power state. So the tests notice if power sync disturbs a job.
 const DURATIONS: Durations = Durations {
     self_test: Duration::from_secs(8),
     step: Duration::from_secs(4),
@@ -32,8 +33,8 @@ pub(crate) struct Scenario {
     pub(crate) script: Vec<Line>,
     pub(crate) goal: State,
     prepare: fn(&mut Machine),
-    /// Whether the scenario switches the machine off, which a node with `disable_power_off`
-    /// refuses.
+    /// Whether the scenario powers the machine off. Such a scenario cannot run on a node with
+    /// `disable_power_off`.
     pub(crate) switches_off: bool,
     /// If set, only this step is interrupted, because another scenario covers the rest of the flow.
     pub(crate) only_step: Option<String>,
@@ -59,7 +60,7 @@ impl Scenario {
         }
     }
 
-    /// Adds a request, to be sent in this state.
+    /// Adds a request to the script. It is sent when the node is in `state`.
     pub(crate) fn when(mut self, state: State, request: NodeRequest) -> Self {
         self.script.push(Line {
             state,
@@ -69,7 +70,7 @@ impl Scenario {
         self
     }
 
-    /// Like `when`, but the request waits until the deploy agent has called.
+    /// Like `when`, but the request is sent only after the deploy agent has called back.
     pub(crate) fn during_step(self, state: State, request: NodeRequest) -> Self {
         let mut scenario = self.when(state, request);
         scenario.script.last_mut().expect("a line").awaits_agent = true;
@@ -154,7 +155,8 @@ pub(crate) fn undeploy() -> Scenario {
     )
 }
 
-/// The machine boots from the network, so baton itself never uses the drive.
+/// Undeploys a machine whose tenant has left a medium in the virtual drive. The machine boots from
+/// the network, so baton itself never uses that drive.
 pub(crate) fn undeploy_with_medium() -> Scenario {
     let name = "undeploy with a tenant's medium";
     flow(name, State::Active, verb(Verb::Delete), State::Available)
@@ -175,7 +177,8 @@ pub(crate) fn clean(name: &str, steps: &[&str], goal: State) -> Scenario {
     )
 }
 
-/// A machine that has held an instance is cleaned manually, and then provided.
+/// Undeploys an instance, but aborts the automated cleaning. The machine is then cleaned manually,
+/// and made available with `provide`.
 pub(crate) fn manual_then_automated_cleaning() -> Scenario {
     let name = "manual, then automated cleaning";
     flow(name, State::Active, verb(Verb::Delete), State::Available)
@@ -283,7 +286,8 @@ pub(crate) fn instances() -> Vec<Scenario> {
     all
 }
 
-/// Flows that end early or are suspended. Their clean-up is interrupted as well.
+/// Returns the scenarios whose provisioning operation ends early or is suspended. The tests inject
+/// faults into the clean-up after such an operation too.
 pub(crate) fn early_ends() -> Vec<Scenario> {
     use State::{
         Active, Available, CleanFailed, CleanWait, DeployFailed, InspectFailed, InspectWait,

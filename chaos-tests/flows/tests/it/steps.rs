@@ -1,5 +1,5 @@
-//! A scenario for each step of the catalog, in each flow that allows it. A step without a row in
-//! [`arguments`] fails the tests.
+//! Builds a test scenario for each step that baton implements, in each flow (cleaning, deployment
+//! or service) that allows the step. The tests fail if [`arguments`] has no match arm for a step.
 
 use crate::scenarios::{Scenario, flow};
 use baton_engine::work::steps::all_steps;
@@ -20,7 +20,8 @@ const RESERVED: [&str; 5] = [
     "deploy.wait",
 ];
 
-/// The arguments of a step; `None` for the steps that every deployment has.
+/// Returns the arguments to test a step with. Returns `None` for the standard steps of every
+/// deployment, which need no scenario of their own.
 fn arguments(name: &str, implementation: &str) -> Option<Value> {
     Some(match (name, implementation) {
         (
@@ -83,7 +84,7 @@ fn fake_hardware(node: &mut NodeRecord) {
     interfaces.network = "noop".into();
 }
 
-/// The scenario of a list of steps.
+/// Returns a scenario that runs `steps` in a flow of this `kind`.
 pub(crate) fn run(name: &str, kind: Flow, steps: Vec<Value>) -> Scenario {
     let (from, verb, goal) = match kind {
         Flow::Clean => (State::Manageable, Verb::Clean, State::Manageable),
@@ -94,7 +95,8 @@ pub(crate) fn run(name: &str, kind: Flow, steps: Vec<Value>) -> Scenario {
         .node(|node| node.target_raid_config = object(&volumes()))
 }
 
-/// The scenario of one step. In a deployment it runs between the boot of the agent and the image.
+/// Returns a scenario that runs one step. In a deployment, the step runs after the agent has booted
+/// and before the image is written.
 pub(crate) fn one(name: &str, implementation: &str, kind: Flow) -> Option<Scenario> {
     let steps = vec![step(name, &arguments(name, implementation)?, 90)];
     let title = format!("{} step {name} of {implementation}", kind.as_str());
@@ -134,7 +136,8 @@ pub(crate) fn scenarios(kind: Flow) -> Vec<Scenario> {
     all.push(staged.prepared(Machine::stage_raid_jobs));
 
     if kind == Flow::Clean {
-        // With fast track, these restart a machine whose agent is still running.
+        // With fast track, the agent is still running after an inspection. These two steps then
+        // have to restart the machine although the agent runs.
         for name in ["bios.apply_configuration", "management.update_firmware"] {
             let mut scenario = one(name, "redfish", kind).expect("a scenario");
             let mut inspect = scenario.script[0].clone();

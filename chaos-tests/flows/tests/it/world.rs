@@ -1,7 +1,7 @@
 //! A simulation of one node: the replicated state, the node core (the code that decides what
-//! happens next with the node), and the machine. Effects (the actions that the core requests) are
-//! performed one at a time, so a test can stop at any of them. A clone of the `World` continues
-//! independently.
+//! happens next with the node), and the machine. The core requests actions, called effects, such as
+//! a BMC call or a proposal for the Raft log. Effects are performed one at a time, so a test can
+//! stop at any of them. A clone of the `World` continues independently.
 
 use crate::operator::Operator;
 use crate::planted::Bug;
@@ -39,10 +39,11 @@ const TICK: Duration = Duration::from_secs(2);
 /// the machine and correct its power state.
 const QUIET: Duration = Duration::from_secs(36);
 
-/// Every flow here ends within this time, with all its timeouts.
+/// Every provisioning operation in these tests ends within this time, even if it runs into all its
+/// timeouts.
 const DEADLINE: Duration = Duration::from_secs(1500);
 
-/// A place where a flow can be interrupted.
+/// A place where a provisioning operation can be interrupted.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Point {
     /// The core has requested a call or a proposal, which has not been performed yet.
@@ -51,12 +52,13 @@ pub(crate) enum Point {
     Wait,
 }
 
-/// A call of a previous conductor that is still in flight.
+/// A call that is still in flight, although another conductor has taken over the node from its
+/// sender.
 #[derive(Clone, Debug)]
 pub(crate) struct LateCall {
     pub(crate) arrives: Mono,
     pub(crate) call: Call,
-    /// That conductor's copy of the record.
+    /// The sender's copy of the node record.
     pub(crate) node: Arc<NodeRecord>,
 }
 
@@ -278,7 +280,8 @@ impl World {
         }
     }
 
-    /// Performs an effect. Its response is returned, and not yet delivered.
+    /// Performs an effect and returns its response. The core gets the response only when it is
+    /// passed to `deliver`.
     pub(crate) fn perform(&mut self, effect: Effect) -> Input {
         self.log(|| format!("{effect:?}"));
         match effect {
@@ -313,8 +316,8 @@ impl World {
         }
     }
 
-    /// Gives the core the response to an effect. Like the actor, it first passes on a changed
-    /// record.
+    /// Gives the core the response to an effect. If the node record has changed, the core gets the
+    /// new record first, as it does in production.
     pub(crate) fn deliver(&mut self, response: Input) {
         if self.core.record().revision != self.node().revision {
             self.show_record();
@@ -323,7 +326,8 @@ impl World {
     }
 
     fn call(&mut self, call: &Call) -> Result<CallResponse, CallError> {
-        // The real actor also sends nothing once it has seen that the lock is lost.
+        // As in production, a conductor sends no command after it has seen that it has lost the
+        // node's lock.
         let node = self.node().clone();
         if call.needs_lease() && !node.is_locked() {
             return Err(CallError::QueueFull("the lock is lost".into()));
@@ -357,8 +361,8 @@ impl World {
 
     // --- Time ------------------------------------------------------------------------------------
 
-    /// Returns the next point; `None` once the node is stable, or after a violation or the
-    /// deadline.
+    /// Returns the next point. Returns `None` if the node is stable, an invariant was violated, or
+    /// the deadline has passed.
     pub(crate) fn next_point(&mut self) -> Option<Point> {
         if let Some(late) = self.late.take_if(|late| late.arrives <= self.now) {
             self.arrive(&late);
@@ -459,7 +463,8 @@ impl World {
         Invariant::AtRest.ensure(false, "the core never stops")
     }
 
-    /// Returns a fingerprint of all state that affects which flows a stable node can run next.
+    /// Returns a fingerprint of all state that affects which provisioning operations a stable node
+    /// can run next.
     pub(crate) fn fingerprint(&self) -> String {
         let (node, machine) = (self.node(), &self.machine);
         let keys: Vec<String> = node

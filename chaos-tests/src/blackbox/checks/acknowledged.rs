@@ -1,8 +1,8 @@
-//! Every acknowledged creation and deletion of a node is visible at the end, and all cluster
-//! members have the same nodes.
+//! Checks that every acknowledged creation and deletion of a node is visible at the end of the
+//! test, and that all cluster members have the same nodes.
 //!
-//! The last written field values are not checked here. The `linearizable` check covers them,
-//! because the history of requests includes the final reads from every member.
+//! This check does not test that each field has the value that was written last. The `linearizable`
+//! check covers that, because its history of requests includes the final reads from every member.
 
 use crate::blackbox::history::{ClientRequest, ClientResult};
 use crate::blackbox::world::{Final, Records};

@@ -1,5 +1,6 @@
-//! `active` means: the image is written, the medium is ejected, the token of the agent is gone, and
-//! the machine runs from its disk. An adoption starts in that state and must change nothing.
+//! Checks that a node in the state `active` is really deployed: the image is written, the virtual
+//! medium is ejected, the agent's token is invalid, and the machine runs from its disk. An adopted
+//! machine is already running from its disk, and the adoption must change nothing.
 
 use crate::blackbox::flows::{Flow, Kind};
 use baton_bmc_sim::activity::{Device, Event};

@@ -1,21 +1,21 @@
-//! No machine changes its power unless a client requested it, or the machine had left its recorded
-//! state.
+//! Checks that a machine's power changes only at a client's request, or to restore the power state
+//! that is recorded in its node.
 //!
-//! A request justifies power changes from its start until its node is next seen without a lock. Any
-//! later change must restore the power state that is recorded at the time of that change. For
-//! machines that share a power supply (a `family`), a request for one machine justifies changes of
-//! all.
+//! A request justifies power changes from the start of the request until its node is next seen
+//! unlocked. Any later change must restore the power state that is recorded at the time of that
+//! change. Some machines share a power supply, and form a `family`. A request for one of them
+//! justifies power changes of the whole family.
 
 use crate::blackbox::history::{Call, ClientRequest, ClientResult, Ms, Seconds};
 use crate::blackbox::services::{Entry, PowerActivity, family};
 use crate::blackbox::views::machine_of;
 use crate::blackbox::world::Records;
 
-/// Tolerance: a machine needs some time to execute a command, and its journal is exact only to a
-/// few milliseconds.
+/// Tolerance for comparing times. A machine needs some time to execute a command, and the
+/// timestamps in its event log are exact only to a few milliseconds.
 const SLACK_MS: Ms = 1000;
-/// How much later a request without a response may still be executed, by a member that was paused
-/// or partitioned.
+/// A request that got no response can still be executed this long after it was sent, by a cluster
+/// member that was paused or partitioned.
 const UNKNOWN_MS: Ms = 30_000;
 
 /// A power request, and the time until which it justifies power changes.
@@ -52,7 +52,8 @@ fn cover<'a>(records: &'a Records, call: &'a Call) -> Option<RequestWindow<'a>> 
         .iter()
         .filter(|view| family(view.machine) == family(machine));
     let free = views.filter(|view| view.start >= settled_from && !view.is_busy);
-    // Each machine of a family is seen unlocked at its own time; the latest of these times counts.
+    // For each machine of the family, find the first time that it was seen unlocked. The request
+    // justifies changes until the latest of these times.
     let mut last = std::collections::BTreeMap::new();
     for view in free {
         let until: &mut Ms = last.entry(view.machine).or_insert(Ms::MAX);

@@ -1,13 +1,15 @@
-//! Every node reaches a stable state. A flow (a provisioning operation such as a deployment) that
-//! no operator has interrupted must reach its target state, regardless of the faults injected into
-//! the conductors. The only exceptions are failures that the manual documents.
+//! Checks that every node reaches a stable state. A flow is a provisioning operation, such as a
+//! deployment. Unless an operator has interrupted it, a flow must reach its target state, whichever
+//! faults were injected into the conductors. The only exceptions are failures that the manual
+//! documents.
 
 use crate::blackbox::flows::{Flow, Interruption, is_failed, is_idle};
 use crate::blackbox::history::Ms;
 use crate::blackbox::world::Records;
 use baton_bmc_sim::activity::Event;
 
-/// How long a fault has effects after its end: a conductor needs some seconds to be back.
+/// How long an injected fault still has effects after it has ended. A conductor needs some seconds
+/// to recover.
 const AFTERMATH_MS: Ms = 10_000;
 
 /// Whether a fault in `names` (any fault, if `names` is empty) had effects between `from` and the
@@ -19,12 +21,12 @@ fn had_fault(records: &Records, flow: &Flow, from: Ms, names: &[&str]) -> bool {
     })
 }
 
-/// Whether the manual names this failure, and a fault that can cause it has happened.
+/// Whether the manual documents `error`, and a fault that can cause this error was injected.
 fn is_documented(records: &Records, flow: &Flow, error: &str) -> bool {
     let contains = |text: &str| error.contains(text);
     if contains("the machine was booted 2 times") {
-        // A machine keeps using the address of the conductor from which it has booted, so any fault
-        // since the last boot can explain this error.
+        // A booted machine keeps using the address of the conductor that served its boot files. So
+        // any fault after the last boot can explain this error.
         let boot = flow
             .journal
             .last(|event| matches!(event, Event::Boot { .. }));

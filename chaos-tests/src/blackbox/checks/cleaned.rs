@@ -1,6 +1,7 @@
-//! A node becomes `available` only after the agent has erased the disks of its machine.
+//! Checks that a node becomes `available` only after the agent has erased the disks of its machine.
 //!
-//! Automated cleaning is on for all these nodes, so an earlier erasure does not count.
+//! Automated cleaning is enabled for the tested nodes. So the erasure must be part of the same
+//! provisioning operation (`flow`) that made the node `available`.
 
 use crate::blackbox::flows::Flow;
 

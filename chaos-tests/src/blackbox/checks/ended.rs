@@ -1,5 +1,6 @@
-//! Each accepted power request ends: when its node is unlocked again, the record has the requested
-//! state, or `last_error` gives the reason. `asked_for` checks that no request is executed twice.
+//! Checks that each accepted power request comes to an end. When its node is unlocked again, the
+//! node must have the requested power state, or `last_error` must say why not. The `asked_for`
+//! check covers that no request is executed twice.
 
 use crate::blackbox::history::{Call, ClientRequest, ClientResult};
 use crate::blackbox::services::family;

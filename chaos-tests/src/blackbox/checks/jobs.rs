@@ -1,8 +1,9 @@
-//! A firmware or RAID job is sent at most once, and no conductor changes the power while a job
-//! runs.
+//! Checks that a firmware or RAID job is sent to the BMC at most once, and that no conductor
+//! changes the power while a job runs.
 //!
-//! No provisioning flow of the test contains the same job twice, so a repeated job is a violation.
-//! As an exception, baton is allowed to resend a job whose file the BMC could not fetch.
+//! No provisioning operation (`Flow`) of the test asks for the same job twice, so a repeated job is
+//! a violation. As an exception, baton is allowed to resend a job whose file the BMC could not
+//! fetch.
 
 use crate::blackbox::flows::Flow;
 use crate::blackbox::services::PowerActivity;

@@ -1,6 +1,7 @@
-//! Each field of each node behaves as one register, whichever member serves the request: once a
-//! write was acknowledged or its value was read, nobody reads an older value. Existence counts as a
-//! value: a created node is visible to the next request.
+//! Checks that each field of each node behaves as a linearizable register, whichever cluster member
+//! serves the request. After a write was acknowledged or its value was read, nobody must read an
+//! older value. A node's existence is checked in the same way: a created node must be visible to
+//! the next request.
 
 use super::zones::{Op, contradiction};
 use crate::blackbox::history::{Call, ClientRequest, ClientResult, Field, INITIAL, Ms};
@@ -46,8 +47,8 @@ pub(super) fn check(records: &Records) -> Vec<String> {
     wrong
 }
 
-/// Converts a call into a register operation on a field. Returns `None` if the call neither wrote
-/// nor read the field.
+/// Converts a client's request into a register operation on `field`, whose index in a read's values
+/// is `at`. Returns `None` if the request neither wrote nor read the field.
 fn op(call: &Call, at: usize, field: Field) -> Option<Op<&Call>> {
     let (value, is_write) = match (&call.request, &call.result) {
         (_, ClientResult::Refused(..)) => return None,

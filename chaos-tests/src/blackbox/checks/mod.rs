@@ -79,7 +79,8 @@ pub(super) fn is_not_active(flow: &Flow) -> bool {
     active::check(flow).is_some()
 }
 
-/// Whether machine or networks do not fit the state in which a flow has ended.
+/// Whether the machine or its networks do not yet match the provision state in which a provisioning
+/// operation (`flow`) has ended.
 pub(super) fn is_unsettled(flow: &Flow) -> bool {
     is_not_active(flow) || networks::left_behind(flow).is_some()
 }

@@ -1,6 +1,8 @@
-//! No machine is in the networks of two tenants, and no port is left behind.
+//! Checks that no machine is in the networks of two tenants, and that no Neutron port is left
+//! behind.
 //!
-//! Nothing can stop a delayed request to Neutron, so baton must repair its effect in time.
+//! baton cannot cancel a request to Neutron that is delayed in transit. If such a request connects
+//! a machine wrongly, baton must undo that within a time limit.
 
 use crate::blackbox::flows::{Flow, Kind, NetworkChange, REPAIR_LIMIT_MS, TENANT, is_idle};
 use baton_bmc_sim::activity::Device;
@@ -39,8 +41,8 @@ fn has_agent(flow: &Flow) -> bool {
     runs_ramdisk && !flow.node["driver_internal_info"]["agent_url"].is_null()
 }
 
-/// Reports each time that a machine was in the networks of two tenants, unless a delayed request
-/// caused it and baton repaired it in time.
+/// Reports each occasion on which a machine was in the networks of two tenants. An occasion is
+/// excused if a delayed request caused it and baton repaired it within the time limit.
 pub(super) fn two_tenants(changes: &[NetworkChange]) -> Vec<String> {
     let is_shared = |change: &NetworkChange| {
         let tenants = change

@@ -1,5 +1,5 @@
-//! Nova receives every power change of an instance, in order, and in the end has the recorded
-//! state.
+//! Checks that Nova is told of every power change of an instance, in order. At the end, Nova must
+//! have the same power state as the node record.
 
 use crate::blackbox::history::Seconds;
 use crate::blackbox::services::{PowerActivity, instance};
@@ -49,7 +49,7 @@ pub(super) fn check(world: &World, records: &Records, last: &Final) -> Vec<Strin
             .find_map(|nodes| nodes.get(&format!("m{}", machine.number)));
         let recorded = node.map(|node| node["power_state"] == "power on");
         let reported = last.compute["servers"][&instance]["on"].as_bool();
-        // A machine that was never switched needs no power event.
+        // If the node's power state never changed, Nova needs no power event.
         let views = records.views.iter();
         let powers =
             views.filter_map(|view| (view.machine == machine.number).then_some(view.power)?);

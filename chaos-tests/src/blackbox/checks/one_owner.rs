@@ -1,22 +1,25 @@
-//! No machine is commanded by two conductors: the sender of a command holds the node's lock at that
-//! moment. The evidence is the views (API reads of the node) right before, during and right after
-//! the command.
+//! Checks that no machine is commanded by two conductors: the sender of a power command must hold
+//! the node's lock at that moment. The evidence is the views (API reads of the node) right before,
+//! during and right after the command.
 //!
-//! The check looks at who holds the lock, and not at who owns (manages) the node. A member that was
-//! paused owns its nodes again a few milliseconds after it resumes. A command from before the pause
-//! would therefore look like a legitimate new one.
+//! The check looks at which cluster member holds the lock, and not at which member owns (manages)
+//! the node. The reason: a paused member owns its nodes again a few milliseconds after it resumes.
+//! Judged by ownership, its delayed command from before the pause would look like a legitimate new
+//! command.
 //!
 //! A command of the previous lock holder can still arrive until the new holder has ended the BMC
-//! session in which that command was sent. The new holder ends that session before its own first
-//! command. So a late command is a violation only after another member has commanded the machine.
+//! session in which that command was sent. The new holder ends that session before it sends its own
+//! first command. So a late command is a violation only after another member has commanded the
+//! machine.
 
 use crate::blackbox::history::{ClientRequest, Ms, Seconds};
 use crate::blackbox::services::{Entry, PowerActivity};
 use crate::blackbox::views::{View, machine_of};
 use crate::blackbox::world::Records;
 
-/// If two views are farther apart than this, a member might have held the lock between them
-/// unobserved, because a machine takes only 300 ms to execute a command.
+/// The longest gap between two views that the check accepts as evidence. A machine executes a
+/// command in 300 ms. In a longer gap, a member could have taken the lock, sent a command and
+/// released the lock unobserved.
 const BLIND_MS: Ms = 300;
 /// The precision of a command's timestamp.
 const SLACK_MS: Ms = 5;
@@ -33,8 +36,8 @@ fn violation(records: &Records, entry: &Entry) -> Option<String> {
         return None;
     };
     let by = entry.by?;
-    // A slow response, for example from a member that was paused meanwhile, cannot be assigned to a
-    // point in time.
+    // Ignore views whose response was slow, for example because the member was paused. It is
+    // unknown which moment such a view shows.
     let is_of_use =
         |view: &&View| view.machine == entry.machine && view.end - view.start <= BLIND_MS;
     let views = || records.views.iter().filter(is_of_use);
@@ -49,8 +52,9 @@ fn violation(records: &Records, entry: &Entry) -> Option<String> {
     if is_blind || around.any(|view| view.holder == Some(by)) {
         return None;
     }
-    // An owner whose command changes nothing, or requests a change that is already in progress,
-    // holds the lock for only a few milliseconds.
+    // The sender owns the node, and both views show the node unlocked. The sender can still have
+    // held the lock unobserved: that takes only a few milliseconds if the command changes nothing,
+    // or if the change is already in progress.
     let is_seen_free = |view: &View| view.holder.is_none() && view.owner == Some(by);
     if is_seen_free(before) && is_seen_free(after) {
         return None;
@@ -58,7 +62,8 @@ fn violation(records: &Records, entry: &Entry) -> Option<String> {
     if !has_other_commanded(records, entry, by) {
         return None;
     }
-    // A lock that a client broke immediately may have been held unobserved.
+    // If a client forcibly released ("broke") the lock between the two views, the sender might have
+    // held the lock briefly and unobserved.
     let is_broken = records.calls.iter().any(|call| {
         call.request == ClientRequest::BreakLock
             && machine_of(&call.node) == Some(entry.machine)
@@ -80,7 +85,8 @@ fn violation(records: &Records, entry: &Entry) -> Option<String> {
     })
 }
 
-/// Whether another member has commanded the machine since `by` was last seen to hold its lock.
+/// Whether another member has commanded the machine after member `by` was last seen to hold the
+/// node's lock, and before the command `late`.
 fn has_other_commanded(records: &Records, late: &Entry, by: usize) -> bool {
     let views = records.views.iter();
     let held = views.filter(|view| view.machine == late.machine && view.holder == Some(by));

@@ -1,4 +1,5 @@
-//! A machine with `disable_power_off` is never switched off, neither by its BMC nor by its agent.
+//! Checks that a machine with `disable_power_off` is never powered off, neither through its BMC nor
+//! by its deploy agent.
 
 use crate::blackbox::flows::Flow;
 

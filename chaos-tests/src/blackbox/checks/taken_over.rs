@@ -1,11 +1,13 @@
-//! The nodes of a member that is killed, paused or isolated are taken over quickly.
+//! Checks that when a cluster member is killed, paused or isolated, the other members quickly take
+//! over its nodes.
 
 use crate::blackbox::history::{Ms, Seconds};
 use crate::blackbox::takeovers;
 use crate::blackbox::world::Records;
 
-/// A takeover takes about 1 s. The limit is higher because the victim of the previous fault may
-/// have only just returned, and the test host may be under load.
+/// The time limit for a takeover, which usually takes about 1 s. The limit is higher because the
+/// member that the previous fault hit might have only just rejoined, and the test host might be
+/// under load.
 const LIMIT_MS: Ms = 4000;
 
 pub(super) fn check(records: &Records) -> Vec<String> {

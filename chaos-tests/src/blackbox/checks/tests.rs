@@ -1,4 +1,5 @@
-//! Each check of flows accepts a correct history, and finds the fault in one that differs from it.
+//! Tests of the checks of provisioning flows. Each check must accept a correct history of events,
+//! and must report a violation for an incorrect variant of that history.
 
 use super::{active, at_rest, cleaned, jobs, networks, stays_on};
 use crate::blackbox::flows::{Flow, Interruption, Journal, Kind, NetworkChange};

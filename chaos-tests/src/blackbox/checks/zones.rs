@@ -1,11 +1,15 @@
 //! Checks whether the history of one register is linearizable, provided that no value was written
 //! twice.
 //!
-//! Gibbons and Korach, "Testing Shared Memories" (1997): a write and the reads of its value form a
-//! cluster. The cluster's zone lies between the earliest end and the latest start of its
-//! operations. If the earliest end comes first (a forward zone), the register held the value
-//! throughout the zone. So no two forward zones may overlap, and no backward zone may lie inside a
-//! forward zone.
+//! The method is from Gibbons and Korach, "Testing Shared Memories" (1997). A write and the reads
+//! of its value form a group, which the paper calls a cluster. The group's zone is the time between
+//! the earliest end and the latest start of its operations.
+//! - In a forward zone, the earliest end comes first. The register must have held the value
+//!   throughout the zone.
+//! - In a backward zone, the latest start comes first. The register must have held the value at
+//!   some moment of the zone.
+//!
+//! So two forward zones must not overlap, and a backward zone must not lie inside a forward zone.
 
 use crate::blackbox::history::Ms;
 use std::collections::BTreeMap;

@@ -1,4 +1,5 @@
-//! Enrolls a machine for flows, before the faults begin.
+//! Enrolls a machine that will run provisioning operations. This happens before any fault is
+//! injected.
 
 use super::fleet::Node;
 use super::state;
@@ -39,8 +40,8 @@ impl Node {
             }
         }
         must("POST", "/v1/nodes", node).await?;
-        // Create ports for both NICs, or inspection would add the second one without its switch
-        // port.
+        // Create ports for both NICs. Otherwise inspection would create the second NIC's port,
+        // without a `local_link_connection`.
         for card in [1, 2] {
             let link =
                 json!({"switch_id": "02:00:00:00:00:aa", "port_id": format!("{number}/{card}")});

@@ -1,4 +1,5 @@
-//! The simulators' observations of a machine. Nothing here comes from baton.
+//! What the BMC simulator and the Neutron simulator have observed of a machine. The checks use this
+//! as evidence, because none of it is reported by baton.
 
 use super::fleet::CONTROL_PORT;
 use crate::blackbox::history::Ms;
@@ -13,7 +14,7 @@ use std::ops::Range;
 /// clock.
 #[derive(Clone, Debug, Default)]
 pub(in crate::blackbox) struct Journal {
-    /// When the journal was read.
+    /// The simulator's time when this history was read.
     pub(in crate::blackbox) now: Ms,
     pub(in crate::blackbox) activity: Vec<activity::Entry>,
     /// Power commands and changes.
@@ -88,7 +89,7 @@ impl Journal {
         changes.last() == Some(&Event::MediumInserted)
     }
 
-    /// Each job of the BMC, with the time in which it writes.
+    /// Returns each firmware or RAID job of the BMC, with the period in which the job was running.
     pub(in crate::blackbox) fn jobs(&self) -> impl Iterator<Item = (&str, Range<Ms>)> {
         self.events(0).filter_map(|(at, event)| match event {
             Event::JobRunning { job, for_ms } => Some((job.as_str(), at..at + for_ms)),
@@ -107,7 +108,7 @@ impl Journal {
         is_busy.last().unwrap_or(false)
     }
 
-    /// The token and the address of the last agent.
+    /// Returns the token and the URL of the deploy agent that started last.
     pub(super) fn agent(&self) -> Option<(&str, &str)> {
         let agents = self.events(0).filter_map(|(_, event)| match event {
             Event::AgentStarted { token, url } => Some((token.as_str(), url.as_str())),
@@ -126,11 +127,11 @@ pub(in crate::blackbox) struct NetworkChange {
     pub(in crate::blackbox) host: String,
     pub(in crate::blackbox) networks: Vec<String>,
     pub(in crate::blackbox) sender: String,
-    /// The request had been held back.
+    /// Whether the test had made Neutron delay the request.
     pub(in crate::blackbox) late: bool,
 }
 
-/// All changes of all machines, oldest first.
+/// Returns the network changes of all machines, the oldest first.
 pub(in crate::blackbox) async fn network_changes() -> anyhow::Result<Vec<NetworkChange>> {
     let changes = compute_control("/bindings").await?["changes"].take();
     Ok(serde_json::from_value(changes)?)

@@ -13,11 +13,12 @@ use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::process::Child;
 
-/// The control endpoint of their simulator.
+/// The control port of the BMC simulator that runs these machines.
 pub(super) const CONTROL_PORT: u16 = 6391;
 /// The name prefix of tenant networks.
 pub(in crate::blackbox) const TENANT: &str = "tenant";
-/// How long a step of the agent takes: long enough to be hit by a fault.
+/// How long a step of the deploy agent takes. It is long enough that faults are often injected
+/// during a step.
 const STEP_MS: Ms = 500;
 
 /// Whether the node of this name runs flows.
@@ -35,17 +36,18 @@ pub(in crate::blackbox) struct Node {
     pub(super) vifs: Vec<(String, String)>,
 }
 
-/// A request that the simulated Neutron holds back.
+/// A conductor's request that the simulated Neutron has received, but delays until the test
+/// releases it.
 #[derive(Clone, Debug)]
 pub(in crate::blackbox) struct HeldRequest {
     /// The UUID of the node that the request concerns.
     pub(in crate::blackbox) host: String,
-    /// Whether the machine has progressed so far that the request would do harm. The machine's
-    /// simulated operator then waits for the request to be released.
+    /// Whether provisioning has progressed so far that executing the request now would do harm. If
+    /// so, the machine's simulated operator waits until the request is released.
     pub(in crate::blackbox) is_due: bool,
 }
 
-/// All machines for flows, perhaps none. Dropping this value kills their simulator.
+/// All machines that run flows; there can be none. Dropping this value kills their simulator.
 #[derive(Default)]
 pub(in crate::blackbox) struct Fleet {
     _bmcs: Option<Child>,
@@ -65,8 +67,8 @@ async fn create(path: &str, body: &Value) -> anyhow::Result<String> {
 }
 
 impl Fleet {
-    /// Starts the simulator and creates networks, ports and files. Three of eight machines use
-    /// IPMI. All start powered on, which those with `disable_power_off` require.
+    /// Starts the simulator and creates networks, ports and files. Three eighths of the machines
+    /// use IPMI. All machines start powered on, because those with `disable_power_off` must be on.
     pub(in crate::blackbox) async fn start(plan: &Plan) -> anyhow::Result<Self> {
         if plan.flow_machines == 0 {
             return Ok(Self::default());
@@ -125,8 +127,8 @@ impl Fleet {
         Ok(fleet)
     }
 
-    /// Writes dummy boot files and a minimal disk image. That suffices because the simulated
-    /// machines read only the kernel parameters, and baton reads only the boot record.
+    /// Writes dummy boot files and a minimal disk image. That suffices: the simulated machines read
+    /// only the kernel parameters, and baton reads only the image's MBR.
     fn write_files(&self) -> anyhow::Result<()> {
         std::fs::create_dir_all(&self.files)?;
         for name in ["kernel", "ramdisk", "bootloader"] {
@@ -157,8 +159,8 @@ impl Node {
         self.machine.driver == "redfish"
     }
 
-    /// Whether the node has `disable_power_off`. One node in four does; with eight machines, these
-    /// are one IPMI and one Redfish machine.
+    /// Whether the node has `disable_power_off`. One node in four has it. In the default fleet of
+    /// eight machines, that is one IPMI machine and one Redfish machine.
     pub(super) const fn stays_on(&self) -> bool {
         self.machine.number % 4 == 2
     }

@@ -1,4 +1,5 @@
-//! The flows: from which provision state each can start, and where it leads.
+//! The kinds of provisioning operation ("flow") that the tests run, with the provision states in
+//! which each can start and end.
 
 /// The kind of a provisioning flow.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -16,7 +17,8 @@ pub(in crate::blackbox) enum Kind {
     Undeploy,
     Service,
     ServiceFirmware,
-    /// `abort` in `service failed`, which returns the machine to its instance.
+    /// The verb `abort` in the state `service failed`. It makes the machine boot its instance
+    /// again.
     LeaveService,
     Rescue,
     Unrescue,
@@ -31,7 +33,8 @@ impl Kind {
     /// Returns the flows that an operator chooses from in this state.
     pub(super) fn from_state(state: &str) -> &'static [Self] {
         match state {
-            // Flows that lead to an instance are listed twice, since most flows need an instance.
+            // `Provide` and `Deploy` are listed twice to be chosen more often. They lead to a
+            // deployed instance, which most other flows need.
             "manageable" => &[
                 Provide, Provide, Inspect, Clean, Firmware, Raid, Bios, Adopt,
             ],
@@ -80,7 +83,7 @@ impl Kind {
         self.row().2
     }
 
-    /// Whether it consists of jobs of the BMC.
+    /// Whether the flow consists of firmware or RAID jobs, which the BMC runs.
     pub(super) const fn has_jobs(self) -> bool {
         matches!(self, Firmware | Raid | ServiceFirmware)
     }

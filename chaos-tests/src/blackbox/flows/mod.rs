@@ -21,8 +21,9 @@ use serde_json::Value;
 use std::fmt;
 
 /// How long a machine is allowed to be in the wrong networks after a takeover or a delayed Neutron
-/// request. The node's conductor connects the machine again after 10 s and then with growing
-/// pauses. That takes up to a minute, and further faults delay it.
+/// request. To repair the networks, the node's conductor reconnects the machine after 10 s, and
+/// then again at growing intervals. The repair takes up to a minute, and longer if further faults
+/// are injected.
 pub(super) const REPAIR_LIMIT_MS: Ms = 90_000;
 
 /// The way in which an operator interrupted a running flow.
@@ -30,12 +31,14 @@ pub(super) const REPAIR_LIMIT_MS: Ms = 90_000;
 pub(super) enum Interruption {
     /// An abort was accepted, or got no response.
     Abort,
-    /// The lock was broken. Holds the provision state right afterwards, if a response came.
+    /// The operator forcibly released ("broke") the node's lock. The value is the provision state
+    /// right afterwards, or `None` if the request got no response.
     BrokenLock(Option<String>),
     /// Maintenance was set for some seconds.
     Maintenance,
-    /// baton reported that it is unknown whether the BMC has received a job, and would keep the
-    /// lock until the step times out. The operator broke the lock.
+    /// baton reported that it did not know whether the BMC had received a firmware or RAID job.
+    /// baton would have kept the node's lock until the step timed out, so the operator broke the
+    /// lock.
     LostJob,
 }
 
@@ -50,20 +53,24 @@ pub(super) struct Flow {
     pub(super) interruption: Option<Interruption>,
     /// The node at the end.
     pub(super) node: Value,
-    /// Whether the conductors leave agents running.
+    /// Whether the conductors have `fast_track` enabled, which leaves the deploy agent running
+    /// between flows.
     pub(super) fast_track: bool,
-    /// All that the machine has done up to the end.
+    /// Everything that the machine has done up to the end of the flow.
     pub(super) journal: Journal,
-    /// When the previous flow ended, and when this one was requested, on the clock of the journal.
+    /// When the previous flow ended. `began` is when this flow was requested. Both times are on the
+    /// simulator's clock, like the times in `journal`.
     pub(super) since: Ms,
     pub(super) began: Ms,
     /// The network of the VIF that the operator attached last.
     pub(super) tenant: Option<String>,
     /// The networks in which Neutron has the machine at the end.
     pub(super) networks: Vec<String>,
-    /// Whether baton accepted a heartbeat with the token of the last agent at the end.
+    /// Whether baton, at the end of the flow, still accepted a heartbeat with the token of the most
+    /// recent deploy agent.
     pub(super) is_token_valid: bool,
-    /// How long the networks were wrong after a late request that came at the end.
+    /// If a delayed Neutron request was released after the flow: how long baton took to repair the
+    /// machine's networks. `None` if there was no such request, or no repair.
     pub(super) repaired_after: Option<Ms>,
 }
 
@@ -72,7 +79,7 @@ pub(super) fn state(node: &Value) -> &str {
     node["provision_state"].as_str().unwrap_or_default()
 }
 
-/// Whether this provision state means that the last work has failed.
+/// Whether this provision state means that the last operation has failed.
 pub(super) fn is_failed(state: &str) -> bool {
     state.ends_with(" failed") || state == "error"
 }

@@ -1,8 +1,9 @@
-//! The simulated operator of one machine: chooses a flow, starts it, perhaps interrupts it, and
-//! waits for its end.
+//! The simulated operator of one machine. The operator chooses a provisioning operation (a "flow"),
+//! starts it, perhaps interrupts it, and waits for its end.
 //!
-//! The operator repairs nothing that baton promises to repair itself, and only follows the manual:
-//! it lets a BMC job end before it touches a failed node, and ends maintenance.
+//! The operator repairs nothing that baton promises to repair itself, and does only what the manual
+//! says: wait for a running BMC job before touching a failed node, and take the node out of
+//! maintenance.
 
 mod interrupt;
 mod prepare;
@@ -20,17 +21,21 @@ use crate::rng::Rng;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Between two reads of the node.
+/// The interval between two reads of the node.
 const POLL_MS: Ms = 250;
-/// The timeout of a request: longer than any conductor is paused.
+/// The timeout of a request. It is longer than the longest pause that the test injects into a
+/// conductor.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
-/// How long a flow may take. Without faults it takes less than 10 s. Two boots that bring no agent
-/// take 40 s, and baton waits 125 s for a BMC session that cannot be ended.
+/// The time limit of a flow. Without faults, a flow takes less than 10 s. Faults can add 40 s for
+/// two boots after which no agent calls back, and 125 s in which baton waits for a BMC session that
+/// it cannot end.
 const FLOW_LIMIT_MS: Ms = 180_000;
-/// How long to wait for a request without a response to take effect on the node.
+/// If a request got no response, the operator waits this long to see whether it takes effect on the
+/// node.
 const UNKNOWN_MS: Ms = 10_000;
-/// How long after a completed flow the machine may take to reach the matching state: a reset takes
-/// 300 ms, and the simulator detects a boot after 100 ms more, or later on a loaded host.
+/// After baton reports a flow as completed, the machine has this long to reach the matching state.
+/// A reset takes 300 ms, and the simulator detects the boot 100 ms later, or still later on a
+/// loaded host.
 const BOOT_MS: Ms = 5000;
 
 struct Operator<'a> {
@@ -39,11 +44,11 @@ struct Operator<'a> {
     rng: Rng,
     /// The member that receives the operator's requests, until that member fails to respond.
     via: usize,
-    /// The index in [`Node::vifs`] of the VIF that it attached last.
+    /// The index in [`Node::vifs`] of the VIF that the operator attached last.
     vif: Option<usize>,
     /// The number of flows prepared so far. It makes each firmware version and BIOS setting unique.
     count: u64,
-    /// When its last flow ended, on the clock of the journal.
+    /// When the operator's last flow ended, on the BMC simulator's clock.
     since: Ms,
 }
 
@@ -122,24 +127,26 @@ impl Operator<'_> {
         Journal::read(self.node.machine.number).await
     }
 
-    /// Whether a request to Neutron about this machine is held back.
+    /// Whether the simulated Neutron is delaying a request that concerns this machine.
     fn has_late_request(&self) -> bool {
         let late = self.world.fleet.late();
         late.as_ref()
             .is_some_and(|late| late.host == self.node.uuid)
     }
 
-    /// Chooses the next flow: usually the kind that has run least, so that even a short round
-    /// covers all kinds.
+    /// Chooses the next flow. Usually that is the kind that has run least often, so that even a
+    /// short test covers all kinds.
     fn choose(&mut self, state: &str) -> Option<Kind> {
         let kinds = Kind::from_state(state).iter().copied();
         let kinds: Vec<Kind> = kinds
             .filter(|kind| self.node.is_redfish() || !kind.needs_redfish())
-            // baton refuses jobs that may have to switch such a machine off.
+            // A firmware or RAID job might have to power the machine off, so baton refuses such
+            // jobs for a node with `disable_power_off`.
             .filter(|kind| !self.node.stays_on() || !kind.has_jobs())
             .collect();
         if self.has_late_request() {
-            // The shortest way to another tenant.
+            // A delayed Neutron request does most harm if the machine has a new tenant. So choose
+            // the flows that lead there fastest.
             let onward = [Kind::Undeploy, Kind::Deploy, Kind::Provide];
             if let Some(kind) = onward.into_iter().find(|kind| kinds.contains(kind)) {
                 return Some(kind);
@@ -240,8 +247,8 @@ impl Operator<'_> {
     /// Waits for baton's clean-up or repair after a flow, and for a job that is still running.
     async fn settle(&mut self, flow: &mut Flow) -> anyhow::Result<()> {
         let begun = self.world.now();
-        // If a flow ended early, baton still cleans up. After a completed flow, the only work left
-        // is a repair of the machine's networks.
+        // After a flow that ended early, baton still has to clean up. After a completed flow, baton
+        // at most has to repair the machine's networks.
         let is_done = flow.is_completed() && flow.kind != Kind::LeaveService;
         loop {
             self.observe(flow).await?;
@@ -281,16 +288,18 @@ impl Operator<'_> {
         Ok(())
     }
 
-    /// If the request that Neutron holds back would now change the networks of the machine, asks
-    /// the fault injector to release it. The operator leaves the node alone meanwhile, so that only
-    /// baton's own repair can help. Returns whether the request was released.
+    /// If Neutron is delaying a request that would now change the machine's networks, asks the
+    /// fault injector to release that request. The operator leaves the node alone meanwhile, so
+    /// that only baton's own repair can restore the networks. Returns whether the request was
+    /// released.
     async fn await_late_request(&mut self, flow: &Flow) -> anyhow::Result<bool> {
         if !self.has_late_request() {
             return Ok(false);
         }
         let effect = compute_control("/hold").await?["effect"].take();
         let is_of_tenant = effect["network"] == json!(flow.tenant);
-        // The port of the previous tenant does most harm once the next tenant has the machine.
+        // A request for the previous tenant's port does most harm after the next tenant has got the
+        // machine. So sometimes keep delaying the request until then.
         let can_be_worse = is_of_tenant && flow.state() == "available" && self.rng.chance(50);
         if effect.is_null() || can_be_worse || checks::is_unsettled(flow) {
             return Ok(false);

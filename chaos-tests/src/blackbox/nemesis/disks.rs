@@ -1,4 +1,5 @@
-//! Faults of disks: full ones, calls and syncs that fail, old copies and flipped bits.
+//! Disk faults: full disks, failing file system calls and fsyncs, restored old copies of a disk,
+//! and flipped bits.
 
 use super::{Injected, Injector};
 use crate::blackbox::member::StartFaults;
@@ -13,10 +14,10 @@ pub(super) const FILLER: &str = "filler";
 /// The number of file system calls that a conductor makes when it starts: about 120 until it is
 /// ready, and the rest for its first activity.
 const CALLS_OF_A_START: u64 = 150;
-/// The number of the first call that is made to fail advances by this much from one round to the
-/// next.
+/// `file_call` makes the n-th file system call of a starting conductor fail. Each round (one test
+/// of a new cluster) begins at an n that is higher by this number than in the previous round.
 const CALLS_OF_A_ROUND: u64 = 10;
-/// How long a member may take to come back from a fault that costs it its data.
+/// The time limit for a member to rejoin the cluster after a fault has destroyed its data.
 const BACK_MS: u64 = 25_000;
 
 /// Fills a disk to the last byte.
@@ -70,8 +71,9 @@ impl Injector<'_> {
         Ok(Injected::Yes(String::new()))
     }
 
-    /// Makes one file system call of a start fail, or kills the process at that call. The calls are
-    /// chosen in sequence, not randomly, so that each is covered.
+    /// Restarts a member and makes one file system call during its startup fail, or kills the
+    /// process at that call. Successive injections choose the calls in sequence, not randomly, so
+    /// that every call is covered.
     pub(super) async fn file_call(&mut self) -> anyhow::Result<Injected> {
         let victim = self.world.member(self.victim);
         let turn = self.seed * CALLS_OF_A_ROUND + self.before;
@@ -120,7 +122,7 @@ impl Injector<'_> {
         Ok(Injected::Yes(format!("{age} ms old; back: {back}")))
     }
 
-    /// Flips one bit in the store.
+    /// Flips one bit in a file of the member's database.
     pub(super) async fn flipped_bit(&mut self) -> anyhow::Result<Injected> {
         if !self.settled(5000).await {
             return Ok(Injected::No("not every member is up".to_owned()));
@@ -130,7 +132,7 @@ impl Injector<'_> {
         let mut found = Vec::new();
         files(&victim.data().join("store"), &mut found)?;
         found.retain(|(size, _)| *size > 0);
-        // Mostly in the data file, where the records are.
+        // Usually choose the largest file, which holds the database's records.
         let which = if self.rng.chance(70) {
             0
         } else {

@@ -37,8 +37,8 @@ impl Injector<'_> {
         self.heal().await
     }
 
-    /// Splits the cluster into two halves that cannot reach each other, and one member that reaches
-    /// both.
+    /// Splits the other members into two halves that cannot reach each other. The member `victim`
+    /// still reaches both halves.
     pub(super) async fn bridge(&mut self) -> anyhow::Result<Injected> {
         let others = self.others();
         let (one, other) = others.split_at(others.len() / 2);

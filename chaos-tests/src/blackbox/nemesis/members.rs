@@ -1,4 +1,5 @@
-//! Operator actions: drains, members that leave and join, upgrades and rollbacks.
+//! Operator actions that the tests inject like faults: draining a cluster member, members that
+//! leave and join, upgrades and rollbacks.
 
 use super::{Injected, Injector};
 use crate::blackbox::history::Ms;
@@ -7,11 +8,12 @@ use crate::blackbox::world::pause;
 use serde_json::json;
 use std::path::Path;
 
-/// How long a member may take to leave: a flow whose agent does not call takes 40 s.
+/// The time limit for a member to leave the cluster. The member first finishes its provisioning
+/// operations, and one whose deploy agent never calls back takes 40 s.
 const LEAVE_LIMIT_MS: Ms = 60_000;
 
 impl Injector<'_> {
-    /// Any other member than the victim.
+    /// Returns a member other than the one that the fault targets (`victim`).
     fn helper(&self) -> usize {
         self.victim % self.world.members.len() + 1
     }
@@ -54,7 +56,8 @@ impl Injector<'_> {
             return Ok(Injected::No(format!("{left:?}")));
         }
         victim.spoil();
-        // The member finishes its running flows first, and appears as a member until then.
+        // The member first finishes its running provisioning operations, and is listed as a member
+        // until then. So wait for its process to exit.
         let deadline = self.world.now() + LEAVE_LIMIT_MS;
         while victim.id().is_ok_and(|id| id == process) {
             anyhow::ensure!(self.world.now() < deadline, "{} did not leave", victim.host);
@@ -66,9 +69,9 @@ impl Injector<'_> {
         Ok(Injected::Yes(format!("back: {back}")))
     }
 
-    /// Upgrades some members and rolls them back, or upgrades all members. After a full upgrade the
-    /// cluster uses features of the next version, so the older version must refuse to start and
-    /// must change nothing.
+    /// Upgrades some members and rolls them back, or upgrades all members. After a full upgrade,
+    /// the cluster uses features of the next version. The old binary must then refuse to start, and
+    /// must not change the data.
     pub(super) async fn upgrade(&mut self) -> anyhow::Result<Injected> {
         let Some(next) = self.programs.next.clone() else {
             return Ok(Injected::No(

@@ -1,7 +1,8 @@
-//! Fault injection: a table of weighted faults, from which the seed picks one after another.
+//! Fault injection. Faults are picked one after another from a weighted table, with a seeded random
+//! number generator.
 //!
-//! Each injection has a random stream of its own, so a skipped injection does not change the later
-//! ones.
+//! Each injection has a random number stream of its own, so a skipped injection does not change the
+//! later ones.
 
 mod disks;
 mod links;
@@ -88,7 +89,8 @@ struct Injector<'a> {
     rng: Rng,
     /// The member that the fault targets.
     victim: usize,
-    /// The seed of the round, and how many faults of this kind the round has had.
+    /// The seed of the round (one test of a new cluster). `before` is the number of earlier faults
+    /// of the same kind in this round.
     seed: u64,
     before: u64,
 }
@@ -158,7 +160,8 @@ pub(super) async fn run(world: &World, plan: &Plan, rng: Rng) {
     }
 }
 
-/// Picks a random member, the leader more often than the others.
+/// Picks the member that a fault targets: with a chance of 40 % the Raft leader, and otherwise a
+/// random member.
 fn victim(world: &World, rng: &mut Rng) -> usize {
     let any = usize::try_from(rng.between(1, world.members.len() as u64)).unwrap_or(1);
     let leads = rng.chance(40);
@@ -207,9 +210,9 @@ impl Injector<'_> {
         ms
     }
 
-    /// Waits until every member is up again; returns false after `limit`. A fault that destroys a
-    /// member's data must wait for this first. If two members lost their data at once, committed
-    /// data could be lost without any bug in baton.
+    /// Waits until every member is up again; returns false after `limit`. Call this before
+    /// injecting a fault that destroys a member's data. If two members lost their data at the same
+    /// time, committed data could be lost without any bug in baton.
     async fn settled(&self, limit: Ms) -> bool {
         let end = self.world.now() + limit;
         while self.world.now() < end {

@@ -10,15 +10,17 @@ use crate::blackbox::world::pause;
 use anyhow::Context as _;
 use serde_json::{Value, json};
 
-/// How long to wait for a matching request: the first deployment of a round starts after 10 s.
+/// How long to wait for a Neutron request that can be delayed. The first deployment starts 10 s
+/// after the test cluster does.
 const REQUEST_LIMIT_MS: Ms = 20_000;
-/// The longest time for which the sender is paused: enough for the rest of a deployment, an
-/// undeployment and the next deployment.
+/// The longest pause of the conductor that sent the request. It is enough for the other conductors
+/// to finish the deployment, undeploy the machine and deploy it again.
 const PAUSE_LIMIT_MS: Ms = 30_000;
 
 impl Injector<'_> {
-    /// Makes Neutron hold a request back, and pauses its sender. The request is executed after
-    /// another conductor has continued with the machine.
+    /// Makes the simulated Neutron delay a request, and pauses the conductor that sent it. The
+    /// request is executed after another conductor has taken over the node and continued
+    /// provisioning.
     pub(super) async fn late_network_request(&mut self) -> anyhow::Result<Injected> {
         let holds = [(true, TENANT), (true, TENANT), (true, ""), (false, TENANT)];
         let (binds, network) = self.rng.pick(&holds).copied().unwrap_or(holds[0]);
@@ -39,8 +41,8 @@ impl Injector<'_> {
         })
     }
 
-    /// Waits for a held request and pauses its sender. Returns the length of the pause, or `None`
-    /// if no request came.
+    /// Waits until Neutron is delaying a request, and pauses the conductor that sent it. Returns
+    /// the length of the pause, or `None` if no request came.
     async fn pause_sender(&mut self) -> anyhow::Result<Option<Ms>> {
         let deadline = self.world.now() + REQUEST_LIMIT_MS;
         let held = loop {

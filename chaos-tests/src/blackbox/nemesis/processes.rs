@@ -1,5 +1,5 @@
 //! Faults of processes and their environment: kills, pauses, clock jumps, file descriptor limits,
-//! and machines that are switched by hand.
+//! and machines that are powered on or off by hand.
 
 use super::{Injected, Injector};
 use crate::blackbox::clients::perform;
@@ -10,7 +10,7 @@ use crate::blackbox::world::pause;
 use serde_json::json;
 
 impl Injector<'_> {
-    /// `kill -9`, and a start after a while.
+    /// Kills a member with `kill -9`, and starts it again after a random delay.
     pub(super) async fn kill(&mut self) -> anyhow::Result<Injected> {
         let victim = self.world.member(self.victim);
         victim.kill().await?;
@@ -79,7 +79,8 @@ impl Injector<'_> {
         made
     }
 
-    /// Returns a node that the victim owns, and the opposite of its current power state.
+    /// Returns a node that the targeted member (`victim`) manages, and the opposite of that node's
+    /// current power state.
     fn own_machine(&self) -> Option<(String, &'static str)> {
         let records = self.world.records();
         let mut views = records.views.iter().rev();
@@ -92,7 +93,7 @@ impl Injector<'_> {
         Some((format!("m{}", own.machine), target))
     }
 
-    /// The wall clock jumps; the monotonic clock does not.
+    /// Makes a member's wall clock jump for a while. Its monotonic clock is not affected.
     pub(super) async fn clock(&mut self) -> anyhow::Result<Injected> {
         let steps = ["-86400", "-3600", "-30", "30", "3600", "86400"];
         let step = self.rng.pick(&steps).copied().unwrap_or("30");
@@ -103,7 +104,7 @@ impl Injector<'_> {
         Ok(Injected::Yes(format!("off by {step} s")))
     }
 
-    /// Too few file descriptors, from the start on.
+    /// Restarts a member with a limit on file descriptors that is too low.
     pub(super) async fn few_files(&mut self) -> anyhow::Result<Injected> {
         let victim = self.world.member(self.victim);
         let max = self.rng.between(8, 60);

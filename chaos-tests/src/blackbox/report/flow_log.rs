@@ -1,4 +1,5 @@
-//! `flows.log` of a round: each flow with all that the simulators saw of it.
+//! Writes `flows.log`, which lists each provisioning operation ("flow") of a test round, with the
+//! events that the simulators observed during it.
 
 use crate::blackbox::history::Seconds;
 use crate::blackbox::round::Round;

@@ -20,7 +20,8 @@ pub(super) const PAGE: &str = "report.html";
 /// The HTML template into which the rounds are inserted.
 const FRAME: &str = include_str!("frame.html");
 
-/// The rounds so far.
+/// The report of a run, with the results of its rounds so far. A round is one test of a new cluster
+/// under injected faults.
 pub(super) struct Run {
     out: PathBuf,
     sections: Vec<String>,
@@ -42,7 +43,8 @@ impl Run {
         self.is_broken
     }
 
-    /// Adds a round and rewrites both files, so that they exist however the run ends.
+    /// Adds a round, and rewrites `report.html` and `summary.json`. So both files exist even if the
+    /// run is aborted later.
     pub(super) fn add(&mut self, round: &Round) -> anyhow::Result<()> {
         self.is_broken |= !round.violations.is_empty();
         self.rounds.push(summary(round));
@@ -79,7 +81,7 @@ impl Run {
     }
 }
 
-/// How many faults of each kind there were, and how many were skipped.
+/// Returns, for each kind of fault, how many were injected and how many were skipped.
 fn faults(records: &Records) -> BTreeMap<&'static str, (u64, u64)> {
     let mut counts = BTreeMap::new();
     for injection in &records.injections {
@@ -107,7 +109,8 @@ fn requests(records: &Records) -> BTreeMap<&'static str, u64> {
     counts
 }
 
-/// How many flows of each kind were completed, and how many ended early.
+/// Returns, for each kind of provisioning operation, how many were completed and how many ended
+/// early.
 fn flows(records: &Records) -> BTreeMap<&'static str, (u64, u64)> {
     let mut counts = BTreeMap::new();
     for flow in &records.flows {
@@ -136,7 +139,8 @@ fn interruptions(records: &Records) -> BTreeMap<&'static str, u64> {
     counts
 }
 
-/// How long baton took to undo each late request to Neutron that did harm.
+/// Returns how long baton took to repair a machine's networks, for each delayed Neutron request
+/// that changed them.
 fn repairs(records: &Records) -> Vec<Ms> {
     records
         .flows
@@ -145,7 +149,8 @@ fn repairs(records: &Records) -> Vec<Ms> {
         .collect()
 }
 
-/// How long takeovers took, the shortest first.
+/// Returns how long it took until a failed member's nodes were taken over, for each takeover, the
+/// shortest first.
 fn takeovers(records: &Records) -> Vec<Ms> {
     let mut times: Vec<Ms> = takeovers::of(records)
         .filter_map(|away| away.taken_after)

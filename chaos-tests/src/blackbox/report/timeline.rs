@@ -1,5 +1,6 @@
-//! Renders a round as a section of the HTML report. Its timeline shows the faults of each member,
-//! the leader, the number of nodes per member, and the age of the oldest power state.
+//! Renders a round (one test of a new cluster under injected faults) as a section of the HTML
+//! report. The section's timeline shows the faults of each member, the Raft leader, the number of
+//! nodes per member, and the age of the oldest power reading.
 
 use super::super::history::{Ms, Seconds};
 use super::super::round::Round;
@@ -11,7 +12,7 @@ const WIDTH: u64 = 1000;
 const LEFT: u64 = 70;
 /// The height of one row of the timeline. Each member has a row, and so does the leader.
 const LANE: u64 = 18;
-/// The height of the two curves.
+/// The height of each of the two graphs: nodes per member, and the age of the oldest power reading.
 const CURVE: u64 = 50;
 
 /// Escapes text for HTML.
@@ -21,7 +22,7 @@ fn escape(text: &str) -> String {
         .replace('"', "&quot;")
 }
 
-/// Writing to a string cannot fail.
+/// Like `writeln!`, but ignores the result, because writing to a string cannot fail.
 macro_rules! put {
     ($to:expr, $($what:tt)*) => { let _infallible = writeln!($to, $($what)*); };
 }
@@ -140,7 +141,8 @@ fn draw(round: &Round, out: &mut String) {
     out.push_str("</svg>\n");
 }
 
-/// Draws leader, ownership and staleness from the samples of all members.
+/// Draws the Raft leader, the nodes per member and the age of the oldest power reading, from the
+/// status samples of all members.
 fn samples(round: &Round, top: u64, out: &mut String) {
     let mut shown: Vec<&Sample> = round.records.samples.iter().collect();
     shown.sort_by_key(|sample| sample.at);

@@ -10,7 +10,8 @@ use crate::world::net::Host;
 /// restart by a service manager to a reboot of the host.
 const AWAY_MS: (u64, u64) = (200, 5000);
 
-/// How long a process is paused: from very briefly to well beyond the lifetime of a session.
+/// How long a process is paused: from very briefly to well beyond the time after which the cluster
+/// ends a silent conductor's session.
 const PAUSE_MS: (u64, u64) = (50, 5000);
 
 /// How long the network is cut.
@@ -22,9 +23,9 @@ const SILENT_MS: (u64, u64) = (500, 8000);
 /// How long a conductor is drained: long enough to span its restarts.
 const DRAIN_MS: (u64, u64) = (300, 9000);
 
-/// How long a conductor is paused at a breakpoint. The shortest pause is enough for another
-/// conductor to take over. The longest outlasts the rest of the flow and the first repair of the
-/// machine's networks.
+/// How long a conductor is paused at a `Breakpoint` in a provisioning flow. The shortest pause is
+/// enough for another conductor to take over the node. The longest pause lasts until the new
+/// conductor has finished the flow and has repaired the machine's networks for the first time.
 const BREAKPOINT_MS: (u64, u64) = (2000, 20_000);
 
 /// One fault, with its parameters.
@@ -50,7 +51,7 @@ pub enum Injection {
         /// The duration of the pause.
         for_ms: u64,
     },
-    /// Some directions of the network carry nothing.
+    /// Some network links carry no packets. A link is one direction between two hosts.
     Cut {
         /// The affected links, as sender and receiver.
         links: Vec<(Host, Host)>,
@@ -66,7 +67,7 @@ pub enum Injection {
         /// The duration of the fault.
         for_ms: u64,
     },
-    /// Somebody presses a machine's button.
+    /// Somebody presses a machine's power button.
     Press {
         /// The machine's BMC.
         address: Box<str>,
@@ -124,7 +125,7 @@ pub enum Injection {
         /// The host of the conductor.
         host: Host,
     },
-    /// The next conductor that reaches a point of a flow is paused there.
+    /// The next conductor that reaches `point` in a provisioning flow is paused there.
     PauseAt {
         /// The point at which the conductor is paused.
         point: Breakpoint,
@@ -141,11 +142,12 @@ pub enum Injection {
 }
 
 impl Injection {
-    /// Picks a random fault. It may turn out not to be applicable.
+    /// Picks a random fault. `apply` can still find that the fault is not applicable.
     pub fn draw(world: &World, fault_mix: FaultMix, chance: &mut Rng) -> Self {
         let hosts = world.hosts();
         let any = |chance: &mut Rng| chance.pick(&hosts).copied().unwrap_or(1);
-        // Half of all faults target the leader.
+        // Picks the host for a fault: the leader with a probability of 50 %, and otherwise a random
+        // host.
         let victim = |chance: &mut Rng| {
             let leader = world.leader().filter(|_| chance.chance(50));
             leader.unwrap_or_else(|| any(chance))
@@ -172,7 +174,8 @@ impl Injection {
         bmcs.extend(addresses.iter().cloned());
         let kind = match fault_mix {
             FaultMix::Mixed => chance.below(151),
-            // Only pauses, partitions, button presses (which cause work) and leadership transfers.
+            // Only pauses, partitions, presses of a power button (to which a conductor must react)
+            // and leadership transfers. Each number selects an arm of the `match` below.
             FaultMix::Isolating => *chance.pick(&[26, 44, 44, 68, 136]).unwrap_or(&44),
         };
         match kind {
@@ -362,8 +365,9 @@ fn both_ways(hosts: &[Host], host: Host) -> Vec<(Host, Host)> {
         .collect()
 }
 
-/// Returns the links to cut: all links of `host`, all its links in one direction, or the links
-/// between `host` and one peer, so that only a third host reaches both.
+/// Returns the links to cut, with a random choice among three cases: all links of `host`; all its
+/// links in one direction; or the links between `host` and one peer. In the last case, the other
+/// hosts still reach both.
 fn cut(hosts: &[Host], host: Host, chance: &mut Rng) -> Vec<(Host, Host)> {
     let all = both_ways(hosts, host);
     match chance.below(10) {

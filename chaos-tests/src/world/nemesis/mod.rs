@@ -18,7 +18,7 @@ use crate::world::net::Host;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Between two injections, in milliseconds.
+/// The range of the pause between two injected faults, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2500);
 
 /// An action that ends an injected fault.
@@ -36,7 +36,7 @@ pub enum Undo {
     Unsilence(Box<str>),
     /// This host reaches the BMCs again.
     ReachBmcs(Host),
-    /// Operators want this host to serve again.
+    /// Operators undrain this host, so that it manages nodes again.
     Undrain(Host),
     /// This disk has room again.
     FreeDisk(Host),

@@ -72,7 +72,7 @@ pub(super) struct Pipe {
     /// The other direction.
     pub(super) back: u64,
     pub(super) ready: VecDeque<u8>,
-    /// Sent and not yet read.
+    /// The number of bytes that were sent and not yet read.
     pub(super) unread: usize,
     pub(super) last_due: u64,
     pub(super) finished: bool,
@@ -163,7 +163,7 @@ impl Inner {
                     return;
                 };
                 if open.is_reader_gone {
-                    // The reading end is closed, so send the writer a reset.
+                    // The reading end is closed, so send the writer a TCP reset.
                     let (read, write) = (open.back, pipe);
                     if !open.dead {
                         self.send(to, from, Packet::Reset { read, write }, 0);

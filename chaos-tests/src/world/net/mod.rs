@@ -1,10 +1,11 @@
 //! The simulated network between conductors: connections that carry bytes in order, with delays,
 //! partitions and host failures.
 //!
-//! To its users it behaves like TCP. A partition loses nothing: the data arrives once the link is
-//! restored, since a real sender would retransmit it. A killed process resets its connections. A
-//! host without power is silent, and responds with a reset once it is back. All due packets are
-//! delivered between two ticks, ordered by time and sequence.
+//! To the conductors it behaves like TCP. A partition loses nothing: the data arrives when the link
+//! is restored, because a real sender would retransmit it. A killed process resets its connections.
+//! A host without power is silent, and responds with a TCP reset when its power is back. All due
+//! packets are delivered between two ticks of the simulated clock, ordered by due time and then by
+//! the order of sending.
 
 mod carry;
 #[cfg(test)]
@@ -21,8 +22,8 @@ use tokio::io::ReadBuf;
 /// A conductor's host; its number is the conductor's id.
 pub type Host = u64;
 
-/// The most bytes that may be in flight or unread in one direction before the writer blocks. That
-/// is four parts of a snapshot.
+/// The most bytes that can be in flight or unread in one direction before the writer blocks. A Raft
+/// snapshot is sent in parts, and this is the size of four parts.
 const WINDOW_BYTES: usize = 4 << 20;
 
 /// The simulated network. Clones share their state.

@@ -1,4 +1,4 @@
-//! The bytes of requests that released versions send between conductors.
+//! Checks that requests between conductors still encode to the same bytes as in released versions.
 
 use baton_cluster::codec::peer::{decode_message, encode_message};
 use baton_cluster::codec::{HEADER_LEN, level_of};

@@ -1,4 +1,5 @@
-//! Members on loopback, with real sockets and real or simulated disks.
+//! Test helpers that run cluster members on loopback addresses, with real sockets and real or
+//! simulated disks.
 
 pub(crate) mod samples;
 
@@ -28,7 +29,7 @@ use uuid::Uuid;
 /// fraction of this time.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
-/// A session TTL that is longer than any test.
+/// A TTL for conductor sessions (a conductor's right to manage nodes) that is longer than any test.
 pub(crate) const ENDLESS: Duration = Duration::from_secs(3600);
 
 /// A clock whose monotonic time advances and whose wall time is constant.
@@ -62,11 +63,12 @@ pub(crate) fn env(seed: u64) -> Env {
     }
 }
 
-/// A `ChangeSink` that counts changes and resets.
+/// A `ChangeSink` that counts changes of the replicated state, and resets (replacements of the
+/// whole state by a snapshot).
 #[derive(Default)]
 pub(crate) struct Counts {
-    /// Changes of conductor records, which is what [`change`] proposes. Other changes are not
-    /// counted, because the leader makes some of its own at any time.
+    /// The number of changes of conductor records; each [`change`] command causes one. Other
+    /// changes are not counted, because the leader can make changes of its own at any time.
     pub(crate) conductor_changes: AtomicU64,
     pub(crate) resets: AtomicU64,
 }
@@ -93,7 +95,8 @@ pub(crate) fn address() -> String {
     format!("127.{}.{b}.{c}:{port}", 100 + a)
 }
 
-/// Returns the options of a conductor that has no founders or join addresses.
+/// Returns the options of a conductor that is told neither how to found a cluster nor where to join
+/// one.
 pub(crate) fn options(host: &str, storage: Storage, address: &str) -> Options {
     Options {
         host_name: host.to_owned(),
@@ -111,7 +114,8 @@ pub(crate) fn options(host: &str, storage: Storage, address: &str) -> Options {
         sessions: SessionPeriods { ttl: ENDLESS },
         request_timeout: Duration::from_secs(20),
         keys: Keys::default(),
-        // No voter is ever replaced, but the rest of the membership maintenance runs.
+        // With this timeout no voter is ever replaced. Unlike `None`, it lets the rest of the
+        // automatic membership maintenance run.
         voter_lost_after: Some(ENDLESS),
     }
 }
@@ -141,7 +145,8 @@ pub(crate) async fn single(storage: Storage) -> Result<Cluster, ClusterError> {
     start(alone(storage), 1).await
 }
 
-/// A test cluster of founders 1 to `n`, each with the storage that `storage` returns for its id.
+/// A test cluster whose initial members (founders) have the ids 1 to `n`. Each uses the storage
+/// that `storage` returns for its id.
 pub(crate) struct Founders {
     pub(crate) addresses: BTreeMap<ConductorId, String>,
     pub(crate) running: BTreeMap<u64, Cluster>,
@@ -154,7 +159,7 @@ pub(crate) struct Founders {
 }
 
 impl Founders {
-    /// Starts `n` founders whose sessions outlast the test.
+    /// Starts `n` founders whose conductor sessions do not expire during the test.
     pub(crate) async fn start(
         n: u64,
         storage: impl Fn(u64) -> Storage + Send + Sync + 'static,
@@ -232,7 +237,7 @@ impl Founders {
     }
 }
 
-/// Polls `probe` until it yields, or panics after [`DEADLINE`].
+/// Polls `probe` until it returns `Some`, or panics after [`DEADLINE`].
 pub(crate) async fn eventually<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
     let found = tokio::time::timeout(DEADLINE, async {
         loop {

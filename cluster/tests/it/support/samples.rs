@@ -1,5 +1,5 @@
-//! One sample of everything that is stored. The `match` expressions have no `_` arm, so that a new
-//! enum variant does not compile until it is handled here.
+//! One sample value of every type and variant that the cluster stores. The `match` expressions have
+//! no `_` arm, so that a new enum variant does not compile until it is handled here.
 
 use baton_cluster::Member;
 use baton_cluster::codec::blob::Blob;
@@ -361,7 +361,7 @@ fn commands() -> Vec<Command> {
     ]
 }
 
-/// Every command, by its name.
+/// Returns a named sample proposal for every variant of `Command`.
 pub(crate) fn proposals() -> Vec<(&'static str, Proposal)> {
     let named = |command: Command| {
         let name = match &command {
@@ -402,7 +402,7 @@ pub(crate) fn proposals() -> Vec<(&'static str, Proposal)> {
     commands().into_iter().map(named).collect()
 }
 
-/// Every reply.
+/// Returns a named sample of every kind of `Reply`.
 pub(crate) fn replies() -> Vec<(&'static str, Reply)> {
     let done = Reply::Done {
         index: LogIndex(12),
@@ -437,7 +437,7 @@ pub(crate) fn replies() -> Vec<(&'static str, Reply)> {
     all
 }
 
-/// Every kind of record of the state.
+/// Returns a named sample of every kind of record in the replicated state.
 pub(crate) fn records() -> Vec<(&'static str, Stored)> {
     let up = conductor_up();
     let conductor = ConductorRecord {

@@ -4,8 +4,8 @@
 use super::{Kind, Misfit, Raw, not_a};
 use std::time::Duration;
 
-/// The longest duration an option takes: ten years, the bound that Ironic gives
-/// `heartbeat_timeout`.
+/// The longest duration that an option accepts: ten years. Ironic uses the same maximum for its
+/// option `heartbeat_timeout`.
 const SECONDS_MAX: u64 = 315_576_000;
 
 /// A duration in seconds; decimals are allowed.
@@ -49,8 +49,8 @@ impl Kind for Seconds {
     }
 }
 
-/// Returns any number as a float. Whole numbers up to 2^53 are exact, and larger ones exceed
-/// [`SECONDS_MAX`] anyway.
+/// Returns an integer or float value as `f64`. Integers up to 2^53 convert exactly. Rounding of
+/// larger ones does not matter, because they exceed [`SECONDS_MAX`] anyway.
 fn number(raw: &Raw) -> Option<f64> {
     match raw {
         Raw::Int(value) => i32::try_from(*value)

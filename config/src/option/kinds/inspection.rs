@@ -5,8 +5,8 @@ use baton_model::inspection::options::Device;
 use baton_model::inspection::subnet::is_in;
 use baton_model::json::Json;
 
-/// A list of PCI device descriptions. `ARE_ALIASES` selects the fields of each description, because
-/// Ironic uses different fields for `pci_device_alias` and for accelerators.
+/// A list of PCI device descriptions. `ARE_ALIASES` is true for the option `pci_device_alias` and
+/// false for `accelerators`. Ironic describes a device with different fields in the two cases.
 #[derive(Debug)]
 pub struct Devices<const ARE_ALIASES: bool>;
 
@@ -50,7 +50,8 @@ impl<const ARE_ALIASES: bool> Kind for Devices<ARE_ALIASES> {
     fn write(value: &Self::Type) -> Raw {
         <Vec<Device> as Kind>::write(value)
     }
-    /// Parses Ironic's notation: JSON objects, here separated by commas.
+    /// Parses JSON objects separated by commas. Each object describes one device in Ironic's
+    /// notation.
     fn from_text(text: &str) -> Raw {
         let tables = || {
             let all = Json::parse(&format!("{{\"all\": [{text}]}}"))
@@ -88,7 +89,7 @@ impl Kind for Subnet {
     }
 }
 
-/// An IP network, and the physical network that it is in.
+/// An IP subnet and the name of the physical network that it belongs to.
 #[derive(Debug)]
 pub struct NamedSubnet;
 
@@ -101,7 +102,7 @@ impl Kind for NamedSubnet {
         if let Raw::Text(text) = raw
             && let Some((subnet, name)) = text.rsplit_once(':')
             && is_in("::", subnet).is_ok()
-            // The length limit of a port's `physical_network`.
+            // The name becomes a port's `physical_network`, which has at most 64 characters.
             && (1..=64).contains(&name.len())
         {
             return Ok((subnet.to_owned(), name.to_owned()));

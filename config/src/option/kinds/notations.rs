@@ -1,13 +1,13 @@
-//! Option kinds with a special text notation.
+//! Value types of configuration options that are written in a special notation.
 
 use super::{Kind, Misfit, Raw, Seconds, not_a};
 use baton_model::ids::ConductorId;
 use std::ops::Range;
 use std::time::Duration;
 
-/// How long one call of a fake interface takes. The delay is either fixed, or random between
-/// `shortest` and `longest` with a triangular distribution that peaks at `shortest`. Source: Ironic
-/// `ironic/drivers/modules/fake.py` (`parse_sleep_range`).
+/// How long one call to an interface of `fake-hardware` takes. The delay is either fixed, or random
+/// between `shortest` and `longest` with a triangular distribution that peaks at `shortest`.
+/// Source: Ironic `ironic/drivers/modules/fake.py` (`parse_sleep_range`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct FakeDelay {
     /// The shortest delay, and the likeliest.
@@ -143,8 +143,9 @@ impl Kind for Peer {
     }
 }
 
-/// A conductor group: letters, digits, `_`, `-` and `.`, kept in lower case. Source: Ironic
-/// `ironic/common/args.py` and `api` schema pattern `^[a-zA-Z0-9_\-\.]*$`.
+/// The name of a conductor group: letters, digits, `_`, `-` and `.`, converted to lower case.
+/// Sources: Ironic's `ironic/common/args.py`, and the pattern `^[a-zA-Z0-9_\-\.]*$` in its API
+/// schema.
 pub enum Group {}
 
 impl Kind for Group {

@@ -1,7 +1,8 @@
-//! `transport_url` of oslo.messaging. It has several hosts, each with a login, so standard URL
-//! parsers cannot read it.
+//! Parses the `transport_url` option of oslo.messaging. Such a URL can list several hosts, each
+//! with its own user name and password, so standard URL parsers cannot read it.
 //!
-//! Error messages never quote a part of the URL: in a malformed URL, any part may be the password.
+//! Error messages never quote a part of the URL: in a malformed URL, any part could be the
+//! password.
 
 use super::{Kind, Misfit, Raw};
 use baton_model::secret::Secret;
@@ -27,11 +28,12 @@ pub struct TransportUrl {
 pub struct TransportHost {
     /// Name or address; IPv6 in brackets.
     pub name: String,
-    /// 5672 if none is given, also with TLS, as in oslo.messaging.
+    /// The TCP port; 5672 if the URL gives none. As in oslo.messaging, that default also applies
+    /// with TLS.
     pub port: u16,
-    /// `guest` if no login is given.
+    /// The user name; `guest` if the URL gives none.
     pub user: String,
-    /// `guest` if no login is given.
+    /// The password; `guest` if the URL has no login.
     pub password: Secret<String>,
 }
 
@@ -60,8 +62,9 @@ fn parse(text: &str) -> Result<TransportUrl, &'static str> {
         );
     }
     let (hosts, vhost) = rest.split_once('/').unwrap_or((rest, ""));
-    // If the URL has a login, every host must have one. A host without `@` is probably a piece of a
-    // password with an unescaped `,` or `/`, and would be logged as a host name.
+    // If the URL has a login (`user:password@`), every host must have one. An item without `@` is
+    // probably a piece of a password that contains an unescaped `,` or `/`. If it were accepted,
+    // that piece would be logged as a host name.
     if rest.contains('@') && !hosts.split(',').all(|host| host.contains('@')) {
         return Err(MALFORMED);
     }

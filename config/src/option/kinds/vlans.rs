@@ -61,19 +61,19 @@ pub struct PortVlans {
 }
 
 impl PortVlans {
-    /// Converts Ironic's `mode`, `native_vlan` and `allowed_vlans`. `hybrid` is the same as
-    /// `trunk`, as in Ironic's driver.
+    /// Creates the port's VLANs from Ironic's `mode`, `native_vlan` and `allowed_vlans`. The mode
+    /// `hybrid` is the same as `trunk`, as in Ironic's driver.
     ///
     /// # Errors
-    /// The reason, as a phrase such as "needs native_vlan". The caller puts the name of the value
-    /// before it.
+    /// The reason, as a phrase such as "needs native_vlan". The caller completes the sentence by
+    /// putting the name of the invalid setting in front.
     pub fn new(mode: &str, native: Option<&str>, tagged: &str) -> Result<Self, &'static str> {
         let (native, tagged) = (native.map(id).transpose()?, tagged.parse::<Vlans>()?);
         match mode {
             "access" if native.is_none() => Err("needs native_vlan"),
             "access" if !tagged.0.is_empty() => Err("has allowed_vlans, which only a trunk has"),
             // Refuse a trunk without a list of VLANs, because a switch would then allow all VLANs
-            // on it.
+            // on the port.
             "trunk" | "hybrid" if tagged.0.is_empty() => Err("needs allowed_vlans"),
             "access" | "trunk" | "hybrid" => Ok(Self { native, tagged }),
             _ => Err("needs the mode access, trunk or hybrid"),

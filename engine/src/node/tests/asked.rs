@@ -1,4 +1,5 @@
-//! Each setting in a node record is either honored, or refused by name before anything is changed.
+//! Tests that each setting in a node record either takes effect, or causes an error that names the
+//! setting before anything is changed.
 
 use super::deployment::object;
 use super::*;

@@ -1,5 +1,6 @@
-//! Steps that change BIOS settings: send, restart and read back; skipping if nothing changes; the
-//! fake interface.
+//! Tests of the steps that change BIOS settings. Such a step sends the settings, restarts the
+//! machine and reads the settings back; it is skipped if no setting would change. The fake BIOS
+//! interface is covered too.
 
 use super::*;
 use baton_model::node::provision::Verb;

@@ -1,5 +1,5 @@
-//! Boot settings: reads during long work, changes under the lock, and BMCs that keep a boot device
-//! for one boot only.
+//! Tests of boot settings: reading them while a long operation holds the node's lock, changing them
+//! under that lock, and BMCs that keep a boot device for one boot only.
 
 use super::*;
 use baton_model::machine::{BootDevice, BootMode, BootOrder};
@@ -90,7 +90,7 @@ fn a_read_does_not_wait_for_long_work() {
         Ok(NodeResponse::Machine(Box::new(CallResponse::Boot(state))))
     );
     assert_eq!(world.record().provision_state, ProvisionState::Cleaning);
-    // A change does wait for the lock, and times out.
+    // Unlike a read, a change of the boot device waits for the lock, and times out.
     world.request(3, DISK);
     world.advance(Duration::from_secs(11));
     assert_eq!(world.status(3), 409);

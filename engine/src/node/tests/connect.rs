@@ -1,4 +1,5 @@
-//! The networks that a machine is connected to during work, after it, and after a failure.
+//! Tests of which networks a machine is connected to during a provisioning operation, after the
+//! operation, and after a failure.
 
 use super::deployment::STEP;
 use super::*;
@@ -31,7 +32,7 @@ fn a_machine_is_in_the_network_of_its_ramdisk_then_of_its_instance_and_then_in_n
     );
     assert_eq!(world.agent.connected, [Network::Ramdisk, Network::Instance]);
     // Networks are changed only while the machine is off, so no running operating system sees both
-    // networks.
+    // the ramdisk's network and the instance's network.
     world.settings.automated_clean = false;
     assert_eq!(
         world.verb(Verb::Delete, json!({})),
@@ -61,7 +62,7 @@ fn while_the_network_service_is_away_a_deployment_waits_and_says_for_what() {
     assert_eq!(world.agent.connected, []);
     let waits = world.core.live(world.now).waiting_for.unwrap_or_default();
     assert!(waits.contains("Neutron: connection refused"), "{waits}");
-    // The next conductor continues to wait, and repeats nothing.
+    // Simulate a takeover: the new conductor continues to wait for Neutron, and repeats nothing.
     world.rebuild();
     world.advance(Duration::from_secs(300));
     assert_eq!(
@@ -75,7 +76,7 @@ fn while_the_network_service_is_away_a_deployment_waits_and_says_for_what() {
 
 const SOON: Duration = Duration::from_secs(30);
 
-/// Returns a node that was in `state`, and has started the work of `verb`.
+/// Returns a `World` whose node was in `state`, and has just accepted the provision verb `verb`.
 fn begun(state: ProvisionState, verb: Verb) -> World {
     let mut world = World::deployable(|node| {
         node.interfaces.network = "neutron".into();

@@ -1,9 +1,10 @@
 //! Tests of the safeguards of power sync.
 //!
-//! A *correction* switches a machine back to its recorded power state. The *brake* stops
-//! corrections when too many machines differ within a short time. A *hold* keeps a correction back
-//! until an operator decides. *Starts* (power-ons) in one rack are paced by a queue. The tests also
-//! cover BMC outages, and restores from a backup.
+//! A *correction* powers a machine on or off so that it is in its recorded power state again. The
+//! *brake* stops corrections when too many machines differ from their records within a short time.
+//! A *hold* keeps a correction back until an operator decides. *Starts* (power-ons) in one rack
+//! wait in a queue, so that they are spread over time. The tests also cover BMC outages, and
+//! restores from a backup.
 
 use super::*;
 use crate::work::Rules;
@@ -53,7 +54,8 @@ impl World {
         }
     }
 
-    /// Like `others_differ`, and also completes their starts.
+    /// Like `others_differ`, and also removes the starts of those machines from the queue, as if
+    /// they had been carried out.
     fn others_were_corrected(&mut self, numbers: std::ops::Range<u128>) {
         self.others_differ(numbers.clone());
         for number in numbers {
@@ -496,8 +498,8 @@ fn a_restore_forgets_which_machines_ran_before_an_outage() {
     assert_eq!(node.held, None);
 }
 
-/// Returns a node that was available and off in the backup. `now` is the actual state of its
-/// machine.
+/// Returns a `World` that was restored from a backup, in which the node was available and off.
+/// `now` is the actual power state of the machine.
 fn restored(now: PowerReading) -> World {
     let mut world = World::new(|node| {
         node.provision_state = ProvisionState::Available;

@@ -1,4 +1,5 @@
-//! A refused login is stored once, and the vendor is looked up once.
+//! Tests that a refused BMC login is written to the node record only once, and that the BMC's
+//! vendor is looked up only once.
 
 use super::*;
 use baton_model::json::Json;
@@ -41,7 +42,8 @@ fn a_refused_login_is_in_the_record_once_and_gone_when_it_works_again() {
         error.contains("refused user `admin`; baton asks no more"),
         "{error}"
     );
-    // Recovery keeps reading the node during the fault, and nothing is written.
+    // While the node has the power fault, its power state is still read periodically. These reads
+    // write nothing to the Raft log.
     let index = world.index;
     world.advance(Duration::from_secs(3000));
     assert_eq!(world.index, index);
@@ -117,7 +119,7 @@ fn each_sign_that_somebody_repaired_something_is_a_reason_to_log_in() {
         world.interval();
         assert_eq!(world.record().reason_to_log_in(), LogIndex(0));
         assert_eq!(reasons(&mut world, sign), 1);
-        // The login is refused again, which uses up the reason.
+        // The BMC refuses the login again, so the record no longer has a reason to retry it.
         world.advance(Duration::from_secs(1));
         assert_eq!(world.record().reason_to_log_in(), LogIndex(0));
         world.bmc = Ok(PowerReading::Off);
@@ -205,8 +207,8 @@ fn a_fake_delay_lies_between_its_bounds_and_is_mostly_short() {
         .map(|n| delay.sample(n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32))
         .collect();
     assert!(draws.iter().all(|draw| (shortest..=longest).contains(draw)));
-    // A triangular distribution with its peak at the minimum has three quarters of its samples in
-    // the lower half.
+    // The delay has a triangular distribution with its peak at the minimum. So three quarters of
+    // the samples lie in the lower half of the range, from 1 s to 3 s.
     let short = draws
         .iter()
         .filter(|draw| **draw <= Duration::from_secs(3))

@@ -1,4 +1,5 @@
-//! Work with a scripted deploy agent, from the boot of the ramdisk to its shutdown.
+//! Tests of deployment and other operations with a scripted deploy agent, from the boot of the
+//! ramdisk to its shutdown.
 
 use super::*;
 use baton_model::machine::{
@@ -16,16 +17,16 @@ pub(super) const STEP: Duration = Duration::from_secs(40);
 #[derive(Default)]
 pub(super) struct Agent {
     pub(super) done: Vec<String>,
-    /// Steps that it offers besides the usual ones.
+    /// Steps that the agent offers besides the usual ones.
     pub(super) offers: Vec<serde_json::Value>,
-    /// The version of its list of steps.
+    /// The version of the agent's list of steps.
     pub(super) version: u32,
     /// When the most recently started step ends.
     ends: Mono,
     prepared: u32,
     finished: u32,
     pub(super) rescued: u32,
-    /// The number of HTTP requests of inspection rules.
+    /// The number of HTTP requests that inspection rules have made.
     pub(super) web_calls: u32,
     /// The step that fails.
     pub(super) fails: Option<&'static str>,
@@ -218,7 +219,7 @@ fn a_deployment_writes_its_image_once_and_boots_the_disk() {
             .commands
             .contains(&BmcCommand::InsertMedia(medium.into()))
     );
-    // A wrong token is refused, and a repeated heartbeat writes nothing.
+    // A wrong token is refused, and a repeated heartbeat writes nothing to the Raft log.
     assert!(
         matches!(world.heartbeat(7, "wrong"), Err(NodeError::Refused(refused)) if refused.status == 400)
     );
@@ -306,7 +307,8 @@ fn a_boot_that_takes_longer_than_usual_is_tried_again_soon() {
     assert!(waits.ends_with("such machines took up to 100 s"), "{waits}");
     world.advance(Duration::from_secs(30));
     assert_eq!(boots(&world), 2);
-    // The second boot gets its full half of the configured timeout, because a machine can
+    // Each of the two boots is allowed half of the configured timeout. The first boot was cut short
+    // because it took longer than usual. The second boot gets its full time, because a machine can
     // occasionally be slower than usual.
     world.advance(Duration::from_secs(800));
     assert_eq!(world.state(), ProvisionState::WaitCallBack);
@@ -660,7 +662,7 @@ fn a_machine_that_a_failure_has_left_off_is_not_switched_on() {
         node.interfaces.rescue = "agent".into();
     });
     world.bmc = Ok(PowerReading::On);
-    // The BMC accepts the power-off, and declines the medium.
+    // The BMC accepts the power-off, and declines the insertion of the virtual media.
     world.command_results = [Ok(()), Err(declined())].into();
     assert_eq!(
         world.verb(Verb::Rescue, json!({})),

@@ -1,4 +1,5 @@
-//! How the node's interfaces and the keys of `driver_info` affect the work.
+//! Tests of how the node's interfaces and the keys of `driver_info` affect deployment and other
+//! operations.
 
 use super::asked::deploy;
 use super::deployment::object;
@@ -40,8 +41,8 @@ fn the_operator_decides_which_boot_devices_last() {
 fn the_disk_must_replace_a_lasting_device_of_the_ramdisk() {
     for (value, is_active) in [("Always", false), ("Default", true)] {
         let mut world = with_info(json!({"force_persistent_boot_device": value}));
-        // The seventh command sets the disk as boot device, and the eighth retries that for one
-        // boot only.
+        // The first six commands succeed. The seventh sets the disk as the persistent boot device,
+        // and the eighth retries that for one boot only. The BMC declines both.
         world.command_results.extend(vec![Ok(()); 6]);
         world
             .command_results

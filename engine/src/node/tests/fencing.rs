@@ -1,7 +1,8 @@
-//! Tests of fencing, which keeps a command of a previous lock holder from taking effect late. Each
-//! command is *announced* (committed to the Raft log with its BMC session) before it is sent, and a
-//! new holder ends that session first. The tests check which command is announced, in which session
-//! it is sent, and which session is ended.
+//! Tests of fencing, which keeps a BMC command from taking effect after its sender has lost the
+//! node's lock. Each command is *announced* before it is sent: the command and its BMC session are
+//! committed to the Raft log. A conductor that takes the lock over first ends that BMC session. The
+//! tests check which command is announced, in which BMC session it is sent, and which BMC session
+//! is ended.
 
 use super::*;
 use baton_model::command::NodeChange;
@@ -182,9 +183,12 @@ fn nothing_is_announced_by_a_stranger_or_before_the_fence() {
 
 #[test]
 fn an_interrupted_reboot_goes_on_where_the_last_announcement_left_it() {
-    /// The columns: the announced command, whether its acceptance was stored, the power state that
-    /// the next conductor reads, the commands that this conductor sends, and whether the reboot
-    /// fails.
+    /// The columns:
+    /// - the command that the previous conductor announced;
+    /// - whether the previous conductor stored that the BMC accepted the command;
+    /// - the power state that the next conductor reads;
+    /// - the commands that the next conductor sends;
+    /// - whether the reboot fails.
     type Row = (BmcCommand, bool, PowerReading, &'static [BmcCommand], bool);
     const ROWS: [Row; 8] = [
         (OFF, false, PowerReading::On, &[OFF, ON], false),
@@ -223,7 +227,7 @@ fn an_interrupted_reboot_goes_on_where_the_last_announcement_left_it() {
     }
 }
 
-/// A machine that reads as off may be in the middle of a restart that the previous holder has
+/// A machine that reads as off can be in the middle of a restart that the previous lock holder has
 /// begun.
 #[test]
 fn a_machine_in_the_middle_of_a_restart_is_not_taken_as_off() {

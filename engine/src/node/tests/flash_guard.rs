@@ -1,4 +1,5 @@
-//! Firmware updates of parents and children.
+//! Tests of what a node is not allowed to do while its parent or child node has a firmware update
+//! in progress.
 
 use super::jobs::{machine, update};
 use super::*;
@@ -23,7 +24,7 @@ fn families() -> [World; 2] {
     })
 }
 
-/// Tries to lock the related node. Returns whether the cluster grants the lock.
+/// Tries to lock `OTHER`, the node's parent or child. Returns whether the cluster grants the lock.
 fn locks_other(world: &mut World, kind: IntentKind, mut changes: Vec<NodeChange>) -> bool {
     changes.push(
         world
@@ -50,7 +51,7 @@ fn switches_other(world: &mut World, caller: Option<Caller>) -> bool {
     locks_other(world, kind, Vec::new())
 }
 
-/// Puts the related node into the first of these clean steps.
+/// Starts cleaning of `OTHER` with these steps, and makes the first step the running one.
 fn cleans_other(world: &mut World, steps: Vec<serde_json::Value>) {
     let (verb, mut progress) = (Verb::Clean, Progress::of(world.record(), Flow::Clean));
     progress

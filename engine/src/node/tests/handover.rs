@@ -1,4 +1,5 @@
-//! Handover of a node while its conductor is alive, and retried requests.
+//! Tests of moving a node to another conductor while its current conductor is alive, and of retried
+//! requests.
 
 use super::*;
 use crate::work::can_be_handed_over;
@@ -36,8 +37,9 @@ fn a_holder_that_owns_the_node_no_longer_finishes_its_work_and_begins_nothing() 
     assert_eq!(world.reads, reads, "the schedule is the new owner's");
 }
 
-/// A paused conductor that gets a new cluster session must not stop reading the machine for ten
-/// minutes. Found by the simulation with seed 100402.
+/// A paused conductor loses its session (its lease on nodes), and then gets a new session and the
+/// node back. It must go on reading the machine, instead of sleeping for ten minutes. Found by the
+/// simulation with seed 100402.
 #[test]
 fn an_owner_that_lost_its_node_for_a_moment_goes_on_reading() {
     let mut world = World::new(|_| {});
@@ -102,8 +104,8 @@ fn a_retried_request_is_acknowledged_and_not_run_again() {
     );
     assert_eq!(world.responses.len(), 3);
 
-    // The record keeps as many request ids as the queue holds requests, and drops them after an
-    // idle period.
+    // For deduplication, the record keeps the ids of recent requests: as many as can wait for the
+    // node's lock. It drops the ids after a period without requests.
     let most = baton_model::node::record::REQUESTS_REMEMBERED;
     for caller in 10..9 + most as u64 {
         world.power(caller, PowerRequest::On);

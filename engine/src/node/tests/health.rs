@@ -1,4 +1,4 @@
-//! Health, sensors, and the onset times of a node's problems.
+//! Tests of the node's health, its sensors, and the times at which its problems began.
 
 use super::*;
 use crate::sensors::{HISTORY_MAX, SENSORS_MAX, SOURCES_MAX};
@@ -151,7 +151,8 @@ fn sensors_are_read_while_somebody_looks_and_forgotten_afterwards() {
     );
     world.advance(MINUTE * 10);
     view_sensors(&mut world);
-    // The second read skips the search for sensors, and needs only the one call for the fan.
+    // The first read took two BMC calls: one to find the sensors, and one for the fan. The second
+    // read needs only the call for the fan.
     assert_eq!(
         (view_sensors(&mut world).history.len(), world.hardware.calls),
         (2, 3)
@@ -182,7 +183,8 @@ fn sensors_wait_for_work() {
 
 #[test]
 fn sensors_that_cannot_be_read_leave_the_node_alone() {
-    // A refused login is retried only after a successful power state read.
+    // After a refused login, sensors are read again only after a successful power state read. So
+    // that case makes far fewer calls.
     for (error, calls_max) in [(dead().unwrap_err(), 121), (wrong_password(), 11)] {
         let mut world = world();
         world.settings.sensor_interval = Some(MINUTE / 6);
@@ -247,7 +249,7 @@ fn a_new_critical_entry_is_reported_once_and_needs_attention_for_a_day() {
     world.hardware.logs("another year", Some(WallMs(1 << 40)));
     world.advance(MINUTE * 30);
     assert_eq!(world.index, written);
-    // The BMC logs the entry while no conductor reads its event log.
+    // The BMC adds an entry to its event log at a time when no conductor reads that log.
     world.hardware.logs("DIMM", Some(WallMs(world.now.0)));
     for wanted in [Some("DIMM"), Some("DIMM"), None, None] {
         world.rebuild();

@@ -1,4 +1,5 @@
-//! Inspection, users' queries and single commands, and refused logins during any of them.
+//! Tests of inspection, of BMC reads and single BMC commands that users request, and of refused
+//! logins during any of these.
 
 use super::*;
 use baton_model::machine::BootMode;
@@ -147,8 +148,9 @@ fn a_machine_that_does_not_name_its_instruction_set_is_inspected_all_the_same() 
 #[test]
 fn a_silent_bmc_fails_the_inspection_and_a_refused_login_is_recorded_with_it() {
     let mut world = World::new(redfish);
-    // Get the first read of power sync done, so that none is due during the inspection. This BMC
-    // accepts those reads, which would clear the refused login.
+    // Let power sync make its first read now, so that no read is due during the inspection. The
+    // scripted BMC accepts power state reads, and a successful read would remove the refused login
+    // from the record.
     world.advance(Duration::from_secs(2));
     world.read_error = Some(refused_login());
     world.inspect();
@@ -193,8 +195,8 @@ fn a_single_command_is_announced_sent_and_acknowledged() {
     assert_eq!(world.commands, std::slice::from_ref(&unsubscribe));
     assert_eq!(world.record().intent, None);
 
-    // A declined command counts as the caller's mistake. If the caller does not wait, the error is
-    // in `last_error`.
+    // If the BMC declines a command, that counts as the caller's mistake. If the caller does not
+    // wait for the result, the error is stored in `last_error`.
     let declined = CallError::Bmc(BmcError::Declined {
         bmc: "192.0.2.1:443".into(),
         operation: "delete subscription",

@@ -1,5 +1,5 @@
-//! BMC jobs, such as firmware updates, are sent only once and never interrupted. A job counts as
-//! complete only when its result can be read from the BMC.
+//! Tests of long-running BMC jobs, such as firmware updates. A job is sent only once and never
+//! interrupted. It counts as complete only when its result can be read from the BMC.
 
 use super::deployment::object;
 use super::*;
@@ -236,7 +236,8 @@ fn wrong_arguments_are_refused_at_once() {
     }
 }
 
-/// Disks of 100 GiB: 0 and 1 are in a volume, 2 is foreign, 3 to 6 are free.
+/// Returns a RAID controller with disks of 100 GiB. Disks 0 and 1 are in a volume, disk 2 has a
+/// foreign RAID configuration, and disks 3 to 6 are free.
 fn controller() -> Controller {
     let drive = |number: u8| Drive {
         id: number.to_string().into(),

@@ -13,7 +13,7 @@ fn offer(step: &str, priority: u32, more: Value) -> Value {
     offer
 }
 
-/// Returns a node that has started the work of `verb`, and waits for its agent.
+/// Returns a `World` whose node has accepted the provision verb `verb`, and waits for its agent.
 fn started(verb: Verb, from: ProvisionState, arguments: Value, offers: Vec<Value>) -> World {
     let mut world = World::deployable(|node| node.provision_state = from);
     world.agent.offers = offers;

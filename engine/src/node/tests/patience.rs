@@ -1,4 +1,4 @@
-//! Work survives a BMC that is briefly busy, slow or unresponsive.
+//! Tests that operations on a node survive a BMC that is briefly busy, slow or unresponsive.
 
 use super::*;
 use baton_model::machine::{BootDevice, BootMode, BootOrder};
@@ -104,7 +104,8 @@ fn a_bmc_that_stays_busy_fails_the_request_at_its_timeout_with_its_error() {
     assert!(world.commands.len() < 60, "it is not hammered");
 }
 
-/// A reset that may have been executed must not be repeated, so the power state is read instead.
+/// If a reset command gets no response, the machine might have been reset anyway. So the command
+/// must not be repeated, and the power state is read instead.
 #[test]
 fn after_a_reset_without_an_answer_the_machine_is_looked_at() {
     for found in [PowerReading::Off, PowerReading::On] {
@@ -152,10 +153,10 @@ fn a_machine_is_enrolled_though_its_bmc_is_busy_for_a_moment() {
     }
 }
 
-// --- Flows ---
+// --- Flows ---------------------------------------------------------------------------------------
 
-/// Runs a deployment during which the BMC fails with `error` for four minutes, starting after
-/// `away_at` milliseconds.
+/// Runs a deployment. `away_at` milliseconds after its start, the BMC begins to fail with `error`
+/// for four minutes.
 fn deployed(away_at: u64, error: &CallError) -> World {
     let mut world = World::deployable(|_| {});
     let began = world.verb(Verb::Deploy, json!({}));

@@ -1,4 +1,5 @@
-//! Machines that share a power supply.
+//! Tests of power requests and power sync for child nodes, which take their power from a parent
+//! node.
 
 use super::*;
 use crate::relatives::{RelativeProgress, has_own_supply, relative_progress};
@@ -35,7 +36,8 @@ fn a_child_is_on_after_its_parent_and_a_parent_off_after_its_children() {
     world.advance(Duration::from_secs(2));
     assert_eq!(world.switched[0].1, PowerRequest::Off);
     assert_eq!(world.commands, vec![OFF]);
-    // A soft power-off or a reboot of the parent does not switch the children, as in Ironic.
+    // As in Ironic, a soft power-off or a reboot of the parent sends no power request to the
+    // children.
     for request in [PowerRequest::SoftOff, PowerRequest::Reboot] {
         let mut world = World::new(|_| {});
         world.has_children = true;
@@ -45,7 +47,8 @@ fn a_child_is_on_after_its_parent_and_a_parent_off_after_its_children() {
     }
 }
 
-/// Returns a child that is on, after these changes to its parent.
+/// Returns a `World` whose node is a powered-on child, and applies the changes in `parent` to its
+/// parent node.
 fn child_on(parent: Vec<NodeChange>) -> World {
     let mut world = child();
     world.power(2, PowerRequest::On);
@@ -184,7 +187,8 @@ fn a_parent_in_maintenance_is_not_switched_on_for_its_child() {
     parent.advance(Duration::from_secs(5));
     assert_eq!(parent.commands, vec![ON], "by a request for itself");
 
-    // A parent that is on and in maintenance supplies power, so it gets no request.
+    // A parent that is in maintenance but already on supplies power. So the child is powered on,
+    // and no request is sent to the parent.
     let mut world = child();
     change_parent(&mut world, vec![parent_is(PowerState::On), maintained()]);
     world.power(2, PowerRequest::On);
@@ -207,7 +211,7 @@ fn a_relative_that_can_not_be_switched_fails_the_request_and_nothing_is_sent() {
         (0, false)
     );
 
-    // If the parent never responds, the work fails at its time limit.
+    // If the parent never responds, the child's power request fails at its time limit.
     world.relatives = None;
     world.power(3, PowerRequest::On);
     world.advance(Duration::from_secs(120));

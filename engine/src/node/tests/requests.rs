@@ -1,4 +1,4 @@
-//! Power requests, rule by rule.
+//! Tests of power requests, with one test for each rule.
 
 use super::*;
 
@@ -165,7 +165,8 @@ fn a_flag_that_is_set_while_a_request_waits_refuses_it_and_leaves_no_target() {
     assert_eq!(caller, 2);
     assert!(matches!(response, Err(NodeError::Refused(refused)) if refused.status == 409));
     assert_eq!(world.record().target_power_state, None);
-    // Power sync continues. Ironic would keep the target state, and never read the node again.
+    // Power sync continues. In this situation Ironic would leave `target_power_state` set, and so
+    // never sync the node again.
     let reads = world.reads;
     world.interval();
     assert!(world.reads > reads);
@@ -244,7 +245,8 @@ fn a_read_that_fails_for_as_long_as_the_request_may_take_fails_it() {
 #[test]
 fn a_read_from_before_a_power_request_is_ignored_after_it() {
     let mut world = World::new(|_| {});
-    // The request reuses the fresh reading, so nothing waits for the next read, which is in flight.
+    // Let one read complete, and then start a second read whose response is delayed. The power
+    // request below uses the result of the first read, so it does not wait for the second.
     world.advance(Duration::from_millis(1050));
     assert_eq!(world.reads, 1);
     world.delays_reads = true;
@@ -263,7 +265,7 @@ fn a_read_from_before_a_power_request_is_ignored_after_it() {
     world.respond_to_read(old, Ok(PowerReading::On));
     world.advance(Duration::from_millis(100));
     assert_eq!((world.index, world.commands.len()), (index, 1));
-    // The late response does not replace the initial read of the next request either.
+    // The next request also reads the power state anew, instead of using the late response.
     world.power(2, PowerRequest::On);
     world.advance(Duration::from_secs(2));
     assert_eq!(world.commands, vec![OFF, ON]);

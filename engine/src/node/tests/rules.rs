@@ -1,4 +1,5 @@
-//! The rules of power sync, fault and recovery, one by one.
+//! Tests of power sync, of the power fault that follows repeated failed reads, and of the recovery
+//! from that fault, with one test for each rule.
 
 use super::*;
 use baton_model::command::NodeChange;
@@ -285,7 +286,8 @@ fn maintenance_that_begins_between_two_reads_prevents_the_correction() {
         world.act(vec![update.clone()])
     }];
     for begin in begins {
-        // The change comes after the first of the two reads.
+        // A correction needs two reads that differ from the record. Here the maintenance or
+        // firmware update begins between these two reads.
         let mut world = World::new(|_| {});
         world.bmc = Ok(PowerReading::Off);
         world.advance(Duration::from_millis(1100));
@@ -295,8 +297,8 @@ fn maintenance_that_begins_between_two_reads_prevents_the_correction() {
         assert_eq!((world.commands.len(), world.failures()), (0, 0));
         assert_eq!(world.record().power_state, Some(PowerState::On));
 
-        // The change comes while the first or the second read is in flight. The result of that read
-        // must not matter.
+        // Here the maintenance or firmware update begins while the first or the second read is in
+        // flight. The result of that read must be ignored.
         for (read_in_flight, response) in [
             (1, Ok(PowerReading::Off)),
             (1, dead()),

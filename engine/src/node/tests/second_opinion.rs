@@ -1,4 +1,5 @@
-//! When another conductor probes the BMC, and what follows from the result.
+//! Tests of probes: if a BMC does not respond to the node's conductor, another conductor tries to
+//! reach that BMC. They cover when a probe is made, and what follows from its result.
 
 use super::*;
 use baton_model::node::detour::Detour;

@@ -125,7 +125,7 @@ fn steps_that_were_broken_off_never_run_again() {
     assert_eq!(world.state(), ProvisionState::Available);
     assert_eq!(world.record().power_state, Some(PowerState::Off));
 
-    // The same node in a backup, from which a new cluster is restored.
+    // Back up the same node while it is cleaning, and restore a new cluster from that backup.
     let mut node = cleaning().record().clone();
     leave_backup(&mut node, &crate::EngineRules);
     assert_eq!(node.provision_state, ProvisionState::CleanFailed);

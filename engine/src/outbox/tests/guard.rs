@@ -32,8 +32,8 @@ fn the_compute_service_may_not_undo_what_it_has_not_heard_of() {
         "the window is over"
     );
 
-    // After the event is delivered, Nova gets a moment to record it. After that, Nova is allowed to
-    // request any state.
+    // After the event is delivered, the guard still refuses for 5 s, so that Nova has time to
+    // record the event. After that, Nova is allowed to request any state.
     let delivered = OutboxEvent {
         in_doubt: false,
         status: EventStatus::Delivered {

@@ -1,4 +1,5 @@
-//! Tests of the handover of events between live conductors.
+//! Tests of how a live conductor hands its undelivered power events for Nova over to the node's new
+//! conductor.
 
 use super::*;
 
@@ -76,8 +77,9 @@ fn a_lost_answer_is_waited_out_before_the_event_goes() {
     assert_eq!(former.releases(after(70) + wait), [(one.instance, 1)]);
 }
 
-/// Without the flag `in_doubt`, the node's next conductor could send a newer event at once, and the
-/// older request could overtake it.
+/// The flag `in_doubt` says that an earlier request got no response, and might still reach Nova.
+/// Without the flag, the node's next conductor could send a newer event at once, and Nova could
+/// process the earlier request after that event.
 #[test]
 fn a_delivered_event_reports_whether_an_older_request_may_arrive() {
     let one = event(1, 1, PowerState::On);
@@ -146,8 +148,9 @@ fn what_comes_back_waits_until_it_is_known_that_it_did_not_go() {
     assert!(outbox.next_batch(after(9_100)).is_some());
 }
 
-/// The cluster session of a conductor can end while Nova accepts an event. The conductor's nodes
-/// then move to other conductors, and come back later.
+/// A conductor's session (its lease on nodes) can end at the moment when Nova accepts an event. The
+/// conductor's nodes then move to other conductors, and come back later. The accepted event must
+/// not be sent again.
 #[test]
 fn what_the_service_took_is_not_sent_again_in_a_later_session() {
     let all: Vec<_> = (1..=2).map(|n| event(n, 1, PowerState::On)).collect();

@@ -32,8 +32,9 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 const HOUR: u64 = 3_600_000;
 const INSTANCES: u128 = 90;
 const CONDUCTORS: u64 = 3;
-/// How long a conductor's cluster session lasts without renewal, in milliseconds. The conductor
-/// stops acting `MARGIN` before that time, and the others consider it dead `MARGIN` after it.
+/// How long a conductor's session (its lease on nodes) lasts without renewal, in milliseconds. The
+/// conductor stops acting `MARGIN` before the session expires, and the other conductors consider it
+/// dead `MARGIN` after the expiry.
 const TTL: u64 = 1_000;
 const MARGIN: u64 = 250;
 /// The client's time limit of a request.
@@ -58,7 +59,8 @@ impl Rng {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum InjectedBug {
     Nothing,
-    /// A successor does not wait for what its predecessor may have sent.
+    /// A node's new conductor sends at once, without waiting for a request of the previous
+    /// conductor that might still be in flight.
     NoWait,
     /// Occasionally an event that was never sent is reported as delivered.
     Lose,
@@ -101,14 +103,15 @@ impl Conductor {
 enum Event {
     /// A machine changes its state.
     Change,
-    /// This conductor applies new entries, renews its lease, and runs its notifier.
+    /// The conductor with this id applies new Raft log entries, renews its lease, and runs its
+    /// notifier.
     Step(u64),
     /// A request reaches Nova.
     Arrive(u64),
-    /// The response or error of a request reaches the session that sent it.
+    /// The response or error of a request reaches the conductor that sent the request.
     Reply(u64),
     Kill,
-    /// A conductor is drained for a while.
+    /// An operator moves all nodes off a conductor for a while.
     Drain,
     Undrain(u64),
     /// A conductor gets SIGTERM.
@@ -134,7 +137,7 @@ struct World {
     timers: BinaryHeap<Reverse<(u64, u64, Event)>>,
     count: u64,
     log: Vec<Proposal>,
-    /// The state that a majority has.
+    /// The committed cluster state, without any replica's lag.
     truth: ClusterState,
     conductors: Vec<Conductor>,
     flights: BTreeMap<u64, Flight>,
@@ -234,7 +237,8 @@ impl World {
         settings
     }
 
-    /// Picks a random serving conductor, if at least two are serving.
+    /// Picks a random serving conductor: one that is alive, connected, and neither stopping nor
+    /// drained. Returns `None` unless at least two are serving.
     fn serving(&mut self) -> Option<u64> {
         let serves = |one: &&Conductor| one.alive && !one.cut && !one.stopping;
         let host = |one: &&Conductor| !self.truth.is_drained(&format!("conductor-{}", one.id));
@@ -355,7 +359,7 @@ impl World {
         }
     }
 
-    // --- Machines ---
+    // --- Machines --------------------------------------------------------------------------------
 
     fn change(&mut self) {
         if self.now >= HOUR {
@@ -448,8 +452,8 @@ impl World {
         }
     }
 
-    /// Returns how far the replica lags behind the log. For one minute, one conductor lags by
-    /// seconds and still has its lease.
+    /// Returns how many milliseconds the conductor's replica lags behind the Raft log. For one
+    /// minute, one conductor lags by seconds and still has its lease.
     fn lag(&mut self, id: u64) -> u64 {
         if id == 1 && (53 * 60_000..54 * 60_000).contains(&self.now) {
             4_000
@@ -605,7 +609,7 @@ impl World {
         }
         let mut results = Vec::with_capacity(items.len());
         for (instance, seq, state) in items {
-            // Some events fail by themselves for a while.
+            // For a few minutes, Nova fails individual events within a successful request.
             let code = match self.rng.below(100) {
                 0..=9 if (44..=47).contains(&minute) => 500,
                 10..=14 if (44..=47).contains(&minute) => 422,
@@ -724,7 +728,8 @@ fn the_ledger_catches_successors_that_do_not_wait() {
     assert_caught(InjectedBug::NoWait, &["out of order", "told again"]);
 }
 
-/// Takes two minutes: few seeds have a handover at the moment that exposes the bug.
+/// This test takes two minutes, because few seeds have a handover at the moment that exposes the
+/// bug.
 #[test]
 fn the_ledger_catches_events_handed_over_while_they_are_under_way() {
     assert_caught(InjectedBug::HandOverInFlight, &["out of order", "told"]);

@@ -33,8 +33,8 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// Returns the next job to start. Jobs start by strict priority, except that one start in
-    /// `guard_every` prefers a lower priority, so that no priority starves.
+    /// Returns the next job to start. Jobs start by strict priority. But every `guard_every`-th
+    /// start prefers a lower priority, so that no priority starves.
     pub(super) fn choose(&self) -> Option<(Class, JobId, BlockKey)> {
         let (turn, guard) = (
             self.starts / self.settings.guard_every,

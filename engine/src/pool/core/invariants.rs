@@ -1,4 +1,4 @@
-//! The consistency of all indexes, for tests.
+//! Checks, for tests, that the indexes of `SyncPool`, the scheduler of BMC calls, are consistent.
 
 use super::{BTreeMap, BTreeSet, Block, BlockKey, LANES, Lane, Priority, SyncPool};
 

@@ -1,4 +1,5 @@
-//! Updates the BMC's state, the concurrency limit and the suspect quota from the outcome of a call.
+//! Learns from the outcome of a call to a BMC: updates the pool's state for that BMC, the
+//! concurrency limit and the suspect quota. The pool is the scheduler of all BMC calls.
 //!
 //! *Suspects* are calls to a BMC that did not respond last time, and calls that take much longer
 //! than usual. They run in a separate set of slots, the *suspect lane*. The *suspect quota* is the
@@ -10,8 +11,8 @@ use std::time::Duration;
 
 /// The minimum number of concurrent calls in the suspect lane.
 const SUSPECT_QUOTA_MIN: usize = 32;
-/// The number of BMCs that are checked for eviction whenever a job ends. With two, all of N BMCs
-/// are checked within N/2 jobs.
+/// The number of BMCs that `sweep` checks for eviction whenever a job ends. At two per job, it
+/// takes N/2 jobs to check N BMCs.
 const SWEEP_STEP: usize = 2;
 
 impl<T> SyncPool<T> {
@@ -39,7 +40,8 @@ impl<T> SyncPool<T> {
             Outcome::NotMade => {}
             Outcome::Lost => self.counters.lost += 1,
             Outcome::Answered if job.call.is_about_upload() => self.counters.answered += 1,
-            // A BMC may be slow or fail at its sensors, and still report the power state normally.
+            // A BMC can fail to report its sensors and still report the power state normally. So a
+            // failed sensor call does not mark the BMC as unhealthy.
             Outcome::Failed(error) if job.priority == Priority::Sensors => {
                 self.counters.failed += 1;
                 if flight.timeout_counts && matches!(error, BmcError::Silent { .. }) {
@@ -61,7 +63,8 @@ impl<T> SyncPool<T> {
                 let inflation = state.record_response(Some(rtt), now);
                 self.counters.answered += 1;
                 self.counters.rtt.record(rtt);
-                // Only short reads measure the network.
+                // Leave out the round-trip times of long operations: only those of short reads
+                // indicate the load of the network.
                 self.concurrency.answered(
                     now,
                     flight.started,
@@ -73,8 +76,9 @@ impl<T> SyncPool<T> {
                 if flight.timeout_counts {
                     state.silent(error.clone(), now, jitter, &self.settings);
                     let silent = matches!(error, BmcError::Silent { .. });
-                    // A `LogIn` call tests, for another conductor, a BMC that does not respond
-                    // there. It is expected to fail, so its timeout does not indicate overload.
+                    // A conductor makes a `LogIn` call to test a BMC that another conductor cannot
+                    // reach. The call is expected to fail, so its timeout does not indicate
+                    // overload.
                     if silent && !was_suspect && job.call != Call::LogIn {
                         self.concurrency.silent(flight.started);
                     }
@@ -89,7 +93,8 @@ impl<T> SyncPool<T> {
                 state.busy(error.clone(), *retry_after, now, &self.settings);
             }
             Outcome::Failed(BmcError::Garbled { .. } | BmcError::Tls { .. }) => {
-                // The BMC is reachable, but the time of an incomplete call is not a valid sample.
+                // The BMC is reachable, but the call was incomplete, so its duration is not
+                // recorded as a round-trip time.
                 self.counters.failed += 1;
                 state.record_response(None, now);
             }
@@ -103,11 +108,12 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// Adapts the quota of the suspect lane after one of its calls has ended. A timeout suggests a
-    /// dead BMC, whose calls cause no load, so the quota grows by one. A response suggests that the
-    /// BMC is alive and the network is slow, so the quota shrinks by four. A response weighs more
-    /// because even in an overloaded network most calls can time out, whereas at dead BMCs all
-    /// calls do.
+    /// Adapts the suspect quota after a call in the suspect lane has ended.
+    ///
+    /// A timeout suggests a dead BMC, whose calls cause no load, so the quota grows by one. A
+    /// response suggests that the BMC is alive and the network is slow, so the quota shrinks by
+    /// four. A response weighs more because it is the stronger evidence: a dead BMC never responds,
+    /// but an overloaded network can also make most calls time out.
     pub(super) fn adapt_suspects(&mut self, answered: bool) {
         let least = SUSPECT_QUOTA_MIN.max(self.concurrency.limit() / 4);
         let quota = if answered {
@@ -138,7 +144,7 @@ impl<T> SyncPool<T> {
         }
     }
 
-    /// splitmix64, for the jitter only.
+    /// Returns the next pseudo-random number (splitmix64). Used only for jitter.
     pub(super) const fn next_random(&mut self) -> u64 {
         self.rng_state = self.rng_state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let z = (self.rng_state ^ (self.rng_state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

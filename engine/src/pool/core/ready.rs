@@ -1,9 +1,11 @@
-//! Tracks which jobs of the sync pool could start, in three levels.
+//! Tracks which jobs of the sync pool (the scheduler of BMC calls) could start, in three levels.
 //!
-//! - Each BMC without a call in flight has an *offer*, its best job that can start now. If all its
-//!   jobs have to wait, it has a *hold* instead: the time of the next check.
-//! - Each *block* (range of BMC addresses) has *ready sets* with the offers of its BMCs, one set
-//!   per class (kind of slot, and priority).
+//! - Each BMC without a call in flight has an *offer*: the most urgent of its jobs that can start
+//!   now. If all its jobs have to wait, the BMC has a *hold* instead: the time at which its jobs
+//!   are checked again.
+//! - Each *block* (range of BMC addresses) collects the offers of its BMCs in *ready sets*, one set
+//!   per class. A *class* combines a priority with a lane (the slots for healthy BMCs, or those for
+//!   failing and slow ones).
 //! - `eligible` has the first job of each ready set whose block has a free slot.
 
 use super::super::bmc_state::Gate;
@@ -15,8 +17,8 @@ use baton_model::settings::PoolSettings;
 use std::collections::BTreeSet;
 
 impl<T> SyncPool<T> {
-    /// Re-evaluates the jobs of this BMC: rejects those that its breakers block, and offers the
-    /// best job or schedules the next check.
+    /// Re-evaluates the jobs of this BMC. Rejects the jobs that an open circuit breaker of the BMC
+    /// blocks. Then sets the BMC's offer, or its hold if all jobs have to wait.
     pub(super) fn offer(&mut self, now: Mono, key: BmcKey, out: &mut Vec<Effect<T>>) {
         self.retract(key);
         let mut shut = Vec::new();
@@ -147,8 +149,8 @@ impl<T> SyncPool<T> {
 }
 
 impl Block {
-    /// Whether the block has a free slot for a job of this class. Sensor calls leave half of the
-    /// slots free.
+    /// Whether the block has a free slot for a job of this class. A sensor call to a healthy BMC
+    /// can start only while less than half of the block's slots are in use.
     pub(super) const fn has_room(&self, class: Class, settings: &PoolSettings) -> bool {
         let places = match class.lane() {
             Lane::Healthy if class.is_sensors() => settings.block_max.div_ceil(2),

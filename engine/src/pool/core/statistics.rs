@@ -1,4 +1,4 @@
-//! The statistics of the pool for operators.
+//! The statistics of the sync pool (the scheduler of BMC calls), for operators.
 
 use super::super::stats::{AUTH_BROKEN_MAX, AuthBroken, PoolStats, SLOWEST_MAX, SlowBmc};
 use super::SyncPool;
@@ -6,8 +6,8 @@ use baton_model::env::Mono;
 use std::time::Duration;
 
 impl<T> SyncPool<T> {
-    /// Returns the statistics. It walks over all BMCs, about 10 ms for 100,000, so it is for
-    /// operators and metrics, not for decisions.
+    /// Returns the statistics. The function iterates over all BMCs, which takes about 10 ms for
+    /// 100,000 BMCs. So use it for operators and metrics, not for scheduling decisions.
     #[must_use]
     pub fn stats(&self, now: Mono) -> PoolStats {
         let mut stats = PoolStats {

@@ -1,5 +1,9 @@
-//! Tests of the breakers that block calls to an unhealthy BMC, and of how calls resume. A *probe*
-//! is a single call that an open breaker lets through.
+//! Tests of the circuit breakers that block calls to an unhealthy BMC, and of how calls resume. A
+//! *probe* is a single call that an open breaker lets through.
+//!
+//! `bar` tells the pool about a refused login that is stored in the node record. The *reason* of a
+//! job (`login_reason`) is the Raft log index of the last event that justifies a new login attempt,
+//! such as new credentials.
 
 use super::*;
 
@@ -367,8 +371,8 @@ fn a_login_that_was_refused_elsewhere_is_not_tried_here() {
     bar(&mut fixture);
     fixture.pass(secs(300));
     fixture.run_job(job(fixture.now, 1, Priority::Sync), Outcome::Answered);
-    // If the pool itself has had a response from the BMC, it ignores a refusal that `bar` reports
-    // from the node record.
+    // The BMC has now responded to this pool, so the pool ignores the refused login that `bar`
+    // reports.
     bar(&mut fixture);
     fixture.run_job(job(fixture.now, 1, Priority::Sync), Outcome::Answered);
     assert_eq!(fixture.pool.stats(fixture.now).auth_broken_total, 0);
@@ -408,15 +412,17 @@ fn each_reason_to_try_a_refused_login_allows_one_attempt() {
         &mut fixture.out,
     );
     fixture.refusal(with(5));
-    // Two jobs are submitted with the new reason; the refusal of the first also rejects the second.
+    // Two jobs are submitted with the newer reason 6. When the BMC refuses the login of the first
+    // job, the pool rejects the second job.
     let attempt = fixture.submit(with(6));
     fixture.submit(with(6));
     assert_eq!(fixture.started(), [attempt]);
     fixture.end(attempt, Outcome::Failed(&refused()));
     assert_eq!(fixture.rejected().len(), 1);
     fixture.refusal(with(6));
-    // A job has reason 0 while the node record shows a refused login, and is rejected. Then `bar`
-    // reports that another conductor was refused with the newer reason 7.
+    // While the node record shows a refused login, the node's jobs have reason 0, and the pool
+    // rejects them. Next, `bar` reports that the BMC has refused another conductor's login with the
+    // newer reason 7.
     fixture.refusal(with(0));
     fixture.pool.bar(
         fixture.now,

@@ -1,4 +1,5 @@
-//! Property tests: invariants that hold for every sequence of events.
+//! Property tests of the sync pool (the scheduler of BMC calls): invariants that hold for every
+//! sequence of events.
 
 use super::*;
 use proptest::prelude::*;
@@ -56,7 +57,7 @@ struct Account {
 }
 
 impl Account {
-    /// Records the effects, and checks each against the model.
+    /// Records the jobs that the pool has started or rejected, and checks each against the model.
     fn book(&mut self) {
         for effect in std::mem::take(&mut self.fixture.out) {
             let (ticket, fate) = match effect {
@@ -202,8 +203,8 @@ proptest! {
         for (ticket, event) in events.into_iter().enumerate() {
             account.run(ticket as u64, event);
         }
-        // Every job must end if all calls are completed and the clock advances to each time that
-        // `wake_at` returns.
+        // Complete all calls and advance the clock to `wake_at`, again and again. Afterwards every
+        // job must have ended.
         for _ in 0..2_000 {
             while let Some(ticket) = account.flying().pop() {
                 account.end(ticket, 7);

@@ -1,6 +1,6 @@
-//! Simulates a management network of known capacity, to test that the pool finds the best
-//! concurrency limit and that outages hardly affect healthy BMCs. The best limit is the *knee*,
-//! above which more concurrency brings no more throughput.
+//! Simulates a management network of known capacity, to test that the sync pool (the scheduler of
+//! BMC calls) finds the best concurrency limit, and that outages hardly affect healthy BMCs. The
+//! best limit is the *knee*, above which more concurrency brings no more throughput.
 
 use super::*;
 use std::collections::BTreeMap;
@@ -20,8 +20,8 @@ struct Switch {
     bmcs: u64,
     /// The interval between reads of each BMC; 0 means again at once.
     interval_us: u64,
-    /// The granularity of due times: all reads that are due within one such interval (a *beat*) are
-    /// submitted together.
+    /// The length of a *beat*. Time is divided into beats, and all reads that are due within the
+    /// same beat are submitted together.
     beat_us: u64,
 }
 
@@ -39,7 +39,7 @@ const BUSY: Switch = Switch {
     beat_us: 1,
 };
 
-/// A fleet of 20,000 read once a minute, over a switch with room to spare.
+/// 20,000 BMCs that are read once a minute, over a switch with capacity to spare.
 const CALM: Switch = Switch {
     rtt_us: 5_000,
     bmcs: 20_000,
@@ -68,10 +68,11 @@ struct World {
     agenda: BTreeMap<(u64, u64), SimEvent>,
     sequence: u64,
     answers: u64,
-    /// When each BMC's read was due; `answered_us` has its last response.
+    /// When the read of each BMC was due. `answered_us` has the time of each BMC's last response.
     due_us: Vec<u64>,
     answered_us: Vec<u64>,
-    /// The latencies from due time to response of the BMCs that the outage does not affect.
+    /// The latency of each read, from its due time to its response. BMCs that the outage affects
+    /// are left out.
     lags_us: Vec<u64>,
 }
 
@@ -163,7 +164,8 @@ impl World {
         self.transmit(call);
     }
 
-    /// One datagram of a call; the client sends the next one after a pause that doubles.
+    /// Sends one datagram of a call. Without a response, the client retransmits after a pause that
+    /// doubles each time.
     fn transmit(&mut self, call: Call) {
         let bmc = self
             .pool
@@ -190,7 +192,8 @@ impl World {
                 SimEvent::Answer(call.id, answer_at - call.sent_us),
             );
         } else if again_at < call.gives_up_us {
-            // The response to an earlier datagram may still arrive first, and then counts.
+            // Schedule a retransmission. The response to the datagram just sent can still arrive
+            // before the response to the retransmission, and then completes the call.
             let pause_us = call.pause_us * 2;
             self.plan(
                 again_at,
@@ -248,7 +251,8 @@ impl World {
                     self.end(now, id, rtt, Outcome::Answered, &mut effects);
                 }
                 Some(SimEvent::Again(call, answer_at)) => {
-                    // The datagram is sent all the same, and loads the switch.
+                    // The retransmission loads the switch even if the response to an earlier
+                    // datagram is already on its way.
                     self.transmit_again(call, answer_at);
                 }
                 Some(SimEvent::Silence(id)) => {
@@ -282,7 +286,8 @@ impl World {
         self.schedule_read(bmc, self.now_us + 1_000);
     }
 
-    /// Answers per second between two moments.
+    /// Runs the simulation, and returns the responses per second between second `from` and second
+    /// `to`.
     fn rate(&mut self, from: u64, to: u64) -> u64 {
         self.run_until(secs(from));
         let before = self.answers;
@@ -358,8 +363,8 @@ fn the_knee_of_a_switch_with_short_queues() {
     finds_the_knee(Switch { queue: 16, ..BUSY });
 }
 
-/// The round-trip times of this switch stay below `QUICK`, up to which the pool sees no delay,
-/// until its queue is nearly full.
+/// The pool does not treat round-trip times up to `QUICK` (5 ms) as a sign of overload. The
+/// round-trip times of this switch exceed `QUICK` only when the switch's queue is nearly full.
 #[test]
 fn the_knee_of_a_quick_switch_with_short_queues() {
     finds_the_knee(Switch {
@@ -387,8 +392,9 @@ fn dead_bmcs_do_not_hide_the_knee() {
     });
 }
 
-/// In this scenario, responses per second of wall time measure only the demand, regardless of the
-/// limit.
+/// The switch has spare capacity here, so the responses per second equal the rate at which reads
+/// become due, at any concurrency limit. Throughput thus does not show the pool which limit is
+/// best.
 #[test]
 fn a_whole_beat_fits_into_the_limit_even_after_a_tenth_of_the_fleet_fell_silent() {
     let together = 10_000 * 256 / 16_000;
@@ -411,9 +417,10 @@ fn a_whole_beat_fits_into_the_limit_even_after_a_tenth_of_the_fleet_fell_silent(
     }
 }
 
-/// A small fleet has so little demand that the limit delays nothing. The timeouts of a failed rack
-/// look like packet loss from overload, and lower the limit needlessly. The lowered limit must not
-/// slow down the burst of reads after a takeover.
+/// A small fleet needs so few concurrent calls that none waits for the concurrency limit. When a
+/// rack fails, its timeouts look like packet loss from overload, so the pool lowers the limit
+/// needlessly. Later, the conductor takes over nodes from another conductor and reads them all at
+/// once. The lowered limit must not slow down that burst.
 #[test]
 fn a_limit_that_was_lowered_while_little_was_wanted_is_found_again_at_once() {
     let switch = Switch {
@@ -486,8 +493,9 @@ fn the_healthy_do_not_notice_that_a_tenth_of_the_fleet_is_gone() {
         outage: (120, 1_000_000),
         ..CALM
     });
-    // The age of a reading is the read interval of 60 s plus this latency. The outage is allowed to
-    // add 300 ms, which is half a percent of that age.
+    // Just before it is replaced, a power reading is as old as the read interval (60 s) plus the
+    // read latency. The outage is allowed to add 300 ms to the latency, which is half a percent of
+    // that age.
     assert!(holed <= whole + 300_000, "{holed} us instead of {whole} us");
 }
 
@@ -541,7 +549,8 @@ fn a_whole_fleet_that_is_due_at_once_leaves_in_turns() {
         unread <= 100 && silent <= 100,
         "{unread} unread, {silent} silent"
     );
-    // The unread BMCs are due again together with all others, and then all are read.
+    // The BMCs that are still unread get their next read when all other BMCs do. After that read,
+    // none must be left out.
     world.run_until(secs(170));
     let stats = world.pool.stats(Mono(world.now_us / 1000));
     let stale = world.answered_us.iter().filter(|at| **at < 60_000_000);

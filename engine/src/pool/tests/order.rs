@@ -1,4 +1,4 @@
-//! Tests of the order in which jobs start.
+//! Tests of the order in which the sync pool (the scheduler of BMC calls) starts jobs.
 
 use super::*;
 

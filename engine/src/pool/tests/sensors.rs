@@ -64,7 +64,8 @@ fn sensors_yield_to_a_full_network_and_leave_the_limit_of_power_sync_alone() {
                 } else {
                     Outcome::Failed(&error)
                 };
-                // `PoolFixture::end` would check all 3,000 jobs each time.
+                // Call the pool directly, because `PoolFixture::end` would check all 3,000 jobs
+                // each time.
                 fixture
                     .pool
                     .finished(fixture.now, id, ms(300), outcome, &mut fixture.out);

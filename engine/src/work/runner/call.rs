@@ -18,8 +18,8 @@ pub(super) const POLL_FIRST: Duration = Duration::from_millis(20);
 /// The longest time between two polls of the power state.
 const POLL_MAX: Duration = Duration::from_secs(2);
 
-/// The longest time between two polls of anything else: a table of BIOS settings is expensive to
-/// read.
+/// The longest time between two polls of anything other than the power state. It is long because a
+/// table of BIOS settings is expensive to read.
 const CALL_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
 /// The shortest time between two attempts to connect a machine to its networks. Each attempt makes
@@ -32,12 +32,12 @@ const JOB_POLL_MIN: Duration = Duration::from_secs(1);
 /// Returns the delay before the next power state poll. `waited` is the time that has passed since
 /// the command, and `took` is the duration of the last poll, including its time in the queue.
 ///
-/// The delay is at least 1/80 of `waited`. So if the machine takes three seconds, the change is
-/// seen at most 40 ms late, and waiting for one minute costs at most 370 polls.
+/// The delay is at least 1/80 of `waited`. So a power change that takes three seconds is seen at
+/// most 40 ms late, and waiting for one minute costs at most 370 polls.
 ///
 /// The delay is also at least twice `took`. So a slow BMC spends at most a third of its time on
-/// polls. And if ten thousand machines are switched at once, the queue makes `took` longer, so they
-/// are polled only as often as capacity allows.
+/// polls. And if ten thousand machines change their power state at once, the queue of BMC calls
+/// makes `took` longer, so the machines are polled only as often as capacity allows.
 fn poll_delay(waited: Duration, took: Duration) -> Duration {
     (waited / 80).max(took * 2).clamp(POLL_FIRST, POLL_MAX)
 }
@@ -238,8 +238,8 @@ impl Work {
                 return self.fail(&error.to_string(), false, ctx);
             }
             Err(error) if error.is_transient() => {
-                // Extend the deadline: the machine may have switched while its BMC does not
-                // respond.
+                // Extend the deadline: the machine may have reached the power state while its BMC
+                // is not responding.
                 self.retry_delay(&error, ctx);
                 if let Some(retry) = &self.retry {
                     let last = poll.since + poll.limit + retry.duration();
@@ -270,7 +270,8 @@ impl Work {
         if let (CallResponse::Running(status), WorkState::Calling { poll, .. }) =
             (&response, &mut self.state)
         {
-            // The operation is still running. The timeout only limits the time without a response.
+            // The polled operation is still running. Restart the timeout, which only limits the
+            // time without a response.
             poll.deadline = ctx.now() + poll.limit;
             return self.schedule_next_call(status.clone(), ctx);
         }

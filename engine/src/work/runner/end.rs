@@ -14,7 +14,7 @@ use baton_model::node::intent::IntentKind;
 use baton_model::node::power::{PowerCause, PowerState};
 
 impl Work {
-    /// Proposes `changes` in the entry that releases the lock.
+    /// Proposes the Raft log entry that releases the lock, with `changes` included.
     pub(super) fn close(
         &mut self,
         mut changes: Vec<NodeChange>,
@@ -69,9 +69,9 @@ impl Work {
         let node = ctx.node;
         if node.has_provision_lock() {
             let changes = end_early(node, cause, text, ctx.context.environment());
-            // Read the power state now, for two reasons. Power sync must not enforce the state from
-            // before the work. And the failure can put the node into maintenance, where power sync
-            // does not read it.
+            // Read the power state now. Otherwise power sync could enforce an outdated state from
+            // before the work. Also, the failure can put the node into maintenance, and power sync
+            // does not read nodes in maintenance.
             if cleanup::may_have_switched(node) {
                 self.state = WorkState::FinalPowerRead {
                     ticket: ctx.call(Call::ReadPower),

@@ -1,5 +1,5 @@
-//! Fencing: before any command is sent, ends the BMC session in which a command of a previous
-//! holder of the node's lock could still arrive.
+//! Fencing makes sure that a late command from the previous holder of the node's lock has no
+//! effect. Before the new holder sends any command, it ends the BMC session of the previous holder.
 //!
 //! A conductor can be paused between deciding on a command and sending the packet, and lose the
 //! lock meanwhile. After fencing, that late command belongs to a BMC session that no longer exists,
@@ -28,7 +28,7 @@ pub(super) enum Fencing {
     InFlight { ticket: Ticket, deadline: Mono },
     /// The call could not be made, or has failed. It is retried at `at`.
     Retry { at: Mono, deadline: Mono },
-    /// The BMC session cannot be ended, so the work waits for the deadline.
+    /// The BMC session cannot be ended, so the new holder waits for the deadline.
     Waiting { deadline: Mono },
 }
 
@@ -51,8 +51,8 @@ impl Fencing {
 }
 
 impl Work {
-    /// Starts fencing. The work begins when the previous holder's BMC session has been ended, or
-    /// that holder's command has expired.
+    /// Starts fencing. The work (the operation that holds the lock) begins when the previous
+    /// holder's BMC session has been ended, or that holder's command has expired.
     pub(super) fn start_fencing(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
         let now = ctx.now();
         let previous = ctx.node.unfenced.as_ref();

@@ -1,10 +1,10 @@
 //! The state machine that runs every kind of *work* (an operation that holds a node's lock). It
 //! begins with *fencing*, which ends the BMC session of a previous lock holder, and ends with the
-//! Raft log entry that releases the lock. In the node record, the lock is an *intent*.
+//! Raft log entry that releases the lock. In the node record, the lock is called an *intent*.
 //!
-//! [`Work::handle`] takes an event and returns what its caller, the node core, has to do next
-//! ([`Transition`]). A command is sent only after it has been *announced*, that is, committed to
-//! the Raft log.
+//! The caller of [`Work::handle`] is the *node core*, the state machine that manages one node. The
+//! function takes an event and returns what the node core has to do next ([`Transition`]). A BMC
+//! command is sent only after it has been *announced*, that is, committed to the Raft log.
 
 mod call;
 mod end;
@@ -35,12 +35,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The delay before a retry after a queue was full or a proposal has failed.
+/// The delay before a retry, when the queue of BMC calls was full or a Raft proposal has failed.
 pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// Whether steps must pause because an operator has put the node into maintenance. Maintenance for
-/// a power fault does not count: baton sets it automatically, and the calls of the work will show
-/// whether the BMC responds again.
+/// Whether the steps of a cleaning, deployment or service must pause because an operator has put
+/// the node into maintenance. Maintenance for a power fault does not count: baton sets that
+/// automatically, and the work's own calls will show whether the BMC responds again.
 fn must_pause(node: &NodeRecord, kind: &IntentKind) -> bool {
     let state = node.provision_state;
     node.maintenance
@@ -53,9 +53,9 @@ fn must_pause(node: &NodeRecord, kind: &IntentKind) -> bool {
 /// How often paused work checks whether the maintenance has ended.
 const MAINTENANCE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Whether another conductor could continue the node's running work without loss. A conductor that
-/// is being drained hands such work over. It finishes all other work itself, because a takeover
-/// would fail that work or leave its result unknown.
+/// Whether another conductor could continue the node's running work without loss. If so, a
+/// conductor that is being drained hands the work over. If not, it finishes the work itself,
+/// because a takeover would fail the work or leave its result unknown.
 #[must_use]
 pub fn can_be_handed_over(node: &NodeRecord) -> bool {
     let Some(intent) = &node.intent else {
@@ -73,7 +73,8 @@ pub fn can_be_handed_over(node: &NodeRecord) -> bool {
 /// An input of the `Work` state machine.
 #[derive(Debug)]
 pub(crate) enum WorkEvent {
-    /// The intent was committed, or was claimed from a previous holder.
+    /// This conductor now holds the node's lock: it has taken a new lock, or claimed the lock of a
+    /// previous holder.
     Begin,
     /// The timer may have expired.
     Wake,
@@ -85,8 +86,8 @@ pub(crate) enum WorkEvent {
     Saved,
     /// A heartbeat of the deploy agent has brought new data, which these changes store.
     AgentHeartbeat(Vec<NodeChange>),
-    /// The deploy agent or the network service has called baton, as they do when they have finished
-    /// something. The work should poll now.
+    /// The deploy agent or the network service has called baton, which usually means that it has
+    /// finished something. The work should poll now.
     PollNow,
 }
 
@@ -130,7 +131,7 @@ enum WorkState {
     },
     /// Saving that the BMC has accepted a command that must not be repeated.
     SavingAcceptance,
-    /// Waiting for the parent or child nodes to be switched.
+    /// Waiting for the power change of the parent or child nodes.
     AwaitingRelatives(Ticket),
     /// Waiting for the first heartbeat of the deploy agent. `usual` is the longest recent boot time
     /// of similar machines.
@@ -143,17 +144,18 @@ enum WorkState {
     Settling(Mono),
     /// Waiting for the end of the maintenance, which is checked again at this time.
     Paused(Mono),
-    /// The changes are proposed, and the updated record decides what comes next. A failed proposal
-    /// is retried at `at`.
+    /// `changes` have been proposed. After the commit, the next actions are planned from the
+    /// updated record. A failed proposal is retried at `at`.
     Saving { at: Mono, changes: Vec<NodeChange> },
-    /// The work has failed. Reading the power state, at most until `deadline`, before `changes` end
-    /// the work.
+    /// The work has failed, and reads the power state one last time. When the read ends, or at
+    /// `deadline`, `changes` are proposed to end the work.
     FinalPowerRead {
         ticket: Ticket,
         deadline: Mono,
         changes: Vec<NodeChange>,
     },
-    /// The last entry is proposed. A failed proposal is retried at `at`.
+    /// The Raft log entry that releases the lock has been proposed. A failed proposal is retried at
+    /// `at`.
     Closing { at: Mono, changes: Vec<NodeChange> },
 }
 
@@ -170,7 +172,7 @@ pub(crate) struct Work {
     session_attempts: u8,
     /// Set while the current action is retried after a transient error.
     retry: Option<RetryWindow>,
-    /// The last response to a call or to a job command.
+    /// The last response to a call, or to a command that starts a job on the BMC.
     last_response: Option<CallResponse>,
     /// The HTTP status for the caller if the work fails.
     status: u16,
@@ -212,7 +214,8 @@ impl WorkContext<'_> {
         self.contact.call(call, Priority::User, self.out)
     }
 
-    /// Whether this conductor's lease still allows it to act on the machine. Logs an event if not.
+    /// Whether this conductor's lease (its time-limited right to manage nodes) is still valid. Logs
+    /// an event if not.
     fn has_lease(&mut self) -> bool {
         let has = self.context.now < self.context.lease_until;
         if !has {
@@ -223,7 +226,7 @@ impl WorkContext<'_> {
 }
 
 impl Work {
-    /// Creates the work for the record's open intent, which this conductor holds. `caller` waits
+    /// Creates the work for `intent`, the node's lock, which this conductor holds. `caller` waits
     /// for the end of the work.
     pub(crate) fn new(intent: IntentId, taken_over: bool, caller: Option<CallerId>) -> Self {
         Self {
@@ -277,8 +280,8 @@ impl Work {
         )
     }
 
-    /// Whether another conductor can take the work over right now: it only waits for the BMC, no
-    /// command is in flight, and no caller waits for the outcome.
+    /// Whether another conductor can take the work over right now. That requires that the work only
+    /// waits for the BMC, that no command is in flight, and that no caller waits for the outcome.
     pub(crate) const fn can_be_interrupted(&self) -> bool {
         let waits_for_bmc = match &self.state {
             WorkState::Calling { call, .. } => !matches!(call, Call::Provision(_)),
@@ -289,8 +292,9 @@ impl Work {
         waits_for_bmc && self.caller.is_none()
     }
 
-    /// Whether the work accepts the first heartbeat of a deploy agent now. While the work restarts
-    /// the machine, a heartbeat comes from an agent that is about to be stopped.
+    /// Whether the work accepts the first heartbeat of a deploy agent now. It does not while it
+    /// restarts the machine, because such a heartbeat would come from an old agent that is about to
+    /// be stopped.
     pub(crate) fn accepts_agent(&self, node: &NodeRecord) -> bool {
         match self.state {
             WorkState::Fencing(_)
@@ -329,16 +333,16 @@ impl Work {
             WorkState::Sending { at, .. }
             | WorkState::Saving { at, .. }
             | WorkState::Closing { at, .. } => *at = later,
-            // Do not retry. The entry only records that the BMC has accepted the command. Without
-            // it, a conductor that takes over later is merely less certain whether the command was
-            // executed.
+            // Do not retry. This Raft log entry only records that the BMC has accepted the command.
+            // Without the entry, a conductor that takes over later is merely less certain whether
+            // the command was executed.
             WorkState::SavingAcceptance => self.state = WorkState::Settling(later),
             _ => {}
         }
     }
 
-    /// Returns the response for the waiting caller, if any, to be sent once the last entry is
-    /// committed.
+    /// Returns the response for the waiting caller, if any. It is sent after the Raft log entry
+    /// that releases the lock has been committed.
     pub(crate) fn response_effect(&self) -> Option<Effect> {
         let response = self.outcome.clone();
         self.caller
@@ -397,7 +401,7 @@ impl Work {
         text.into()
     }
 
-    // --- Time ---
+    // --- Time ------------------------------------------------------------------------------------
 
     /// Returns when the timer must fire next.
     pub(crate) fn wake_at(&self, now: Mono) -> Mono {
@@ -491,7 +495,7 @@ impl Work {
         }
     }
 
-    // --- Actions ---
+    // --- Actions ---------------------------------------------------------------------------------
 
     /// Plans the next actions from the record. Called after fencing, and each time the work has
     /// saved its progress.
@@ -577,8 +581,8 @@ impl Work {
                 return self.start_call(ctx);
             }
             Some(branch @ Action::IfPower { .. }) => {
-                // The branch stays at the front of the queue until the response selects its
-                // actions.
+                // Read the power state first. `IfPower` stays in the queue, and the response
+                // selects its `on` or `off` actions.
                 self.actions.push_front(branch);
                 self.actions.push_front(Action::call(Call::ReadPower));
                 return self.advance(ctx);
@@ -605,8 +609,8 @@ impl Work {
             }) => {
                 let ticket = ctx.contact.ticket();
                 self.state = WorkState::AwaitingRelatives(ticket);
-                // A conductor that resumes this work derives the same request id, so no machine is
-                // switched twice.
+                // A conductor that resumes this work derives the same request id, so the parent or
+                // child nodes do not execute the power request twice.
                 let id = format!("req-{}-{}-{number}", ctx.node.id, self.intent).into();
                 ctx.out.push(Effect::SwitchRelatives {
                     ticket,
@@ -627,7 +631,7 @@ impl Work {
         Transition::Wait
     }
 
-    // --- Proposals ---
+    // --- Proposals -------------------------------------------------------------------------------
 
     /// Continues after the proposed changes were committed.
     fn on_saved(&mut self, ctx: &mut WorkContext<'_>) -> Transition {

@@ -24,7 +24,8 @@ impl RetryWindow {
         self.deadline.since(self.since)
     }
 
-    /// Returns the suffix for `Work::waiting_for`, with the remaining time and the last error.
+    /// Returns the text that `Work::waiting_for` appends: the remaining retry time and the last
+    /// error.
     pub(super) fn describe(&self, now: Mono) -> String {
         let left = self.deadline.since(now).as_secs();
         format!(" (retried for {left} s more): {}", self.error)

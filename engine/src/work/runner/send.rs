@@ -53,9 +53,15 @@ impl Work {
         self.send(ctx)
     }
 
-    /// Sends the pending command if four conditions hold: the command passes the safety check, this
-    /// conductor's lease is valid, a BMC session is open, and the command and the session are in
-    /// the Raft log. Otherwise works towards the missing condition, or fails the work.
+    /// Sends the pending command if four conditions hold:
+    ///
+    /// - The command passes `safety::check_command`.
+    /// - This conductor's lease (its time-limited right to manage nodes) is valid.
+    /// - A BMC session is open.
+    /// - The command has been announced with that session.
+    ///
+    /// Otherwise opens a session, announces the command, waits or fails, depending on what is
+    /// missing.
     pub(super) fn send(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
         let WorkState::Sending { pending, .. } = &self.state else {
             return Transition::Wait;
@@ -78,16 +84,16 @@ impl Work {
             accepted: false,
         };
         let intent = ctx.node.intent.as_ref();
-        // A BMC can give the new session the id of the session that fencing has just ended. An
-        // earlier announcement could then match this command, so the Raft log must also show that
-        // fencing is complete.
+        // A BMC can reuse session ids, so the new session can have the id of the session that
+        // fencing has just ended. The previous holder's announcement would then look like ours. So
+        // an announcement counts only if the record also shows that fencing is complete.
         let is_announced = ctx.node.unfenced.is_none()
             && intent.is_some_and(|intent| intent.write.as_ref() == Some(&write));
         if !is_announced {
             let mut changes = Vec::from_iter(ctx.contact.fenced_change(ctx.node));
             // Store the boot device so that it is set again before each start. But do not store it
-            // while a ramdisk is being booted, or the ramdisk's device would be set again when the
-            // instance starts.
+            // while a ramdisk is being booted, or the ramdisk's boot device would also be set when
+            // the instance starts.
             if pending.emulates_persistence
                 && Ramdisk::of(ctx.node).is_none_or(|ramdisk| ramdisk.url.is_some())
                 && let Some(order) = write.command.boot_order()
@@ -133,7 +139,7 @@ impl Work {
         Transition::Wait
     }
 
-    /// Handles the result of the read that was to open a BMC session.
+    /// Handles the result of the read with which `open_session` opens a BMC session.
     pub(super) fn on_open_session_result(
         &mut self,
         result: Result<(), CallError>,
@@ -143,7 +149,8 @@ impl Work {
             self.send_later(Duration::ZERO, ctx);
             return self.send(ctx);
         };
-        // A failed read does not count as a closed session.
+        // A failed read does not count towards `SESSIONS_MAX`, which limits how often the BMC can
+        // close a session.
         self.session_attempts = self.session_attempts.saturating_sub(1);
         if matches!(error, CallError::QueueFull(_)) {
             return self.send_later(RETRY_AFTER, ctx);
@@ -207,7 +214,8 @@ impl Work {
             let pause = min_delay.and_then(|delay| Some(delay.max(self.retry_delay(error, ctx)?)));
             if let Some(pause) = pause {
                 if !had_no_effect {
-                    // A BMC that has restarted has lost the session, and ignores packets in it.
+                    // The BMC may have restarted and lost the session, and would then ignore the
+                    // packets of that session. So open a new session for the retry.
                     ctx.contact.forget();
                 }
                 let at = ctx.now() + pause;
@@ -224,7 +232,8 @@ impl Work {
                 self.send_now(pending, ctx)
             }
             Remedy::Recheck => {
-                // The result is as uncertain as after a takeover, so continue in the same way.
+                // It is unknown whether the command was executed, just as after a takeover from
+                // another conductor. So continue as after a takeover.
                 self.taken_over = true;
                 let next = kind.begin(ctx.view(true));
                 self.apply_next(next, ctx)
@@ -246,9 +255,10 @@ impl Work {
                         order.device
                     );
                 }
-                // The cause tells `end_early` whether a BMC job could still be running. A job that
-                // the BMC has refused is not running (`Failure`). After any other refused command,
-                // such as a power command, an earlier job may still be running (`Timeout`).
+                // The cause tells `end_early` whether a BMC job (such as a firmware update) could
+                // still be running. If the BMC has refused the job itself, the job is not running,
+                // which `Cause::Failure` expresses. If the BMC has refused another command, an
+                // earlier job may still be running, which `Cause::Timeout` expresses.
                 let cause = match pending.command {
                     BmcCommand::Job(_) => Cause::Failure,
                     _ => Cause::Timeout,

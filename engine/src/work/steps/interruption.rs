@@ -64,7 +64,8 @@ fn is_abortable(node: &NodeRecord, flow: Flow, step: &Value) -> bool {
 pub(crate) fn resume_error(node: &NodeRecord, flow: Flow) -> Option<String> {
     let progress = Progress::of(node, flow);
     let Some(step) = progress.running() else {
-        // Automated cleaning builds its own list.
+        // Automated cleaning can be resumed without a stored list of steps, because it builds the
+        // list itself.
         let has_list = progress.is_known() || flow == Flow::Clean && !is_manual(node);
         return (!has_list).then(|| "the list of steps is unknown".to_owned());
     };

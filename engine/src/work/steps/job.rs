@@ -1,15 +1,15 @@
 //! The stages that all steps with BMC jobs (such as firmware updates and RAID changes) share: send
 //! the job, poll its Redfish task, and restart the machine if the job needs a restart. The step
-//! itself plans the jobs and verifies their results. Each [`Stage`] is saved before it begins (ADR
-//! 33).
+//! itself plans the jobs and verifies their results. Each [`Stage`] is saved in the node record
+//! before it begins (ADR 33).
 //!
-//! - A job is recorded in the node's lock before it is sent, and a recorded job is never sent
-//!   again. If the BMC's response is lost, the job counts as complete only when its result can be
-//!   read from the BMC.
-//! - The machine is switched off at most once per job, and only when the BMC reports that the job
-//!   is done or waits for a restart.
-//! - The node stays locked in a working provision state, where power sync, abort and undeploy
-//!   cannot affect it.
+//! - Before a job is sent, it is written to the node record, as part of the node's lock. A job that
+//!   is found there is never sent again. If the BMC's response is lost, the job counts as complete
+//!   only when its result can be read from the BMC.
+//! - The machine is powered off at most once per job, and only when the BMC reports either that the
+//!   job is done or that the job is waiting for a restart.
+//! - The node stays locked, in a provision state such as `cleaning` rather than `clean wait`. So
+//!   power sync, abort and undeploy cannot affect it.
 
 use super::step::{Outcome, StepProgress, StepResult, StepRun, perform};
 use crate::work::{Action, Next, plan};
@@ -22,15 +22,15 @@ use std::time::Duration;
 
 /// The time limit of a job: Ironic's `firmware_update_overall_timeout`.
 pub(super) const JOB_LIMIT: Duration = Duration::from_secs(7200);
-/// How long to wait for the result of a finished job to become visible. Some machines write
-/// firmware while they start, and start three times.
+/// How long to wait for the result of a finished job to become visible. Some machines write their
+/// firmware during the boot, and boot three times.
 pub(super) const RESULT_LIMIT: Duration = Duration::from_secs(1800);
-/// The time limit for a download, and for a starting machine until its BMC lists the RAID
-/// controllers.
+/// The time limit for a download. Also how long to wait after a power-on for the BMC to list the
+/// RAID controllers.
 pub(super) const READY_LIMIT: Duration = Duration::from_secs(600);
-/// The machine is switched off when a task reports that it waits for a restart. If the BMC is busy,
-/// the power-off is retried only for this long. After that, the report is too old: the task may be
-/// writing firmware by now.
+/// The machine is powered off when a Redfish task reports that it is waiting for a restart. If the
+/// BMC is busy, the power-off is retried only for this long. After that, the task's report is too
+/// old to rely on: the task may be writing firmware by now.
 const TASK_AGE_MAX: Duration = Duration::from_secs(15);
 
 impl StepProgress for Jobs {
@@ -40,8 +40,8 @@ impl StepProgress for Jobs {
         (self.current.stage == Stage::Watch).then_some(TASK_AGE_MAX)
     }
 
-    /// The lock is kept through all errors during a firmware update: a BMC that updates its own
-    /// firmware can refuse logins, or present another certificate.
+    /// During a firmware update, no error releases the node's lock. Errors are expected then: a BMC
+    /// that updates its own firmware can refuse logins, or present a different TLS certificate.
     fn keeps_lock(&self) -> bool {
         matches!(self.left.front(), Some(PlannedJob::Update(_)))
             && matches!(self.current.stage, Stage::Watch | Stage::Verify)
@@ -104,7 +104,8 @@ impl JobRun<'_> {
         }
     }
 
-    /// Handles the state of the job's task. An error is the reason to poll again.
+    /// Handles the state of the job's Redfish task. `Err` means that the task has to be polled
+    /// again, and says why.
     pub(super) fn on_task(mut self, task: &Task) -> Result<Next, String> {
         let message = &task.message;
         match task.state {
@@ -158,15 +159,17 @@ impl JobRun<'_> {
         }))
     }
 
-    /// Whether the BMC runs the job at the next restart, and the machine was not restarted yet.
+    /// Whether the BMC will run the job at the machine's next restart, and that restart has not
+    /// happened yet.
     pub(super) fn awaits_restart(&self) -> bool {
         let current = &self.progress.current;
         let receipt = current.receipt.as_ref();
         !current.was_restarted && receipt.is_some_and(|receipt| receipt.at_restart)
     }
 
-    /// Switches the machine off for the job, after a delay. The power-off is not a saved stage of
-    /// its own, so after a takeover the next conductor first reads the task again.
+    /// Powers the machine off for the job, after `delay_s` seconds. The power-off is not saved as a
+    /// stage of its own. So a conductor that takes the node over reads the task again before it
+    /// powers off.
     pub(super) fn power_off(&self, delay_s: u64) -> Result<Next, String> {
         let mut actions = vec![Action::Settle(Duration::from_secs(delay_s))];
         actions.extend(self.power(PowerRequest::Off)?);
@@ -202,7 +205,8 @@ impl JobRun<'_> {
         self.start_job(changes)
     }
 
-    /// Begins the first job of the list, with a new id and token.
+    /// Begins the first job of the list, with a new id and a new random token for the URL of its
+    /// file.
     pub(super) fn start_job(mut self, changes: Vec<NodeChange>) -> Next {
         let [high, low, ..] = self.view.context.randomness;
         self.progress.current = CurrentJob {

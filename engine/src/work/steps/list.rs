@@ -22,7 +22,8 @@ const ORDER: [&str; 7] = [
     "raid",
 ];
 
-/// Returns the catalog steps that run by default in this flow for the node's interfaces.
+/// Returns the steps of the catalog (baton's own steps) that the node's interfaces run by default
+/// in this flow (cleaning, deployment or service).
 fn default_steps(node: &NodeRecord, flow: Flow) -> Vec<Value> {
     ALL.iter()
         .filter(|definition| definition.flows.contains(&flow) && definition.priority > 0)
@@ -61,8 +62,9 @@ fn sort(steps: &mut [Value]) {
     steps.sort_by_key(|step| (std::cmp::Reverse(priority(step)), interface_rank(step)));
 }
 
-/// Returns the steps of automated cleaning in order: those of the node's interfaces, and those that
-/// the deploy agent `offers`. `priorities` overrides their priorities, by `interface.step`.
+/// Returns the steps of automated cleaning in order: those of the node's interfaces, and `offers`,
+/// the steps that the deploy agent has listed. `priorities` overrides the priorities of steps; its
+/// keys have the form `interface.step`.
 pub(crate) fn automated(
     node: &NodeRecord,
     offers: &[Json],
@@ -80,18 +82,18 @@ pub(crate) fn automated(
     steps
 }
 
-/// Whether a step that the deploy agent offers runs by default: it has a priority, and belongs to
-/// an interface that the agent implements for this node (Ironic `agent_base.get_steps` and its
-/// callers).
+/// Whether a step that the deploy agent offers runs by default. It does if its priority is above 0,
+/// and it belongs to an interface that the agent implements for this node (Ironic
+/// `agent_base.get_steps` and its callers).
 fn runs_by_default(node: &NodeRecord, offer: &Value) -> bool {
     let interface = string_field(offer, "interface");
     let is_agents = interface == "deploy" || interface_of(node, interface) == AGENT;
     is_agents && priority(offer) > 0
 }
 
-/// Returns the steps of a flow after the deploy agent has listed the steps that it `offers`. Steps
-/// that have begun and steps from the user are kept. Automated cleaning and deployment also get the
-/// agent's default steps.
+/// Returns the updated step list of a flow (cleaning, deployment or service) after the deploy agent
+/// has listed its own steps, `offers`. Steps that have begun and steps from the user are kept.
+/// Automated cleaning and deployment also get the agent's default steps.
 pub(crate) fn with_offers(
     node: &NodeRecord,
     progress: &Progress,
@@ -122,9 +124,9 @@ pub(crate) fn with_offers(
         }
         Flow::Clean | Flow::Service => all.extend_from_slice(rest),
     }
-    // Remove the keys under which baton saves the progress of a step. That progress names files
-    // that baton serves. The agent runs on a tenant's machine, so it must not be able to choose
-    // those files.
+    // Remove the JSON keys under which baton saves the progress of a step, in case the agent has
+    // set them. The saved progress names files that baton serves. The agent runs on a tenant's
+    // machine, so it must not be able to choose those files.
     for step in all
         .iter_mut()
         .skip(begun.len())
@@ -132,8 +134,8 @@ pub(crate) fn with_offers(
     {
         step.retain(|key, _| progress_keys().all(|reserved| key != reserved));
     }
-    // Only the agent decides whether its steps are abortable, even if a user has requested them
-    // (Ironic `_validate_user_step`).
+    // For the agent's steps, take `abortable` from the agent's list, even if the step comes from a
+    // user's request (Ironic `_validate_user_step`).
     let own = all
         .iter_mut()
         .filter(|step| is_agent_defined(node, flow, step));

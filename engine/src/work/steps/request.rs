@@ -85,8 +85,9 @@ fn check_step(flow: Flow, request: StepRequest<'_>) -> Result<(), String> {
     Err(reason.to_owned())
 }
 
-/// Returns the feature level that the cluster needs for the steps that come with a verb. The
-/// feature level is the version of the features that all conductors support.
+/// Returns the feature level that the cluster needs for the steps of a provision request. The
+/// feature level is the version of the cluster's data format, and is raised when all conductors
+/// know the new version.
 pub(in crate::work) fn required_level(
     node: &NodeRecord,
     verb: Verb,
@@ -101,7 +102,8 @@ pub(in crate::work) fn required_level(
     })
 }
 
-/// Returns the changes that a verb which starts a flow stores besides its state transition.
+/// Returns the changes that a clean, deploy or service request stores, besides the transition of
+/// the provision state.
 pub(in crate::work) fn request_changes(
     node: &NodeRecord,
     verb: Verb,
@@ -131,8 +133,8 @@ pub(in crate::work) fn request_changes(
     changes
 }
 
-/// Returns the validated steps of `found`, the node's runbook; `None` if the steps of the
-/// drivers are to be used.
+/// Returns the validated steps of `found`, the node's runbook for automated cleaning; `None` if the
+/// default steps of the node's interfaces are to be used instead.
 pub(in crate::work) fn runbook_steps(
     runbooks: &CleaningRunbooks,
     node: &NodeRecord,

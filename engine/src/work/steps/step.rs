@@ -24,8 +24,8 @@ pub(super) trait Step: Sync {
     /// The state that the step saves between its stages; `()` if it has only one stage.
     type Progress: StepProgress;
 
-    /// Checks the arguments of any step with this name, even if the node's interfaces leave it to
-    /// the deploy agent.
+    /// Checks the arguments of any step with this name, even if the deploy agent will run the step
+    /// on this node.
     fn check_arguments(&self, _step: &Value) -> Result<(), &'static str> {
         Ok(())
     }
@@ -43,7 +43,8 @@ pub(super) trait Step: Sync {
     /// Plans the actions of the current stage.
     fn begin(&self, run: StepRun<'_, Self::Progress>) -> StepResult;
 
-    /// Handles the response to an `Action::Call`. An error is the reason to repeat the call.
+    /// Handles the response to an `Action::Call`. `Err` means that the call has to be repeated, and
+    /// says why.
     fn on_response(
         &self,
         _run: StepRun<'_, Self::Progress>,
@@ -61,21 +62,23 @@ pub(super) trait Step: Sync {
     /// what the previous conductor has already sent. If not, a takeover fails the flow.
     fn can_resume(&self) -> bool;
 
-    /// Whether a later read of the step shows if this command took effect, so that the step can
-    /// continue after the response was lost. A BMC job is always verified in this way.
+    /// Whether the step later reads from the BMC if this command took effect. If so, the step can
+    /// continue even if the response to the command was lost. A BMC job is always verified in this
+    /// way.
     fn verifies(&self, _command: &BmcCommand) -> bool {
         false
     }
 }
 
-/// The saved state of a step. It is stored as JSON inside the running step in the flow's list of
-/// steps, so it is removed from the node record together with the list. A new field needs
-/// `#[serde(default)]`.
+/// The saved state of a step. The node record has the flow's steps as a JSON list, and this state
+/// is stored inside the entry of the running step. So it is removed together with the list. A new
+/// field needs `#[serde(default)]`.
 pub(super) trait StepProgress: Default + Serialize + DeserializeOwned {
-    /// The key in the step's JSON object. Users and the deploy agent cannot set it.
+    /// The key under which the state is stored in the step's JSON object. Users and the deploy
+    /// agent cannot set this key.
     const KEY: Option<&'static str>;
 
-    /// Returns how long a busy BMC is retried at this stage, if not for the default time.
+    /// Returns how long a busy BMC is retried at this stage; `None` for the default time.
     fn retry_timeout(&self) -> Option<Duration> {
         None
     }
@@ -97,11 +100,11 @@ pub(in crate::work) enum RamdiskRole {
     Unused,
     /// The step boots the ramdisk for a deployment.
     Boot,
-    /// The step is one of those that the agent lists.
+    /// The agent itself defines and runs the step.
     AgentStep,
-    /// The step sends other commands to the agent.
+    /// The conductor runs the step, but sends commands to the agent.
     AgentCommands,
-    /// The step shuts the ramdisk down. The agent's own deploy steps run before it.
+    /// The step shuts the ramdisk down. The agent's own deploy steps run before this step.
     ShutDown,
     /// The step restarts the machine into its instance.
     Replace,
@@ -142,7 +145,7 @@ pub(super) const fn perform(actions: Vec<Action>) -> StepResult {
     Ok(Outcome::Pending(Next::Run(actions)))
 }
 
-/// The running step, as the record has it.
+/// The running step, as it is stored in the node record.
 pub(in crate::work) struct StepRun<'a, P = ()> {
     pub(super) view: NodeView<'a>,
     pub(super) flow: Flow,
@@ -210,7 +213,8 @@ impl<P> StepRun<'_, P> {
     }
 }
 
-/// [`Step`] without its type of progress, so that the catalog can hold all steps in one table.
+/// [`Step`] with the associated type `Progress` erased, so that the catalog can hold all steps in
+/// one table.
 pub(in crate::work) trait AnyStep: Sync {
     fn progress_key(&self) -> Option<&'static str>;
     fn check_arguments(&self, step: &Value) -> Result<(), &'static str>;

@@ -1,4 +1,5 @@
-//! Tests of step lists, progress, and the decision after a takeover.
+//! Tests of step lists, of the saved progress of steps, and of whether a conductor that takes a
+//! node over can resume a step.
 
 use super::list::deploy;
 use super::*;

@@ -1,4 +1,4 @@
-//! BIOS registries that nodes share.
+//! Tests that nodes share one stored copy of a BIOS attribute registry.
 
 use super::*;
 use crate::machine::BiosRegistry;

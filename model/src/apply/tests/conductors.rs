@@ -1,4 +1,5 @@
-//! Conductors that come, go, drain and come back.
+//! Tests of conductors that join, leave, drain (hand over their nodes) and return. A *drain order*
+//! is an operator's request to drain the conductor with a given host name.
 
 use super::{Log, ONE};
 use crate::command::{Command, DrainOrder, Refusal, Reply, Session};
@@ -35,7 +36,7 @@ fn a_drain_holds_for_the_name_through_restarts_and_a_lost_disk_until_it_is_taken
     log.up(TWO, "two");
     log.run(order("two", true));
     assert_eq!(log.status(2), Some(ConductorStatus::Draining));
-    // A restart.
+    // The drain order survives a restart of the conductor.
     log.run(Command::ConductorDown(TWO));
     let next = Session {
         incarnation: Incarnation(2),
@@ -43,7 +44,8 @@ fn a_drain_holds_for_the_name_through_restarts_and_a_lost_disk_until_it_is_taken
     };
     log.up(next, "two");
     assert_eq!(log.status(2), Some(ConductorStatus::Draining));
-    // A lost disk: a new member has the same host name, with or without the old record.
+    // The conductor loses its disk and joins as a new member with the same host name. The drain
+    // order applies to the new member, even after the old member's record is removed.
     log.run(Command::ConductorDown(next));
     let reborn = Session {
         conductor: ConductorId(9),
@@ -73,8 +75,8 @@ fn an_order_applies_to_a_live_conductor_and_never_undrains_one_that_stops() {
     assert_eq!(log.status(1), Some(ConductorStatus::Draining));
     log.run(order("one", false));
     assert_eq!(log.status(1), Some(ConductorStatus::Up));
-    // SIGTERM drains the conductor. Neither withdrawing an order that was never given nor
-    // registering again undoes that.
+    // SIGTERM drains the conductor without a drain order. The conductor stays draining if a drain
+    // order for its host is withdrawn, and if it registers again.
     log.run(Command::ConductorDraining(ONE));
     log.run(order("one", false));
     assert_eq!(log.status(1), Some(ConductorStatus::Draining));

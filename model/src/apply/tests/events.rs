@@ -1,4 +1,5 @@
-//! Tests of the commands that change power events.
+//! Tests of the commands that change power events, which tell Nova that the machine of an instance
+//! was powered on or off.
 
 use super::*;
 use crate::command::{ClaimEvents, DecideDeadLetters, Decision};
@@ -42,7 +43,8 @@ fn only_the_present_life_of_the_owner_becomes_the_sender() {
     };
     log.up(next, "one");
     assert_eq!(claim(&mut log, ONE), Reply::Refused(Refusal::SessionOver));
-    // Another conductor, in another group: it is alive and owns nothing here.
+    // A live conductor in another conductor group does not manage this node, so it cannot claim the
+    // event.
     log.run(Command::ConductorUp(ConductorUp {
         session: TWO,
         host: "two".into(),
@@ -77,9 +79,9 @@ fn a_newer_event_keeps_the_sender_that_may_have_the_older_one_under_way() {
     assert_eq!(event(&log).sender, next, "nothing is under way any more");
 }
 
-/// A conductor that sent an event was paused, and reports late that Nova accepted its request. By
-/// then the conductor that took over has sent the same event, and that request could still be in
-/// flight.
+/// A conductor sends an event and is paused. A second conductor takes over and sends the same
+/// event. Then the first conductor reports that Nova has accepted its request. The second
+/// conductor's request could still be in flight at that point.
 #[test]
 fn a_newer_event_waits_for_the_sender_although_another_one_has_told_the_older() {
     let (mut log, node) = with_event();
@@ -149,7 +151,8 @@ fn the_record_of_an_event_goes_with_its_instance_once_nothing_waits() {
     log.act(node, ONE, vec![NodeChange::ForgetInstance]);
     assert_eq!(log.state.event_of(INSTANCE), None);
 
-    // An event of a removed instance is deleted with its node, since no conductor could send it.
+    // The event of a removed instance is deleted together with the node, because no conductor could
+    // send it afterwards.
     let (mut log, node) = with_event();
     log.act(node, ONE, vec![NodeChange::ForgetInstance]);
     log.run(Command::NodeDelete(DeleteNode {
@@ -227,8 +230,8 @@ fn the_compute_service_expects_what_its_deployments_do_and_not_what_service_step
     }
 }
 
-/// Nova must be shown the previous state until it gets the event. Otherwise it would read the new
-/// state from the machine, enforce the old one, and ignore the event.
+/// Until Nova gets the event, the API must show it the previous power state. Otherwise Nova would
+/// see the new state first, undo the change, and ignore the event.
 #[test]
 fn the_compute_service_believes_in_the_former_state_until_it_hears_of_the_change() {
     let mut log = Log::new();
@@ -237,8 +240,8 @@ fn the_compute_service_believes_in_the_former_state_until_it_hears_of_the_change
         record.power_state = Some(PowerState::Off);
     });
     let believes = |log: &Log| state_shown_to_nova(&log.state, &event(log));
-    // At feature level 1, the previous state is not stored, because an older version could not use
-    // it.
+    // At feature level 1 (the first version of the cluster's data format), the previous power state
+    // is not stored, because an older version of baton could not use it.
     log.act(node, ONE, vec![power(PowerState::On)]);
     assert_eq!(believes(&log), None);
     done(&mut log, EventOutcome::Delivered(Delivery::Confirmed));
@@ -246,7 +249,7 @@ fn the_compute_service_believes_in_the_former_state_until_it_hears_of_the_change
 
     log.act(node, ONE, vec![power(PowerState::Off)]);
     assert_eq!(believes(&log), Some(PowerState::On));
-    // Further changes that are not delivered either do not alter the state that Nova is shown.
+    // Further undelivered changes do not alter the power state that Nova is shown.
     log.act(node, ONE, vec![power(PowerState::On)]);
     assert_eq!(believes(&log), Some(PowerState::On));
     log.act(node, ONE, vec![power(PowerState::Off)]);

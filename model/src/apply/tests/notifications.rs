@@ -1,10 +1,11 @@
-//! Which notifications proposals cause. The common cases are in `tests/openstack/notifications.py`.
+//! Tests which notifications each Raft proposal causes. The common cases are in
+//! `tests/openstack/notifications.py`.
 
 use super::*;
 use crate::notification::{Notification, Subject, apply_with_notifications};
 
-/// Applies a proposal with this `seq`, and returns each notification with the provision state that
-/// it shows.
+/// Applies `command` in a proposal with the sequence number `seq`. Returns each resulting
+/// notification, with the provision state that the notification shows.
 fn notifications_of(log: &mut Log, seq: u64, command: Command) -> Vec<String> {
     log.index += 1;
     let id = ProposalId {

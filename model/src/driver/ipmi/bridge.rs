@@ -34,7 +34,8 @@ pub struct Bridge {
 
 impl Bridge {
     /// Parses the bridging keys of `driver_info`. Returns `None` if the route leads to the BMC
-    /// itself, so that this route and no bridging compare as the same machine.
+    /// itself. A node with such a route is then recognised as the same machine as a node without
+    /// bridging.
     pub(super) fn parse(
         info: &Map<String, Value>,
         is_dual: bool,

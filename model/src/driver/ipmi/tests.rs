@@ -1,4 +1,4 @@
-//! One case per row of Ironic's checks, and their order.
+//! Tests each of Ironic's checks of an IPMI `driver_info`, and the order of these checks.
 
 use super::*;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! Ironic's texts for every key of a Redfish `driver_info`, row by row.
+//! Tests that each key of a Redfish `driver_info` is parsed, or refused with Ironic's message.
 
 use super::*;
 use proptest::prelude::*;

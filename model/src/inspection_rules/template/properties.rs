@@ -1,5 +1,5 @@
-//! Property tests of templates: reported values are inserted literally and do not affect the
-//! surrounding text.
+//! Property tests of the templates in inspection rules: values that a machine reports are inserted
+//! literally and do not affect the surrounding text.
 
 use super::{INSERTED_BYTES_MAX, fill, fill_url};
 use proptest::collection::vec;
@@ -7,9 +7,10 @@ use proptest::prelude::*;
 use serde_json::{Map, Value, json};
 use std::cell::Cell;
 
-/// Text that looks like the syntax of templates and of URLs.
+/// A pattern for values that a machine reports, built from the special characters of templates and
+/// URLs.
 const REPORTED: &str = "(\\{node\\.name\\}|[{}/?&=#%. aä]){0,5}";
-/// The ways to write one placeholder.
+/// A pattern for all spellings of the placeholder `{inventory.disks.0}`.
 const PLACE: &str = "\\{inventory(\\.disks|\\[disks\\])(\\.0|\\[0\\])\\}";
 
 fn view(reported: &Value) -> Map<String, Value> {

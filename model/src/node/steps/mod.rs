@@ -21,8 +21,8 @@ use crate::json::Json;
 use crate::machine::Flow;
 use serde_json::{Map, Value};
 
-/// The key, in the arguments of a deploy request, of the project that becomes the node's lessee
-/// (`automatic_lessee_source`).
+/// The key in the arguments of a deploy request whose value is the project that becomes the node's
+/// lessee (`automatic_lessee_source`).
 pub const LESSEE: &str = "lessee";
 
 /// Ironic's key in `driver_internal_info` for a node whose lessee is removed together with its
@@ -53,7 +53,7 @@ pub fn string_field<'a>(step: &'a Value, key: &str) -> &'a str {
     step.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// Returns the name for messages of a step that is stored as JSON text.
+/// Like `name`, for a step that is stored as JSON text.
 #[must_use]
 pub fn name_of(step: &Json) -> String {
     name(&Value::Object(step.to_map()))
@@ -83,9 +83,9 @@ pub fn named_children(step: &Value) -> Option<Vec<NodeId>> {
     Some(ids.map(NodeId).collect())
 }
 
-/// Removes the steps of the node's current flow if the move to the state `to` ends that flow, for
-/// whatever reason. Otherwise the next flow of this kind would run the old steps, and those of a
-/// manual cleaning could erase disks.
+/// Removes the steps of the node's current flow if the move to the state `to` ends that flow,
+/// whether it has succeeded or not. Otherwise the next flow of this kind would run the old steps.
+/// Steps left over from a manual cleaning could then erase disks.
 pub fn leave_steps(node: &mut NodeRecord, to: ProvisionState) {
     let flow = Flow::of(node.provision_state).filter(|flow| Flow::of(to) != Some(*flow));
     if let Some(flow) = flow {

@@ -11,8 +11,8 @@ use serde_json::{Map, Value};
 
 /// The key suffix for the names of the steps that a user has disabled.
 const LEFT_OUT: &str = "steps_left_out";
-/// The key suffix that is set if automated cleaning runs only the steps of a runbook, without the
-/// default steps of the deploy agent.
+/// The suffix of the key that is set if automated cleaning runs only the steps of a runbook,
+/// without the default steps of the deploy agent.
 const BY_RUNBOOK: &str = "steps_by_runbook";
 
 /// The step list of one flow of a node, and the current position in it.
@@ -153,7 +153,7 @@ impl Progress {
     }
 
     /// Returns the change that marks the running step as done without starting the next one, for
-    /// example at a hold.
+    /// example when the node enters a hold state such as `clean hold`.
     #[must_use]
     pub fn pause(mut self) -> Vec<NodeChange> {
         self.info.insert(self.key("step_done"), Value::Bool(true));

@@ -1,4 +1,5 @@
-//! Property tests of agent reports: only a successful command has a result, and no step is lost.
+//! Property tests of parsing the reports that the deploy agent sends about its commands. Only a
+//! successful command has a result, and no step is lost from a list of steps.
 
 use super::*;
 use proptest::collection::vec;
@@ -10,7 +11,7 @@ fn text() -> impl Strategy<Value = String> {
     ("(?s:.){0,30}", select(vec![1, 1, 200])).prop_map(|(text, times)| text.repeat(times))
 }
 
-/// Neither a list nor an object.
+/// Generates a JSON value that is neither a list nor an object.
 fn scalar() -> impl Strategy<Value = Value> {
     prop_oneof![
         Just(Value::Null),
@@ -59,8 +60,8 @@ proptest! {
         prop_assert!(shown.chars().count() <= 4096, "it does not fit into last_error");
     }
 
-    /// If baton silently dropped steps that it cannot parse, a cleaning would succeed without
-    /// erasing the disks.
+    /// The agent lists its cleaning steps per hardware manager. If baton silently dropped steps
+    /// that it cannot parse, a cleaning would succeed without erasing the disks.
     #[test]
     fn the_steps_of_all_managers_are_read_or_none(
         names in vec(vec("[a-z]{1,5}", 0..3), 1..4),

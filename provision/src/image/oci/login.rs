@@ -37,7 +37,7 @@ impl Login {
         })
     }
 
-    /// The entry for `image` in `[oci]authentication_config`.
+    /// Reads the login for `image` from the file that `[oci]authentication_config` names.
     pub(super) async fn of_file(path: &Path, image: &Reference) -> Result<Option<Self>, String> {
         let wrong = |reason: String| format!("[oci]authentication_config cannot be read: {reason}");
         let text = tokio::fs::read(path)
@@ -48,7 +48,8 @@ impl Login {
         Ok(entry(&file, image).map(Self::read))
     }
 
-    /// Takes `user:password`, the same in base64, or a secret without a user.
+    /// Parses `secret`, which is `user:password`, the same pair in base64, or a password without a
+    /// user name.
     fn read(secret: &str) -> Self {
         let decoded = STANDARD
             .decode(secret)
@@ -63,7 +64,9 @@ impl Login {
     }
 }
 
-/// The `auth` of the most specific key that covers `image` (containers-auth.json(5)).
+/// Returns the `auth` value for `image` from a credentials file (containers-auth.json(5)). The keys
+/// of the file's `auths` object name a registry, a namespace or a repository, and the most specific
+/// key that matches `image` wins.
 fn entry<'a>(file: &'a Value, image: &Reference) -> Option<&'a str> {
     let wanted = format!("{}/", image.repository);
     let covering = file["auths"]
@@ -84,7 +87,8 @@ fn entry<'a>(file: &'a Value, image: &Reference) -> Option<&'a str> {
     covering.max_by_key(|(rank, _)| *rank).map(|(_, auth)| auth)
 }
 
-/// Docker Hub has three host names.
+/// Normalizes the host name of a registry. Docker Hub has three host names, which all become
+/// `docker.io`.
 fn registry_name(host: &str) -> String {
     match &*host.to_ascii_lowercase() {
         "index.docker.io" | "registry-1.docker.io" => "docker.io".to_owned(),
@@ -92,8 +96,9 @@ fn registry_name(host: &str) -> String {
     }
 }
 
-/// Returns a client that satisfies the `challenge` ([`crate::web::WebError::challenge`]) with which
-/// `registry` refused a request of `web`.
+/// Returns a client that is authenticated at `registry`. `challenge`
+/// ([`crate::web::WebError::challenge`]) is the `WWW-Authenticate` header with which the registry
+/// refused a request from the client `web`.
 pub(super) async fn authenticate(
     web: &Web,
     registry: &WebAddress,
@@ -119,8 +124,8 @@ pub(super) async fn authenticate(
             .find(|(key, _)| key.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.to_unescaped())
     };
-    // Prefer the scope from the challenge, because after a redirect the repository has another
-    // name.
+    // Prefer the token scope that the challenge names. After a redirect, the repository's name
+    // differs from the name in `image`.
     let scope =
         parameter("scope").unwrap_or_else(|| format!("repository:{}:pull", image.repository));
     let query = form_urlencoded::Serializer::new(String::new())
@@ -154,7 +159,8 @@ mod tests {
     use proptest::prelude::*;
     use serde_json::json;
 
-    /// The key that is chosen for `image`.
+    /// Builds a credentials file whose `auths` object has these `keys`, and returns the key that
+    /// `entry` chooses for `image`.
     fn chosen(keys: &[&str], image: &str) -> Option<String> {
         let auths: Value = keys
             .iter()

@@ -39,8 +39,9 @@ impl Descriptor {
         Some(as_linux(&self.platform.as_ref()?.architecture)).filter(|name| !name.is_empty())
     }
 
-    /// Returns the preference of this entry, where lower is better, or `None` for an unsupported
-    /// disk type. An entry without the annotation may be a disk or a container, and ranks last.
+    /// Returns the rank of this index entry, where lower is better, or `None` for an unsupported
+    /// disk type. An entry without the annotation `disktype` could be a disk or a container, and
+    /// ranks last.
     fn rank(&self) -> Option<usize> {
         match self
             .annotations
@@ -62,7 +63,7 @@ fn as_linux(architecture: &str) -> &str {
     }
 }
 
-/// The entry of an index for a machine with this `cpu_arch`.
+/// Chooses the entry of an OCI image index that suits a machine with this `cpu_arch`.
 pub(super) fn choose<'a>(
     entries: &'a [Descriptor],
     cpu_arch: Option<&str>,

@@ -29,7 +29,7 @@ use std::sync::Arc;
 /// Maximum size of a manifest: the size that the OCI specification expects registries to accept.
 const MANIFEST_BYTES_MAX: usize = 4 << 20;
 /// Maximum number of manifests that are read on the way from a reference to its file. An index can
-/// list other indexes, but even one such level is rare.
+/// list other indexes, but even one level of such nesting is rare.
 const DEPTH_MAX: usize = 3;
 /// Maximum length of the reason in an error. The reason can quote text from a registry, and is
 /// stored in the node's record.

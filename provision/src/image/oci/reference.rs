@@ -1,10 +1,12 @@
-//! [`Reference`]: what follows `oci://`: `host[:port]/repository[:tag][@digest]`.
+//! [`Reference`]: the part of an image URL after `oci://`, in the form
+//! `host[:port]/repository[:tag][@digest]`.
 
 use crate::image::checksum::{Algorithm, Checksum};
 use crate::web::WebAddress;
 use std::fmt;
 
-/// Longest reference: a name has up to 255 characters, a tag 128, a digest 135.
+/// Maximum length of a reference. The name (host and repository) has up to 255 characters, the tag
+/// 128 and the digest 135, and there are two separators.
 const CHARS_MAX: usize = 520;
 
 /// An image in a registry.

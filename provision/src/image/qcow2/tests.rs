@@ -14,8 +14,9 @@ use std::process::Command;
 const CLUSTER: usize = 512;
 const SIZE: usize = 4 * CLUSTER + 100;
 
-/// Returns a qcow2 file and the disk in it. The disk has five clusters: data, compressed data,
-/// zeros by flag, a hole, and a short last one. The tables are in clusters 1 and 2 of the file.
+/// Returns a qcow2 file and the content of its virtual disk. The disk has five clusters: plain
+/// data, compressed data, a cluster with the `ZEROS` flag, an unallocated cluster, and a short last
+/// cluster. The first-level and second-level tables are in clusters 1 and 2 of the file.
 fn image() -> (Vec<u8>, Vec<u8>) {
     let mut file = vec![0; 7 * CLUSTER];
     let mut put = |at: usize, bytes: &[u8]| file[at..at + bytes.len()].copy_from_slice(bytes);
@@ -30,8 +31,8 @@ fn image() -> (Vec<u8>, Vec<u8>) {
     flate2::Compress::new(flate2::Compression::fast(), false)
         .compress_vec(&[7; CLUSTER], &mut packed, flate2::FlushCompress::Finish)
         .unwrap();
-    // Compressed data may begin anywhere; this begins in the middle of a sector and ends in the
-    // next one.
+    // Compressed data can begin at any offset. Here it begins three bytes before the end of a
+    // sector, and ends in the next sector.
     let at = 5 * CLUSTER - 3;
     let entries = [
         3 * CLUSTER as u64,
@@ -123,14 +124,16 @@ proptest! {
     }
 }
 
-/// Images that QEMU converts from a disk are read back as that disk.
+/// Converts a raw disk to qcow2 with QEMU, and checks that reading the image gives the raw disk
+/// again.
 #[test]
 fn images_of_qemu_are_read_byte_by_byte() {
     let dir = tempfile::tempdir().unwrap();
     let raw = dir.path().join("raw");
     let mut disk = vec![0_u8; 9 << 20];
     for (n, byte) in disk.iter_mut().enumerate() {
-        // Noise, text and holes, in stretches that no cluster size divides.
+        // Alternate between noise, text and zeros. The length of each stretch is not a multiple of
+        // any cluster size.
         *byte = match n / 300_007 % 3 {
             0 => (n.wrapping_mul(2_654_435_761) >> 13) as u8,
             1 => b"all work and no play "[n % 21],

@@ -1,4 +1,5 @@
-//! Generated `Range` headers, compared byte by byte with RFC 9110 §14.1.2.
+//! Property tests that parse generated `Range` headers, and check for each byte of the file that it
+//! is selected exactly when RFC 9110 §14.1.2 says so.
 
 use super::{RequestedRange, read};
 use proptest::option::of;

@@ -5,7 +5,8 @@ use percent_encoding::percent_decode_str;
 use proptest::collection::btree_set;
 use proptest::prelude::*;
 
-/// Generates a port from few VLAN IDs, so that two ports are often equal.
+/// Generates the VLANs of a switch port. There are only a few possible VLAN IDs, so that two
+/// generated ports are often equal.
 fn port() -> impl Strategy<Value = PortVlans> {
     let native = proptest::option::of(1..4_u16);
     (native, btree_set(1..5_u16, 0..4)).prop_map(|(native, tagged)| PortVlans {

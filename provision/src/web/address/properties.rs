@@ -1,5 +1,5 @@
-//! Property tests of URLs: each part is parsed correctly, and no secret is shown or sent to another
-//! host.
+//! Property tests of URLs: each part is parsed correctly, no password or signature is displayed,
+//! and none is sent to another host after a redirect.
 
 use super::WebAddress;
 use proptest::option::of;
@@ -7,7 +7,8 @@ use proptest::prelude::*;
 
 const HOST: &str = "([a-z]{1,5}|10\\.0\\.0\\.1|\\[::1\\])(:[1-9][0-9]{0,3})?";
 const PATH: &str = "(/[a-z.:@%]{0,4}){1,3}";
-/// Only secrets have upper-case letters.
+/// The pattern for `user:password`. In these tests only secrets have upper-case letters, which is
+/// how `has_secret` detects them.
 const LOGIN: &str = "[A-Z]{1,3}(:[A-Z][A-Z:@!]{0,4})?";
 
 fn has_secret(text: &str) -> bool {

@@ -1,8 +1,8 @@
-//! Checks that the modules of a crate have no import cycles, so that each can be read after the
-//! modules that it imports.
+//! Checks that the modules of a crate have no import cycles, so that each module can be read after
+//! the modules that it imports.
 //!
-//! A module may import from its parents. A name that a module only re-exports belongs to the module
-//! that defines it.
+//! Imports from a parent module are not counted. An import of a re-exported name counts as an
+//! import from the module that defines the name.
 
 use super::Finding;
 use super::tree::Tree;
@@ -36,11 +36,11 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     findings
 }
 
-/// For each module, the paths that it uses from its own crate, each with whether it is only
-/// re-exported.
+/// For each module, the paths that it uses from its own crate. The flag is true if the module only
+/// re-exports the path.
 type Names<'a> = BTreeMap<Path<'a>, Vec<(Path<'a>, bool)>>;
 
-/// Returns the modules that each module imports from, except its parents.
+/// Returns, for each module, the modules that it imports from. Its parent modules are left out.
 fn imports<'a>(modules: &BTreeMap<Path<'a>, &'a str>) -> BTreeMap<Path<'a>, BTreeSet<Path<'a>>> {
     let mut names = Names::new();
     for (module, code) in modules {
@@ -60,8 +60,8 @@ fn imports<'a>(modules: &BTreeMap<Path<'a>, &'a str>) -> BTreeMap<Path<'a>, BTre
     names.iter().map(homes).collect()
 }
 
-/// Returns the paths that `code` uses, each with whether it is re-exported. They may include paths
-/// of other crates.
+/// Returns the paths that `code` uses, including paths of other crates. The flag is true if `code`
+/// re-exports the path.
 fn used(code: &str) -> Vec<(Path<'_>, bool)> {
     let mut used = Vec::new();
     for start in ["use ", "crate::", "super::"] {
@@ -138,7 +138,7 @@ fn from_root<'a>(
     }
 }
 
-/// The module that defines a name, after at most `steps` re-exports.
+/// Returns the module that defines `name`. Follows at most `steps` re-exports to find it.
 fn defining_module<'a>(name: &[&'a str], names: &Names<'a>, steps: u8) -> Option<Path<'a>> {
     let (module, rest) = (0..=name.len())
         .rev()

@@ -1,8 +1,10 @@
-//! Checks that the reference of `driver_info` has all keys that the code reads.
+//! Checks that the documentation of `driver_info` lists every key that the code reads from that
+//! field.
 //!
-//! The sources are searched as text. A function that reads `driver_info` is assumed to read every
-//! `snake_case` string that it contains, directly or through a constant of its file. A key that is
-//! built at run time, or passed in by another function, is not detected.
+//! The sources are searched as text. If a function reads `driver_info`, every `snake_case` string
+//! in the function is assumed to be a key. So is the value of a constant of the same file that the
+//! function uses. A key that is built at run time, or passed in by another function, is not
+//! detected.
 
 use super::Finding;
 use super::tree::Tree;
@@ -14,7 +16,7 @@ const READS: &[&str] = &["driver_info.to_map()", "driver_info[", "driver_info]"]
 /// The folder of the `driver_info` parsers. All functions in it count as readers.
 const PARSERS: &str = "model/src/driver/";
 
-/// Strings in such functions that are not keys.
+/// Strings that occur in functions that read `driver_info`, but are not keys of `driver_info`.
 const NOT_KEYS: &[&str] = &["vnc_host", "vnc_port"];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {

@@ -1,8 +1,10 @@
-//! Checks that crates depend on each other, and on confined libraries, only as the layering allows.
+//! Checks that crates depend on each other only as the layering allows, and that certain
+//! third-party libraries (`CONFINED`) are used only by certain crates.
 //!
-//! `model <- config <- bmc, compute, deploy, cluster, actors, api <- the binary and the chaos
-//! tests`. Crates of the same layer are connected through `model::port`. A simulator is one layer
-//! above its client, whose tests use it.
+//! The layers, from the lowest: `model <- config <- bmc, compute, deploy, cluster, actors, api <-
+//! the binary and the chaos tests`. Crates of the same layer call each other only through the
+//! traits in `model::port`. A simulator crate is one layer above the crate of the matching client,
+//! although the tests of that client use the simulator.
 
 use super::Finding;
 use super::tree::Tree;
@@ -79,7 +81,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("flate2", &["baton-provision", "baton-bmc"]),
 ];
 
-/// Libraries that `model` must not depend on, because it only decides and performs no I/O.
+/// Libraries that the crate `model` must not depend on, because `model` is pure logic without I/O.
 const NEVER_IN_MODEL: &[&str] = &[
     "tokio",
     "tokio-util",

@@ -1,5 +1,5 @@
-//! Checks that each version of a stored format has a test that freezes its bytes:
-//! `cluster/tests/it/format/v01.rs` and so on.
+//! Checks that each version of a storage format has a golden test, which fails if the encoded bytes
+//! change: `cluster/tests/it/format/v01.rs` and so on.
 
 use super::Finding;
 use super::tree::Tree;
@@ -23,7 +23,8 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
         .collect()
 }
 
-/// The version in `pub const VOTE: Self = Self(0x0201);`, which is the low byte.
+/// Parses a line such as `pub const VOTE: Self = Self(0x0201);` and returns the format version,
+/// which is the low byte of the number.
 fn version(line: &str) -> Option<u8> {
     let (_, schema) = line.split_once(": Self = Self(0x")?;
     u8::from_str_radix(schema.strip_suffix(");")?.get(2..)?, 16).ok()

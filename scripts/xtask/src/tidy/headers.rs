@@ -1,4 +1,5 @@
-//! Checks that every Rust file starts with a `//!` comment, which states its responsibility.
+//! Checks that every Rust file starts with a `//!` comment. That comment is meant to say what the
+//! file is responsible for.
 
 use super::Finding;
 use super::tree::Tree;

@@ -1,6 +1,6 @@
-//! Checks that every dependency has a licence that `deny.toml` allows. `cargo deny` also reads the
-//! licence texts and looks for banned crates, but takes minutes to install, so it runs only in the
-//! nightly job.
+//! Checks that every dependency has a licence that `deny.toml` allows. `cargo deny` checks more: it
+//! also reads the licence texts and looks for banned crates. But it takes minutes to install, so it
+//! runs only in the nightly CI job.
 
 use super::Finding;
 use anyhow::{Context as _, ensure};

@@ -1,6 +1,7 @@
-//! `tidy`: rules of this repository that neither the compiler nor clippy checks, one file each.
+//! `tidy`: rules of this repository that neither the compiler nor clippy checks. Each rule has its
+//! own module.
 //!
-//! Each rule reads the files as text and returns findings. None of them writes.
+//! A rule reads the repository's files as text and returns findings. No rule changes a file.
 
 mod circles;
 mod driver_keys;

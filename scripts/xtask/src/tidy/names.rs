@@ -1,5 +1,6 @@
-//! Checks that the names in production code avoid words for which a standard term exists. Strings
-//! and comments are not checked, because stored data and the API must keep their words.
+//! Checks that identifiers in production code contain none of the words in `WORDS`, for which
+//! standard terms exist. Strings and comments are not checked, because names in stored data and in
+//! the API must not change.
 
 use super::Finding;
 use super::tree::Tree;
@@ -28,7 +29,8 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     findings
 }
 
-/// Reduces Rust source to the words of its names, separated by spaces. Line breaks are kept.
+/// Reduces Rust source to the words that make up its identifiers, separated by spaces. Line breaks
+/// are kept.
 fn code_words(mut text: &str) -> String {
     let mut words = String::new();
     while let Some(first) = text.chars().next() {

@@ -1,4 +1,5 @@
-//! Checks that every error code has a page under `docs/reference/errors`, and every page a code.
+//! Checks that every error code has a page under `docs/reference/errors`, and that every page there
+//! belongs to an existing code.
 
 use super::Finding;
 use super::tree::Tree;

@@ -39,15 +39,16 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     findings
 }
 
-/// Whether a word can only mean a file or folder of the repository.
+/// Whether `word` is certainly a path in the repository: it starts with one of the top-level
+/// folders `tops` and has no special characters.
 fn is_path(word: &str, tops: &BTreeSet<&str>) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-/".contains(c);
     let top = word.split_once('/').map(|(top, _)| top);
     top.is_some_and(|top| tops.contains(top)) && word.chars().all(is_plain)
 }
 
-/// Returns the targets of the links in `text` that are sources or pages, each as a path from the
-/// root and an anchor.
+/// Returns the targets of the links in `text` that point to Rust or Markdown files of the
+/// repository. Each target is a path from the repository's root, with an optional anchor.
 pub(super) fn linked<'a>(
     page: &'a str,
     text: &'a str,
@@ -78,7 +79,8 @@ fn from_root(page: &str, target: &str) -> String {
     parts.join("/")
 }
 
-/// An anchor is its heading in lower case, without punctuation, and with hyphens for spaces.
+/// Whether `text` has a heading with this anchor. The anchor of a heading is its text in lower
+/// case, without punctuation, and with hyphens for spaces.
 fn has_heading(text: &str, anchor: &str) -> bool {
     let mut headings = text.lines().filter(|line| line.starts_with('#'));
     headings.any(|line| {

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 
 const FOLDER: &str = "tests/released/";
 
-/// Releases that are named after their commits, with the version that they report.
+/// Releases whose folders are named after a commit instead of a version, each with the version that
+/// its binary reports.
 const BY_COMMIT: &[(&str, &str)] = &[("c7da276", "0.1.0"), ("011b929", "0.1.0")];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {

@@ -69,7 +69,7 @@ impl Tree {
         self.files().filter(|(path, _)| path.ends_with(".rs"))
     }
 
-    /// Rust sources of the crates without their tests.
+    /// The Rust sources without test files, examples and `tests` modules.
     pub(crate) fn production(&self) -> impl Iterator<Item = (&str, &str)> {
         let is_test = |path: &str| {
             let mut parts = path.trim_end_matches(".rs").split('/');

@@ -4,8 +4,8 @@
 use super::Finding;
 use super::tree::Tree;
 
-/// The forbidden strings, each with the reason. They are split in two so that this file does not
-/// match itself.
+/// The forbidden strings, each with the reason why it is forbidden. Each string is split in two so
+/// that the check does not find it in this file.
 const WORDS: &[(&str, &str, &str)] = &[
     (
         "/ho",

@@ -99,7 +99,8 @@ fn check_configdrive(call: &Call, arguments: &Arguments) -> Result<(), ApiError>
         }
         // A URL; base64 cannot contain `://`.
         Some(Value::String(text)) if text.contains("://") => Ok(()),
-        // The drive may have 64 MiB, so its content is checked later.
+        // A config drive can be as large as 64 MiB, so only the characters are checked here. The
+        // content is checked later.
         Some(Value::String(text)) if text.bytes().all(is_base64) => Ok(()),
         None => Ok(()),
         Some(Value::String(_)) => Err(ApiError::bad(

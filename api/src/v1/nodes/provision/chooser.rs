@@ -13,8 +13,9 @@ use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{is_for_children, named_children};
 use serde_json::{Map, Value};
 
-/// The arguments with lists of steps, and the policy action for callers who list steps themselves
-/// instead of using a runbook (Ironic `api/controllers/v1/node.py`, `provision`).
+/// Each request argument that holds a list of steps, with the policy action that a caller needs to
+/// list such steps directly instead of using a runbook (Ironic `api/controllers/v1/node.py`,
+/// `provision`).
 const STEPS: [(&str, Option<Action>); 3] = [
     (
         "clean_steps",
@@ -30,7 +31,7 @@ const STEPS: [(&str, Option<Action>); 3] = [
 /// The source of a request's steps.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum StepSource {
-    /// The caller names them.
+    /// The caller lists the steps in the request.
     Caller,
     /// A runbook that a project has made for itself.
     Project,
@@ -116,7 +117,8 @@ pub(super) fn check_choice(
     Ok(())
 }
 
-/// Checks that the caller may run the steps with `execute_on_child_nodes` on the child nodes.
+/// Some steps have `execute_on_child_nodes`. Checks that the caller is allowed to run those steps
+/// on the child nodes.
 pub(super) fn check_children(
     cluster: &Cluster,
     call: &Call,

@@ -28,8 +28,8 @@ use tokio_rustls::TlsAcceptor;
 const BODY_MAX: usize = 16 * 1024;
 /// A TLS handshake that takes longer is abandoned.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(30);
-/// How long a silent BMC keeps a connection: longer than any client waits (Ironic's read timeout is
-/// 60 s).
+/// How long a BMC with the `Silent` fault keeps a connection open. This is longer than any client
+/// waits (Ironic's read timeout is 60 s).
 const SILENCE_MAX: Duration = Duration::from_secs(300);
 /// If the simulated network switch drops a TCP segment this many times in a row, the connection is
 /// closed.

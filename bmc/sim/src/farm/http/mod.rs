@@ -1,5 +1,6 @@
-//! TCP listeners for Redfish: HTTP/1.1 with or without TLS. A listener serves one BMC, or all BMCs,
-//! distinguished by address or path.
+//! The BMC simulator's TCP listeners for Redfish: HTTP/1.1 with or without TLS. A listener serves
+//! either one BMC or all BMCs. In the second case, the destination IP address or the URL path
+//! selects the BMC.
 
 mod connection;
 mod response;
@@ -28,7 +29,7 @@ const BACKLOG: i32 = 4096;
 /// Delay after a failed accept (out of file descriptors), so that the listener does not spin.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// How the machine of a connection is found.
+/// How a listener determines which machine a connection is for.
 #[derive(Clone, Copy)]
 enum Routing {
     Fixed(u32),

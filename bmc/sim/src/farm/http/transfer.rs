@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Bytes kept of each end: enough for the part headers of a multipart form and the first line of
-/// its file.
+/// Number of bytes kept of the beginning of a body, and also of its end. That is enough for the
+/// part headers of a multipart form and the first line of the uploaded file.
 const END_BYTES: usize = 1024;
 /// Read timeout; the value is that of common HTTP servers.
 const SILENCE_MAX: Duration = Duration::from_secs(60);

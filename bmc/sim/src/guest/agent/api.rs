@@ -1,4 +1,5 @@
-//! The HTTP API of the simulated agent (`ironic_python_agent/api/app.py`, `extensions/base.py`).
+//! The HTTP API of the simulated deploy agent. It imitates `ironic_python_agent/api/app.py` and
+//! `extensions/base.py` of the real agent.
 
 use super::super::Guest;
 use super::super::boot::send_request;
@@ -26,7 +27,8 @@ const BODY_BYTES_MAX: usize = 16 << 20;
 /// between attempts; the simulation pauses only for `DOWNLOAD_PAUSE`.
 const DOWNLOADS_MAX: u32 = 10;
 const DOWNLOAD_PAUSE: Duration = Duration::from_millis(200);
-/// How long the API still responds after `system.lockdown` (`serve_ipa_api` in `agent.py`).
+/// How long the API still responds after the command `system.lockdown` (see `serve_ipa_api` in the
+/// real agent's `agent.py`).
 const LOCKDOWN_DELAY: Duration = Duration::from_millis(100);
 
 /// The error of a command, as the API returns it.

@@ -1,5 +1,5 @@
-//! The differences between versions of ironic-python-agent that a conductor can observe, taken from
-//! the source code of those versions.
+//! The differences between versions of ironic-python-agent that a conductor can observe. They are
+//! taken from the agent's source code, to which the `.py` file names below refer.
 
 use serde_json::{Value, json};
 
@@ -20,7 +20,7 @@ pub enum AgentVersion {
 
 use AgentVersion::{V9, V11, V13};
 
-/// The table of the agent's steps; the file's first lines describe the format.
+/// The table of the agent's steps. The first lines of `steps.txt` describe the format.
 const STEPS: &str = include_str!("steps.txt");
 
 impl AgentVersion {
@@ -33,7 +33,7 @@ impl AgentVersion {
         }
     }
 
-    /// Whether the agent posts its inventory with a JSON `Content-Type` (since 9.9.0,
+    /// Whether the agent posts its inventory with a JSON `Content-Type` (from version 9.9.0,
     /// `inspector.py`).
     pub(super) fn declares_inventory(self) -> bool {
         self >= V11
@@ -44,13 +44,14 @@ impl AgentVersion {
         self >= V11
     }
 
-    /// Whether it has the extension `system`, with the command `lockdown` (`extensions/system.py`).
+    /// Whether the agent has the extension `system`, with the command `lockdown`
+    /// (`extensions/system.py`).
     pub(super) fn locks_down(self) -> bool {
         self >= V11
     }
 
-    /// Returns the error type for an image download that fails with a status below 500 (fatal since
-    /// 11.6.0, `standby.py`).
+    /// Returns the error type for an image download that fails with an HTTP status below 500. From
+    /// version 11.6.0, the agent treats that failure as fatal (`standby.py`).
     pub(super) fn missing_image(self) -> &'static str {
         if self >= V13 {
             "ImageDownloadFatalError"
@@ -83,8 +84,9 @@ impl AgentVersion {
             let mut shown = json!({
                 "interface": interface, "step": step, "priority": priority, "reboot_requested": false,
             });
-            // Only a step that is available in cleaning has the field `abortable`. Such a step also
-            // has the field when it is listed for servicing.
+            // The field `abortable` appears only on steps that are available in cleaning. Those
+            // steps have the field in the lists for cleaning and servicing, but not in the list for
+            // deployment.
             if clean != "-" && flow != "deploy" {
                 shown["abortable"] = true.into();
             }

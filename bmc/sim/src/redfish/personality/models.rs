@@ -17,8 +17,9 @@ pub const IDRAC9_5: Personality = Personality {
     ..IDRAC
 };
 
-/// Dell iDRAC 10: like `IDRAC9_5`, and the boot override is only in the `Settings` resource
-/// (ansible-collections/community.general issue 11297; dell/iDRAC-Redfish-Scripting issue 324).
+/// Dell iDRAC 10. It has the quirks of `IDRAC9_5`. In addition, the boot override is only in the
+/// `Settings` resource (ansible-collections/community.general issue 11297;
+/// dell/iDRAC-Redfish-Scripting issue 324).
 pub const IDRAC10: Personality = Personality {
     name: "dell-idrac10",
     model: "PowerEdge R770",
@@ -99,9 +100,9 @@ pub const AMI: Personality = Personality {
     ..GENERIC
 };
 
-/// Cisco UCS X and C845A. Some virtual drives are reserved for the virtual console: they either
-/// lack the `InsertMedia` action or refuse it. The usable drives list only the media type `DVD`
-/// (Ironic release notes handle-dvd-only-vmedia and cisco-c845a-vmedia-fix).
+/// Cisco UCS X and C845A. Some virtual drives are reserved for the virtual console. Those drives
+/// either lack the `InsertMedia` action or refuse it. The usable drives list only the media type
+/// `DVD` (Ironic release notes handle-dvd-only-vmedia and cisco-c845a-vmedia-fix).
 pub const CISCO: Personality = Personality {
     name: "cisco",
     vendor: "Cisco Systems Inc",

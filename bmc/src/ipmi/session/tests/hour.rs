@@ -26,8 +26,8 @@ const NODES: u64 = 100;
 const INTERVAL: Duration = Duration::from_secs(60);
 const LOSS: f64 = 0.05;
 
-/// One node with all components between it and its machine. Machines share no bottleneck, so each
-/// is simulated separately.
+/// One node, together with all the components through which baton reads its machine. Machines share
+/// no bottleneck, so each node is simulated separately.
 struct NodeHarness {
     world: World,
     core: NodeCore,

@@ -1,4 +1,5 @@
-//! Interruptions of a running flow: the operator aborts it, breaks its lock, or sets maintenance.
+//! Interruptions of a running provisioning operation (a "flow"). The simulated operator aborts the
+//! flow, forcibly releases ("breaks") the node's lock, or sets maintenance.
 
 use super::{FLOW_LIMIT_MS, Operator};
 use crate::blackbox::flows::{Flow, Interruption, Kind, is_final, state};
@@ -6,13 +7,13 @@ use crate::blackbox::history::Ms;
 use crate::blackbox::http::{HttpResult, NoResponse};
 use serde_json::{Value, json};
 
-/// The text in `waiting_for` while baton waits for the result of a job whose task it has not
-/// recorded.
+/// The text that the admin API shows in `waiting_for` if baton has sent a firmware or RAID job but
+/// has not recorded the BMC's task for it. baton then does not know whether the BMC got the job.
 const LOST_JOB: &str = "the response to the command was lost";
-/// How long the operator tolerates that text. If the BMC got a RAID job, its result appears within
-/// 2 s.
+/// How long the operator waits while baton shows `LOST_JOB`, before breaking the lock. If the BMC
+/// did get a RAID job, the job's result appears within 2 s.
 const LOST_JOB_MS: Ms = 10_000;
-/// The reason for maintenance and broken locks.
+/// The reason that the operator gives when setting maintenance or breaking a lock.
 const REASON: &str = "chaos";
 
 #[derive(Clone, Copy)]
@@ -26,7 +27,8 @@ enum Action {
 #[derive(Default)]
 pub(super) struct Plan {
     action: Option<Action>,
-    /// The earliest time of the interruption. In a flow with jobs, it also waits until a job runs.
+    /// The earliest time of the interruption. In a flow with firmware or RAID jobs, the operator
+    /// also waits until a job is running.
     at: Ms,
     /// When the maintenance is to end.
     maintenance_until: Ms,
@@ -40,8 +42,8 @@ const fn is_refused(response: &HttpResult) -> bool {
 }
 
 impl Operator<'_> {
-    /// Plans the interruption of a flow. A third of the flows are interrupted, but none while a
-    /// request for the machine is held back.
+    /// Plans the interruption of a flow. A third of the flows are interrupted, but none while the
+    /// simulated Neutron is delaying a request for this machine.
     pub(super) fn plan(&mut self, kind: Kind) -> Plan {
         let (actions, delay_max): (&[Action], _) = if kind.has_jobs() {
             // Flows with jobs never enter a waiting state, so they cannot be aborted.
@@ -115,8 +117,8 @@ impl Operator<'_> {
         (!is_refused(&response)).then_some(Interruption::Abort)
     }
 
-    /// Breaks the lock that the flow holds. The request names that lock (`intent`), so it cannot
-    /// break a later one.
+    /// Breaks the lock that the flow holds. The request identifies that lock by its ID (`intent`),
+    /// so a delayed request cannot break a later lock.
     async fn break_lock(&mut self) -> Option<Interruption> {
         let name = &self.node.name;
         let locks = self.member().admin("/admin/v1/locks").await?;

@@ -1,4 +1,5 @@
-//! The operator's preparations for a flow, and the request that starts it.
+//! What the simulated operator does to prepare a provisioning operation (a "flow"), and the request
+//! that starts the flow.
 
 use super::{BOOT_MS, Operator, POLL_MS, UNKNOWN_MS};
 use crate::blackbox::flows::{Kind, is_idle};
@@ -7,7 +8,8 @@ use crate::blackbox::world::pause;
 use baton_bmc_sim::activity::Device;
 use serde_json::{Value, json};
 
-/// How long a BMC writes firmware: long enough for a takeover and what follows it.
+/// How long a BMC takes to flash firmware. It is long enough for another conductor to take over the
+/// node and act on it during the flash.
 const FLASH_MS: Ms = 4000;
 
 fn step(interface: &str, step: &str, args: Value) -> Value {
@@ -72,7 +74,7 @@ impl Operator<'_> {
         Ok(step("firmware", "update", json!({"settings": [setting]})))
     }
 
-    /// Gives the machine to the other tenant.
+    /// Attaches the next tenant's VIF in place of the current one. Returns whether that succeeded.
     pub(super) async fn attach_next_vif(&mut self) -> bool {
         let previous = self.vif;
         self.vif = Some(previous.map_or(0, |vif| (vif + 1) % self.node.vifs.len()));
@@ -105,14 +107,15 @@ impl Operator<'_> {
                 .await
     }
 
-    /// Boots the machine from its disk if it is off, because only a machine that runs its own
-    /// system is adopted. Returns whether the machine now runs from its disk.
+    /// Boots the machine from its disk if it is off, because the tests adopt only machines that run
+    /// an installed operating system. Returns whether the machine now runs from its disk.
     async fn start_from_disk(&mut self) -> anyhow::Result<bool> {
         let journal = self.journal().await?;
         if journal.runs_from() == Some(Device::Disk) {
             return Ok(!journal.has_medium());
         }
-        // With `fast_track`, an agent may be running; such a machine has no system of its own.
+        // With `fast_track`, the machine can be running the deploy agent instead of an installed
+        // operating system. Such a machine is not adopted.
         if journal.runs_from().is_some() || journal.has_medium() {
             return Ok(false);
         }

@@ -15,9 +15,10 @@ pub(super) struct AcceptedEvent {
 #[derive(Default)]
 pub(super) struct Ledger {
     accepted: BTreeMap<Uuid, Vec<AcceptedEvent>>,
-    /// The requests whose response reached a live sender with access to the log.
+    /// The requests whose response reached the sending conductor while it was alive and connected
+    /// to the Raft log.
     answered: BTreeMap<u64, (u64, u64)>,
-    /// The events that the log marked as done.
+    /// The events that were marked as done in the Raft log.
     done: BTreeSet<(Uuid, u64)>,
     ended: BTreeMap<(Uuid, u64), usize>,
 }
@@ -31,7 +32,7 @@ impl Ledger {
         self.answered.insert(flight, sender);
     }
 
-    /// Records that these events are about to be marked as done in the log.
+    /// Records that these events are about to be marked as done in the Raft log.
     pub(super) fn done(&mut self, truth: &ClusterState, done: &[EventDone]) {
         for one in done {
             let accepted = self.accepted.get(&one.instance).map_or(0, Vec::len);
@@ -45,8 +46,8 @@ impl Ledger {
         }
     }
 
-    /// Checks all invariants. Returns the number of accepted events and of repeats among them, or
-    /// the violation.
+    /// Checks all invariants. Returns the number of accepted events, and how many of those were
+    /// repeated deliveries. If an invariant is violated, returns a description instead.
     pub(super) fn check(&self, truth: &ClusterState) -> Result<(usize, usize), String> {
         let (mut events, mut repeats) = (0, 0);
         for node in truth.nodes() {

@@ -9,7 +9,8 @@ use baton_model::machine::{AgentCall, CallResponse};
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::Ramdisk;
 
-/// Moves the node to its waiting state, and then polls the agent until the call is done.
+/// Moves the node to its waiting provision state (such as `clean wait`), and then polls the agent
+/// until the call is done.
 pub(super) fn call_agent(view: NodeView<'_>, call: AgentCall) -> StepResult {
     if view.node.provision_state.is_waiting() {
         perform(vec![agent::poll_agent(view, call)])
@@ -45,7 +46,8 @@ impl Step for AgentStep {
         run.done(changes)
     }
 
-    /// The agent keeps the results of the commands that it has run, so none is run twice.
+    /// The step can be resumed after a takeover: the agent keeps the results of its commands, so no
+    /// command is run twice.
     fn can_resume(&self) -> bool {
         true
     }

@@ -1,8 +1,8 @@
 //! The steps that change BIOS settings: send the change, restart the machine, and read the settings
 //! back. Source: Ironic `redfish/bios.py`.
 //!
-//! Values are stored and compared as text, as in Ironic's table of settings. The BMC is sent the
-//! user's original values.
+//! Values are stored and compared as text, as in Ironic's table of BIOS settings. The BMC receives
+//! them with the JSON types that the user has given.
 
 use super::{power, require_redfish};
 use crate::work::steps::step::{Outcome, Step, StepRequest, StepResult, StepRun, perform};
@@ -60,7 +60,8 @@ impl Step for ChangeBios {
             Self::Apply => {
                 let mut wanted = parse_args(&run.step).unwrap_or_default();
                 if read.is_last {
-                    // A password always reads as null, so it is always sent and cannot be verified.
+                    // The BMC always reports a password as null, so a password is always sent and
+                    // cannot be verified. Leave such settings out of the check after the restart.
                     let actual =
                         Value::Object(found.bios.as_ref().map(Json::to_map).unwrap_or_default());
                     wanted.retain(|name, _| actual[name].get("value") != Some(&Value::Null));
@@ -94,18 +95,21 @@ impl Step for ChangeBios {
         })
     }
 
-    /// Settings that are already applied are not sent again, and a second reset changes nothing.
+    /// The step can be resumed after a takeover: settings that are already applied are not sent
+    /// again, and a second factory reset changes nothing.
     fn can_resume(&self) -> bool {
         true
     }
 
-    /// A later read of the BIOS settings shows whether the machine was restarted.
+    /// An uncertain power command need not fail the step: the later read of the BIOS settings shows
+    /// whether the machine was restarted.
     fn verifies(&self, command: &BmcCommand) -> bool {
         matches!(command, BmcCommand::Power(_))
     }
 }
 
-/// Returns the settings of a step by name, or a message if they are malformed.
+/// Returns the BIOS settings that the step requests, keyed by name, or an error message if they are
+/// malformed.
 pub(super) fn parse_args(step: &Value) -> Result<Map<String, Value>, &'static str> {
     const SHAPE: &str =
         "needs args.settings, a list of objects with name and value of BIOS settings.";
@@ -129,7 +133,7 @@ fn unapplied(wanted: &Map<String, Value>, known: Option<&Json>) -> Vec<String> {
         .iter()
         .filter_map(|(name, value)| {
             let has = known.get(name).and_then(|setting| setting.get("value"));
-            // Clients write booleans in either case.
+            // Compare booleans case-insensitively: clients write both `true` and `True`.
             let same = match (has, as_text(value)) {
                 (Some(Value::String(has)), Some(Value::String(wants))) => {
                     *has == wants || (is_flag(has) && has.eq_ignore_ascii_case(&wants))

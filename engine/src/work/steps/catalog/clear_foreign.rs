@@ -1,5 +1,5 @@
-//! `raid.clear_foreign_configuration`: frees disks that carry RAID volumes which another controller
-//! has created. No other step frees such disks.
+//! `raid.clear_foreign_configuration`: frees *foreign* disks, which carry RAID volumes that another
+//! controller has created. No other step frees such disks.
 
 use super::{require_power_off, require_redfish};
 use crate::work::steps::job::{JobRun, check_disks_are_listed};
@@ -10,8 +10,8 @@ use baton_model::node::jobs::Jobs;
 use baton_model::node::power::PowerState;
 use serde_json::Value;
 
-/// This step does not store the machine's volumes in `raid_config`, because that would change what
-/// `raid.delete_configuration` deletes.
+/// Unlike the other RAID steps, this step does not store the machine's volumes in `raid_config`.
+/// Storing them would change what a later `raid.delete_configuration` deletes.
 pub(super) struct ClearForeign;
 
 impl Step for ClearForeign {
@@ -48,7 +48,8 @@ impl Step for ClearForeign {
         run.finish_stage(last)
     }
 
-    /// The record has the progress of each job.
+    /// The step can be resumed after a takeover, because the node record has the progress of each
+    /// BMC job.
     fn can_resume(&self) -> bool {
         true
     }
@@ -57,7 +58,8 @@ impl Step for ClearForeign {
 /// Returns the id of the controller that the step is limited to, if any. An error text is the rest
 /// of a sentence that begins with the name of the step.
 fn parse_args(step: &Value) -> Result<Option<String>, String> {
-    // A mistyped argument must not clear all controllers.
+    // Reject unknown arguments. Otherwise a mistyped `controller` would be ignored, and the step
+    // would clear all controllers.
     let mut given = step["args"].as_object().into_iter().flatten();
     if given.any(|(key, value)| key != "controller" || !value.is_string()) {
         return Err("takes only args.controller, the id of a RAID controller.".to_owned());

@@ -7,8 +7,8 @@ use crate::work::steps::step::{Step, StepResult, StepRun, perform};
 use baton_model::machine::{AgentCall, CallResponse, Network};
 use baton_model::node::power::PowerState;
 
-/// Boots the deploy agent. `FlowWork`, which runs the steps, boots the agent before any step that
-/// needs it, so this step is done as soon as it begins.
+/// The step that boots the deploy agent. It has nothing to do itself, because `FlowWork`, which
+/// runs the steps, boots the agent before any step that needs the agent.
 pub(super) struct BootRamdisk;
 
 impl Step for BootRamdisk {
@@ -23,7 +23,7 @@ impl Step for BootRamdisk {
     }
 }
 
-/// Makes the written disk bootable.
+/// Makes the disk bootable after the image has been written to it.
 pub(super) struct FinishDisk;
 
 impl Step for FinishDisk {

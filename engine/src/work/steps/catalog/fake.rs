@@ -40,7 +40,8 @@ impl Step for Instant {
     }
 }
 
-/// Releases the lock and leaves the node in its waiting state, until a callback reports the end.
+/// Releases the node's lock and leaves the node in its waiting provision state, until a callback
+/// reports that the step has ended.
 pub(super) struct AwaitCallback;
 
 impl Step for AwaitCallback {

@@ -1,7 +1,8 @@
-//! `firmware.update` and `management.update_firmware`: one BMC job for each file, verified against
-//! the firmware versions. Source of the arguments: Ironic `redfish/firmware_utils.py`.
+//! `firmware.update` and `management.update_firmware`: run one BMC job for each file, and verify
+//! each job by reading the firmware versions. Source of the arguments: Ironic
+//! `redfish/firmware_utils.py`.
 //!
-//! An update is restarted only if it is certain that the BMC never received the file.
+//! An update is attempted again only if it is certain that the BMC never received the file.
 
 use super::{require_power_off, require_redfish};
 use crate::work::steps::job::{JOB_LIMIT, JobRun, READY_LIMIT, RESULT_LIMIT};
@@ -18,15 +19,17 @@ use std::time::Duration;
 
 /// The maximum number of files in one step. A server has about a dozen components with firmware.
 const FILES_MAX: usize = 32;
-/// The longest `wait`, in seconds: several times the boot time of a server.
+/// The maximum value of a file's `wait` argument, in seconds: several times the boot time of a
+/// server.
 const WAIT_S_MAX: u64 = 3600;
 /// The longest file name that is sent to a BMC. Some accept only 255 characters for the whole URL.
 const NAME_MAX: usize = 100;
 /// How long to wait after an update of firmware whose version cannot be read: Ironic's
 /// `firmware_update_reboot_delay`.
 const UNVERIFIED_WAIT: Duration = Duration::from_secs(300);
-/// The maximum number of attempts to transfer one file to a BMC. The node's conductor serves the
-/// file, so a rolling restart of three conductors can break three attempts.
+/// The maximum number of attempts to transfer one file to a BMC. The conductor that manages the
+/// node serves the file, so a restart of that conductor breaks the transfer. A rolling restart of
+/// three conductors can break three attempts, which leaves a fourth.
 const TRANSFERS_MAX: u8 = 4;
 
 pub(super) struct UpdateFirmware;
@@ -73,7 +76,8 @@ impl Step for UpdateFirmware {
                     return Ok(Next::Fail(reason));
                 }
                 current.stage = Stage::Send;
-                // A component that is not recorded yet gets its initial version.
+                // Store the versions from before the update, so that a component that is not in the
+                // node record yet gets its initial version.
                 let versions = Findings {
                     firmware: found.firmware.clone(),
                     ..Findings::default()
@@ -105,7 +109,8 @@ impl Step for UpdateFirmware {
         Ok(Outcome::Pending(run.start_job(Vec::new())))
     }
 
-    /// The record has the progress of each job.
+    /// The step can be resumed after a takeover, because the node record has the progress of each
+    /// BMC job.
     fn can_resume(&self) -> bool {
         true
     }
@@ -185,11 +190,12 @@ fn verify(update: &Update, current: &CurrentJob) -> Vec<Action> {
         (Some(seconds), _) => Duration::from_secs(seconds),
         (None, Some(_)) => Duration::ZERO,
         (None, None) if update.component.is_some() => UNVERIFIED_WAIT,
-        // A file without a component may be a BIOS, which is written while the machine starts.
+        // If the step names no component, the file may be a BIOS, which is written while the
+        // machine starts. So wait long enough for that.
         (None, None) => RESULT_LIMIT,
     };
-    // If the BMC's task has not confirmed success, the BMC may still be writing, so the node's lock
-    // is kept for longer.
+    // If the BMC's task has not confirmed success, the BMC may still be writing firmware. So poll
+    // for longer, which keeps the node locked.
     let limit = if current.is_confirmed {
         RESULT_LIMIT
     } else {
@@ -281,7 +287,8 @@ fn check_update(update: &Update) -> Result<(), String> {
     }
 }
 
-/// Returns the sanitized file name. BMCs detect the kind of firmware by its extension.
+/// Returns the sanitized file name from the URL. The name matters because BMCs detect the kind of
+/// firmware by the file extension.
 fn file_name(update: &Update) -> String {
     let path = update
         .source
@@ -307,8 +314,8 @@ fn previous_version<'a>(update: &Update, before: &'a Versions) -> Option<(&'a St
     before.get_key_value(update.component.as_deref()?)
 }
 
-/// Returns an error if the BMC lists network cards but not the one that this file is for,
-/// because the update could not be verified.
+/// Returns an error if this file is for a NIC, and the BMC lists NICs but not that one. Such an
+/// update could not be verified.
 fn unknown_card(update: &Update, shown: &Versions) -> Option<String> {
     let is_card = |name: &&str| name.starts_with("nic:");
     let name = update.component.as_deref().filter(is_card)?;

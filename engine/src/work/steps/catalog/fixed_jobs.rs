@@ -1,5 +1,6 @@
-//! The management steps that send a fixed list of jobs and have no arguments: they restart the BMC,
-//! clear its job queue (Ironic `drac/management.py`), or change the UEFI secure boot keys.
+//! The management steps that send a fixed list of jobs to the BMC and have no arguments: they
+//! restart the BMC, clear its job queue (Ironic `drac/management.py`), or change the UEFI secure
+//! boot keys.
 
 use super::require_redfish;
 use crate::work::steps::job::{JobRun, READY_LIMIT};
@@ -9,8 +10,8 @@ use baton_model::machine::{Call, CallResponse, Job};
 use baton_model::node::jobs::{CurrentJob, Jobs};
 use std::time::Duration;
 
-/// How long to wait after a command that restarts the BMC. Before it goes down, the BMC keeps
-/// responding for up to half of this time.
+/// How long to wait after a command that restarts the BMC. A BMC keeps responding for up to 30 s
+/// before it goes down, so an earlier poll could mistake it for restarted.
 const BMC_SHUTDOWN_WAIT: Duration = Duration::from_secs(60);
 
 pub(super) struct FixedJobs(pub(super) &'static [Job]);
@@ -44,13 +45,15 @@ impl Step for FixedJobs {
         run.finish_stage(last)
     }
 
-    /// The record has the progress of each job.
+    /// The step can be resumed after a takeover, because the node record has the progress of each
+    /// BMC job.
     fn can_resume(&self) -> bool {
         true
     }
 }
 
-/// The result of these jobs cannot be read, so only the BMC's response or task confirms them.
+/// Returns the actions that verify a job. The effect of these jobs cannot be read back, so the only
+/// confirmation is the BMC's response to the command, or the state of its Redfish task.
 fn verify(job: &Job, current: &CurrentJob) -> Result<Vec<Action>, String> {
     match &current.receipt {
         Some(_) if *job == Job::RestartBmc => Ok(vec![

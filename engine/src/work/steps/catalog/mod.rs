@@ -101,17 +101,22 @@ pub(in crate::work) struct StepDefinition {
     /// The implementation of the interface that has this step, such as `redfish`.
     implementation: &'static str,
     pub(super) flows: &'static [Flow],
-    /// The priority in automated cleaning and in deployment. A step with 0 only runs on request.
+    /// The priority in automated cleaning and in deployment. A step with priority 0 runs only on
+    /// request.
     pub(super) priority: u64,
     pub(super) abortable: bool,
-    /// The feature level (the version of the features that all conductors support) that introduced
-    /// the step. A cluster with a lower level refuses a request with the step, because an older
-    /// conductor could not take the step over.
+    /// The feature level that introduced the step. The feature level is the version of the
+    /// cluster's data format, and is raised when all conductors know the new version. A cluster
+    /// with a lower level refuses a request with the step, because an older conductor could not
+    /// take the step over.
     pub(super) level: u32,
     /// If set, automated cleaning does not run this step, but the deploy agent's step of the same
-    /// name. The reason: most Redfish nodes have the RAID interface `redfish` by default. Without
-    /// this flag, the agent's step that deletes software RAID would resolve to the Redfish step and
-    /// delete the hardware RAID.
+    /// name.
+    ///
+    /// For example, the agent offers `raid.delete_configuration` to delete software RAID. Most
+    /// Redfish nodes have the RAID interface `redfish` by default, which has a step of that name
+    /// too. Without this flag, automated cleaning would run the Redfish step and delete the
+    /// hardware RAID.
     only_on_request: bool,
     pub(in crate::work) ramdisk: RamdiskRole,
     pub(in crate::work) step: &'static dyn AnyStep,
@@ -184,7 +189,8 @@ impl StepDefinition {
         self
     }
 
-    /// Returns the values of `interface` and `step` in Ironic's form of the step.
+    /// Splits the name into the values of the keys `interface` and `step` in Ironic's JSON form of
+    /// a step.
     pub(super) fn name_parts(&self) -> (&'static str, &'static str) {
         self.name.split_once('.').unwrap_or(("", self.name))
     }
@@ -203,7 +209,7 @@ pub fn all_steps() -> impl Iterator<Item = (String, &'static str, Flow)> {
     })
 }
 
-/// Returns the rows with the name of this step, of all implementations.
+/// Returns all rows that have the name of this step, whichever implementation they belong to.
 pub(super) fn rows_named(step: &Value) -> impl Iterator<Item = &'static StepDefinition> {
     let parts = (string_field(step, "interface"), string_field(step, "step"));
     ALL.iter().filter(move |row| row.name_parts() == parts)
@@ -239,7 +245,8 @@ pub(in crate::work) fn resolve(
     let row = row.filter(|row| !(is_automated && row.only_on_request));
     match row.filter(|row| !row.step.is_left_to_agent(node, step)) {
         Some(row) => row.flows.contains(&flow).then_some(row),
-        // Whether the agent has this step is only known once it has listed its steps.
+        // Assume that the deploy agent has this step. That can be checked only after the agent has
+        // listed its steps.
         None => (uses_agent(node) && !string_field(step, "interface").is_empty())
             .then_some(&AGENT_DEFINED),
     }
@@ -250,7 +257,8 @@ pub(super) fn is_agent_defined(node: &NodeRecord, flow: Flow, step: &Value) -> b
     resolve(node, flow, step).is_some_and(|row| std::ptr::eq(row, &AGENT_DEFINED))
 }
 
-/// Returns the slot that the `interface` of a step names, if that slot can have steps.
+/// Returns the `Slot` (kind of hardware interface) that the `interface` of a step names, if that
+/// kind of interface can have steps.
 fn slot_named(kind: &str) -> Option<Slot> {
     use Slot::{Bios, Deploy, Firmware, Management, Power, Raid, Vendor};
     let slots = [Bios, Deploy, Firmware, Management, Power, Raid, Vendor];
@@ -260,7 +268,8 @@ fn slot_named(kind: &str) -> Option<Slot> {
 /// Returns the implementation that the node uses for an interface.
 pub(super) fn interface_of<'a>(node: &'a NodeRecord, kind: &str) -> &'a str {
     match slot_named(kind) {
-        // Like `ramdisk`, a boot from a volume writes to no local disk.
+        // A boot from a volume writes to no local disk, so it uses the steps of the deploy
+        // interface `ramdisk`.
         Some(Slot::Deploy) if boots_from_volume(node) => RAMDISK,
         // Only whole-disk images are supported, so `autodetect` always means `direct`.
         Some(Slot::Deploy) if node.interfaces.deploy == DeployInterface::Autodetect => DIRECT,
@@ -269,7 +278,8 @@ pub(super) fn interface_of<'a>(node: &'a NodeRecord, kind: &str) -> &'a str {
     }
 }
 
-/// Whether the deploy agent cleans and services the node, and deploys it if necessary.
+/// Whether the node's deploy interface uses the deploy agent. Both `direct` and `ramdisk` use it
+/// for cleaning and service, and `direct` also for deployment.
 pub(in crate::work) fn uses_agent(node: &NodeRecord) -> bool {
     matches!(interface_of(node, "deploy"), DIRECT | RAMDISK)
 }

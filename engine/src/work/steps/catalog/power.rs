@@ -1,4 +1,4 @@
-//! The steps that switch a machine or its child nodes.
+//! The steps that power on, power off or reboot a machine or its child nodes.
 
 use crate::relatives::Relatives;
 use crate::work::steps::step::{Outcome, Step, StepRequest, StepResult, StepRun, perform};
@@ -14,8 +14,8 @@ pub(super) fn actions(view: NodeView<'_>, request: PowerRequest) -> Result<Vec<A
         let actions = plan::plan(view.node, request, None, Some(state), view.context.settings);
         actions.map_err(|refused| String::from(refused.text))
     };
-    // The actions of a reboot depend on the power state, and after a takeover the record may be
-    // out of date.
+    // The actions of a reboot depend on the power state, and the recorded state may be out of date
+    // after a takeover. So plan for both states, and let `IfPower` choose.
     let (on, off) = (from(PowerState::On)?, from(PowerState::Off)?);
     Ok(if on == off {
         on
@@ -55,8 +55,8 @@ impl Step for Switch {
         })
     }
 
-    /// A reboot is not resumed: the machine may have restarted already, and the user did not
-    /// request a second restart.
+    /// A conductor that takes the node over does not resume a reboot: the machine may have
+    /// restarted already, and the user did not request a second restart.
     fn can_resume(&self) -> bool {
         !self.0.is_reboot()
     }
@@ -102,7 +102,8 @@ impl Step for SwitchChildren {
         perform(vec![Action::relatives(targets, self.0, number, settings)])
     }
 
-    /// The conductors of the child nodes deduplicate the request by its id.
+    /// The step can be resumed after a takeover, because the conductors of the child nodes
+    /// deduplicate the power request by its id.
     fn can_resume(&self) -> bool {
         true
     }

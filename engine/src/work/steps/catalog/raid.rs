@@ -26,9 +26,9 @@ impl Step for ConfigureRaid {
         require_power_off(request)
     }
 
-    /// The agent builds software RAID. A step that has begun its BMC jobs is never left to the
-    /// agent: the jobs change `raid_config`, so `is_software` could give another answer in the
-    /// middle of the step.
+    /// A step for software RAID is left to the deploy agent. But a step that has begun its BMC jobs
+    /// never is: the jobs change `raid_config`, so `is_software` could give a different answer in
+    /// the middle of the step.
     fn is_left_to_agent(&self, node: &NodeRecord, step: &Value) -> bool {
         step.get(jobs::KEY).is_none() && layout::is_software(node, step)
     }
@@ -64,7 +64,8 @@ impl Step for ConfigureRaid {
         run.finish_stage(last)
     }
 
-    /// The record has the progress of each job.
+    /// The step can be resumed after a takeover, because the node record has the progress of each
+    /// BMC job.
     fn can_resume(&self) -> bool {
         true
     }

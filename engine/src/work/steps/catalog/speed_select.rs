@@ -24,7 +24,7 @@ impl Step for SpeedSelect {
     }
 }
 
-/// Returns one command for each socket, or a message that describes the invalid argument.
+/// Returns one command for each CPU socket, or a message that describes the invalid argument.
 fn commands(step: &Value) -> Result<Vec<BmcCommand>, &'static str> {
     let Some(profile @ ("0x00" | "0x01" | "0x02")) =
         step["args"]["intel_speedselect_config"].as_str()

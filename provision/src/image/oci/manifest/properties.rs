@@ -1,4 +1,5 @@
-//! Property tests of indexes: the chosen disk is the best one that suits the machine.
+//! Property tests of choosing a disk image from an OCI image index: the chosen image is the best
+//! one that suits the machine.
 
 use super::{Manifest, choose};
 use proptest::collection::vec;
@@ -8,7 +9,7 @@ use proptest::sample::select;
 use serde_json::json;
 use std::collections::BTreeSet;
 
-/// Architecture names, each with a number that is equal for aliases.
+/// Architecture names, each with a number. Names with the same number mean the same architecture.
 const ARCHITECTURES: &[(&str, u8)] = &[
     ("amd64", 1),
     ("x86_64", 1),
@@ -17,7 +18,8 @@ const ARCHITECTURES: &[(&str, u8)] = &[
     ("ppc64le", 3),
 ];
 
-/// Values of `disktype`, the best first. baton cannot write the last one.
+/// Values of the annotation `disktype`, the best first. baton cannot write disks of the last type,
+/// `hyperv`.
 const KINDS: [Option<&str>; 6] = [
     Some("qcow2"),
     Some("qemu"),

@@ -66,9 +66,11 @@ fn logical_disks(node: &NodeRecord, step: &Value) -> Vec<Value> {
     }
 }
 
-/// Whether the step is for software RAID, which the deploy agent handles. A deletion counts as
-/// software RAID unless the node's RAID configuration names a hardware volume: a user who has never
-/// requested a hardware volume does not expect to lose the volumes that the machine came with.
+/// Whether the step is for software RAID, which the deploy agent handles.
+///
+/// A deletion counts as software RAID unless the node's RAID configuration names a hardware volume.
+/// A user who has never requested a hardware volume does not expect to lose the volumes that the
+/// machine came with.
 pub(crate) fn is_software(node: &NodeRecord, step: &Value) -> bool {
     let is_soft = |disk: &Value| disk["controller"] == "software";
     let wanted = logical_disks(node, step);
@@ -124,8 +126,8 @@ pub(crate) fn parse_args(node: &NodeRecord, step: &Value) -> Result<Layout, Stri
     if disks.iter().filter(|disk| disk.is_root_volume).count() > 1 {
         return Err("can create only one root volume.".to_owned());
     }
-    // Place volumes with named physical disks first, so that no other volume takes those disks, and
-    // `MAX` sizes last, because they take the remaining space.
+    // Place volumes with named physical disks first, so that no other volume takes those disks.
+    // Place volumes of size `MAX` last, because they take the remaining space.
     disks.sort_by_key(|disk| {
         (
             disk.physical_disks.is_empty(),
@@ -234,7 +236,8 @@ impl Layout {
     pub(crate) fn jobs(&self, controllers: &[Controller]) -> Result<Vec<Job>, String> {
         let mut jobs = Vec::new();
         for controller in controllers.iter().filter(|_| self.deletes) {
-            // Some controllers delete only the last volume on a group of disks.
+            // Delete in reverse order: some controllers can delete only the last volume on a group
+            // of disks.
             let volumes = controller
                 .volumes
                 .iter()
@@ -291,7 +294,8 @@ impl Layout {
         }
         let may_convert =
             disk.physical_disks.contains(&drive.id) && disk.raid_type() != Volume::JBOD;
-        // If a volume lists none of the controller's disks, assume that it could be on any of them.
+        // If a volume lists none of the controller's disks, assume that the volume could be on any
+        // disk.
         let is_known = |path| controller.drives.iter().any(|one| &one.path == path);
         let volumes = controller.volumes.iter();
         let mut volumes = volumes.filter(|volume| {
@@ -307,7 +311,7 @@ impl Layout {
         drive.unfit.as_deref().or(used)
     }
 
-    /// Chooses the fewest and smallest free disks of one kind that are sufficient.
+    /// Chooses free disks of one kind for the logical disk: as few and as small as will suffice.
     fn choose<'a>(
         &self,
         disk: &'a LogicalDisk,

@@ -1,4 +1,5 @@
-//! Verifies RAID jobs against the volumes of a machine, and stores the volumes in the record.
+//! Checks whether a RAID job has had its effect on the machine's volumes, and stores the volumes in
+//! the node record.
 
 use super::layout::LEVELS;
 use crate::work::steps::raid_config;
@@ -109,7 +110,7 @@ pub(super) fn record(
     let mut node = node.clone();
     if let Some(previous) = previous {
         let mut properties = node.properties.to_map();
-        // Remove the root device hint only if it is that of the previous root volume. A different
+        // Remove the `root_device` hint only if it points to the previous root volume. Any other
         // hint was set by the operator, and can name a disk that still exists.
         if properties.get("root_device") == previous.get("root_device_hint") {
             properties.remove("root_device");

@@ -84,7 +84,8 @@ fn logical_disk() -> impl Strategy<Value = Value> {
     )
 }
 
-/// The name of each new volume is the index of its logical disk.
+/// Returns the jobs for these logical disks. Each new volume is named after the index of its
+/// logical disk.
 fn plan(disks: &[Value], deletes: bool, controllers: &[Controller]) -> Result<Vec<Job>, String> {
     let mut disks = disks.to_vec();
     for (n, disk) in disks.iter_mut().enumerate() {
@@ -145,7 +146,7 @@ fn check_volume(new: &NewVolume, disk: &Value, deletes: bool, controller: &Contr
 }
 
 proptest! {
-    // Most layouts are refused or do not fit.
+    // Run many cases, because most generated layouts are refused or do not fit.
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
     #[test]
