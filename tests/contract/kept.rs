@@ -1,15 +1,12 @@
-//! Compatibility checks. The data files in this directory list what other programs rely on, one
-//! item per line. For each file, a test collects the current items from the code and calls
-//! [`keep`]. This ensures that anything that worked in one version of baton works in every later
-//! one. CONTRIBUTING.md explains what to do when such a test fails.
+//! What programs rely on stands in the files beside this one, a line for each thing. A test of each kind reads them from the code and
+//! calls [`keep`]: what has worked in one version works in every later one. CONTRIBUTING.md says what to do when such a test fails.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Fails if an item that `file` lists no longer works, or if `file` does not list a current item.
+/// Fails if a line of `file` does not work any more, or if something new has no line yet.
 ///
-/// `today` has all current items. `works` returns whether an item that was listed for an earlier
-/// version still works.
+/// `today` is all that there is, and `works` tells whether a line of an earlier version still holds.
 pub(crate) fn keep(file: &str, today: &BTreeSet<String>, works: impl Fn(&str) -> bool) {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let path = here

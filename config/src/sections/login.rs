@@ -32,8 +32,7 @@ macro_rules! login_section {
             user_id: Option<String> = Nothing;
             /// Id of the application credential.
             application_credential_id: Option<String> = Nothing;
-            /// Name of the application credential. With a name instead of an id, the user must be
-            /// set too.
+            /// Name of the application credential. The user must be set too.
             application_credential_name: Option<String> = Nothing;
             /// Secret of the application credential.
             application_credential_secret: Option<Secret<String>> = Nothing;

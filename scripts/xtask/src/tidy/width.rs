@@ -8,7 +8,11 @@ const COLUMNS_MAX: usize = 100;
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for (path, text) in tree.rust() {
+    // A change in `tests/contract` signals a change of the contract, so that folder is left alone.
+    for (path, text) in tree
+        .rust()
+        .filter(|(path, _)| !path.starts_with("tests/contract/"))
+    {
         let mut is_code = false;
         for (line, number) in text.lines().zip(1..) {
             let Some(comment) = line.trim_start().strip_prefix("//") else {
