@@ -49,6 +49,7 @@ impl PowerAction {
 
 /// The arguments of `baton power`.
 #[derive(Debug, clap::Args)]
+#[group(skip)]
 pub struct PowerArgs {
     /// The power action.
     action: PowerAction,

@@ -63,8 +63,8 @@ impl Call {
         RequestId(self.request_id.to_str().unwrap_or_default().into())
     }
 
-    /// Returns 406 if the request's microversion is below 1.`since`. `since` is the version that
-    /// introduced a filter, value or verb that the request uses.
+    /// Returns 406 if the request's microversion is older than the one that introduced a filter,
+    /// value or verb that the request uses. `since` is the minor number of that microversion.
     pub(crate) fn require_version(&self, since: u16) -> Result<(), ApiError> {
         if self.version.has(since) {
             Ok(())

@@ -80,7 +80,7 @@ impl MemDisk {
         content.synced = synced;
     }
 
-    /// Makes the next sync fail. The writes that it should have made durable are lost.
+    /// Makes the next sync fail. Its writes stay buffered, so a power cut would lose them.
     pub fn fail_next_sync(&self) {
         self.content().fail_sync = true;
     }

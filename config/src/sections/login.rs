@@ -93,7 +93,7 @@ macro_rules! login_section {
         fixed because $reason:literal;
         { $($own:tt)* }
         $(
-            #[doc = $doc:literal]
+            $(#[doc = $doc:literal])+
             $key:ident: $kind:ty = $default:expr $(, $rule:ident $(($($argument:expr),*))?)*;
         )+
     ) => {
@@ -103,7 +103,7 @@ macro_rules! login_section {
             fixed because $reason;
             $($own)*
             $(
-                #[doc = $doc]
+                $(#[doc = $doc])+
                 $key: $kind = $default $(, $rule $(($($argument),*))?)*;
             )+
         }

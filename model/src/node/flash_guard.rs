@@ -1,6 +1,6 @@
-//! While a node's firmware is updated, no operation may run on its *relatives*: its parent node and
-//! its child nodes. The reason is that a DPU loses power when its server does, and a server can
-//! hang when its DPU restarts.
+//! While a node's firmware is updated, its *relatives* (its parent node and its child nodes) cannot
+//! be locked, except for two harmless power requests. The reason is that a DPU loses power when its
+//! server does, and a server can hang when its DPU restarts.
 //!
 //! Relatives can be managed by different conductors, so only the order in the Raft log can decide
 //! which of two requests was first. The check therefore runs in `apply`, which executes log entries

@@ -1,5 +1,5 @@
-//! Tests of long-running BMC jobs, such as firmware updates. A job is sent only once and never
-//! interrupted. It counts as complete only when its result can be read from the BMC.
+//! Tests of long-running BMC jobs, such as firmware updates. A job that the BMC may have received
+//! is never sent again or interrupted. It is complete only when the BMC shows its result.
 
 use super::deployment::object;
 use super::*;

@@ -70,7 +70,7 @@ fn logical_disks(node: &NodeRecord, step: &Value) -> Vec<Value> {
 ///
 /// A deletion counts as software RAID unless the node's RAID configuration names a hardware volume.
 /// A user who has never requested a hardware volume does not expect to lose the volumes that the
-/// machine came with.
+/// machine came with, and the agent leaves those volumes alone.
 pub(crate) fn is_software(node: &NodeRecord, step: &Value) -> bool {
     let is_soft = |disk: &Value| disk["controller"] == "software";
     let wanted = logical_disks(node, step);
