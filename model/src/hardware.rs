@@ -15,7 +15,12 @@ mod types;
 mod validate;
 mod vendors;
 
-pub use interfaces::*;
+pub use interfaces::{
+    AGENT, BiosInterface, BootInterface, ConsoleInterface, DeployInterface, FAKE,
+    FirmwareInterface, IPMITOOL, InspectInterface, Interfaces, ManagementInterface,
+    NetworkInterface, PowerInterface, REDFISH, RaidInterface, RescueInterface, Slot,
+    StorageInterface, UnknownName, VendorInterface,
+};
 pub use power_driver::PowerDriver;
 pub use types::{HARDWARE_TYPES, HardwareType};
 pub use validate::{Provided, Validation, check_instance_traits, glance_id, validate};
@@ -25,7 +30,7 @@ use crate::driver::{BmcTarget, DriverInfoError, ipmi, redfish};
 use crate::ids::NodeId;
 use crate::node::edit::Refused;
 use crate::node::power::PowerRequest;
-use crate::node::record::{Interfaces, NodeRecord};
+use crate::node::record::NodeRecord;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -4,9 +4,44 @@
 //! An interface is stored and shown as its name. A name that this version does not know is kept as
 //! it is, so a record of any version can be read and written back unchanged.
 
-use crate::node::record::Interfaces;
+use crate::level::Since;
 use serde::{Deserialize, Serialize, Serializer};
+use std::collections::BTreeMap;
 use std::fmt;
+
+/// The hardware interfaces of a node (Ironic's `*_interface` fields), each stored as its name.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "each field is Ironic's `<name>_interface`")]
+pub struct Interfaces {
+    pub bios: BiosInterface,
+    pub boot: BootInterface,
+    pub console: ConsoleInterface,
+    pub deploy: DeployInterface,
+    pub firmware: FirmwareInterface,
+    pub inspect: InspectInterface,
+    pub management: ManagementInterface,
+    pub network: NetworkInterface,
+    pub power: PowerInterface,
+    pub raid: RaidInterface,
+    pub rescue: RescueInterface,
+    pub storage: StorageInterface,
+    pub vendor: VendorInterface,
+    /// Vendor-specific interface names, by kind of interface, such as `power` → `idrac-redfish`.
+    /// The API shows them in place of the generic names above.
+    #[serde(default, with = "Since::<2>")]
+    pub aliases: BTreeMap<Box<str>, Box<str>>,
+}
+
+impl Interfaces {
+    /// Whether the node's storage interface makes the volume targets available to the instance.
+    #[must_use]
+    pub const fn has_volumes(&self) -> bool {
+        matches!(
+            self.storage,
+            StorageInterface::Cinder | StorageInterface::External
+        )
+    }
+}
 
 /// The name of the interface without hardware, for code that handles several slots alike.
 pub const FAKE: &str = PowerInterface::Fake.as_str();

@@ -3,7 +3,8 @@
 use super::kept::Kept;
 use super::provision::ProvisionState;
 use super::ramdisk::Ramdisk;
-use super::record::{Interfaces, NodeRecord};
+use super::record::NodeRecord;
+use crate::hardware::Interfaces;
 use crate::ids::NodeId;
 use crate::json::Json;
 use crate::level::Since;

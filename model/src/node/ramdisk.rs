@@ -135,7 +135,7 @@ pub(crate) fn named_medium(node: &NodeRecord, is_rescue: bool) -> Option<(&'stat
     given("deploy_iso")
 }
 
-/// Returns the URL of the ISO image that an operator has provided for the node's current operation.
+/// Returns where the operator's ISO image for the node's current operation can be downloaded.
 #[must_use]
 pub fn own_medium(node: &NodeRecord) -> Option<String> {
     named_medium(node, is_rescued(node)).map(|(_, url)| url)

@@ -16,7 +16,7 @@ use super::power::{PowerCause, PowerState};
 use super::provision::ProvisionState;
 use super::queued::Queued;
 use super::unfinished::Unfinished;
-use crate::hardware::{self, StorageInterface};
+use crate::hardware::Interfaces;
 use crate::ids::{
     ConductorId, Epoch, Incarnation, IntentId, LogIndex, NodeId, RequestId, Revision, WallMs,
 };
@@ -26,7 +26,6 @@ use crate::level::NEXT;
 use crate::level::Since;
 use crate::machine::{BmcError, Health, LogAlarm};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// Why baton itself put a node into maintenance; Ironic's `fault`.
@@ -59,40 +58,6 @@ impl Fault {
             Self::RescueAbort => "rescue abort failure",
             Self::Service => "service failure",
         }
-    }
-}
-
-/// The hardware interfaces of a node (Ironic's `*_interface` fields), each stored as its name.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "each field is Ironic's `<name>_interface`")]
-pub struct Interfaces {
-    pub bios: hardware::BiosInterface,
-    pub boot: hardware::BootInterface,
-    pub console: hardware::ConsoleInterface,
-    pub deploy: hardware::DeployInterface,
-    pub firmware: hardware::FirmwareInterface,
-    pub inspect: hardware::InspectInterface,
-    pub management: hardware::ManagementInterface,
-    pub network: hardware::NetworkInterface,
-    pub power: hardware::PowerInterface,
-    pub raid: hardware::RaidInterface,
-    pub rescue: hardware::RescueInterface,
-    pub storage: StorageInterface,
-    pub vendor: hardware::VendorInterface,
-    /// Vendor-specific interface names, by kind of interface, such as `power` → `idrac-redfish`.
-    /// The API shows them in place of the generic names above.
-    #[serde(default, with = "Since::<2>")]
-    pub aliases: BTreeMap<Box<str>, Box<str>>,
-}
-
-impl Interfaces {
-    /// Whether the node's storage interface makes the volume targets available to the instance.
-    #[must_use]
-    pub const fn has_volumes(&self) -> bool {
-        matches!(
-            self.storage,
-            StorageInterface::Cinder | StorageInterface::External
-        )
     }
 }
 

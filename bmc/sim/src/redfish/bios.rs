@@ -2,8 +2,7 @@
 //! the reset to factory defaults.
 
 use super::ROOT;
-use super::message::{RedfishResponse, Request};
-use super::resource::only_get;
+use super::message::{RedfishResponse, Request, only_get};
 use crate::core::Core;
 use hyper::Method;
 use serde_json::{Map, Value, json};

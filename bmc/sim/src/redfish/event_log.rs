@@ -2,9 +2,9 @@
 //! service ignores the query parameters `$top` and `$skip`.
 
 use super::ROOT;
-use super::message::{RedfishResponse, Request};
+use super::message::{RedfishResponse, Request, only_get};
 use super::personality::Personality;
-use super::resource::{collection, only_get};
+use super::resource::collection;
 use crate::core::Core;
 use crate::fault::Part;
 use hyper::Method;

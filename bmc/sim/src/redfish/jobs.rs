@@ -9,10 +9,9 @@
 
 use super::ROOT;
 use super::firmware;
-use super::message::{RedfishResponse, Request};
+use super::message::{RedfishResponse, Request, only_get};
 use super::parts::collection;
 use super::raid::{Change, Raid};
-use super::resource::only_get;
 use crate::activity::Event;
 use crate::core::Core;
 use baton_model::env::Mono;

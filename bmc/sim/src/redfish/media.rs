@@ -1,10 +1,9 @@
 //! The virtual drives of a simulated BMC. Only one medium is inserted at a time.
 
 use super::ROOT;
-use super::message::{RedfishResponse, Request};
+use super::message::{RedfishResponse, Request, only_get};
 use super::parts::collection;
 use super::quirks::Drive;
-use super::resource::only_get;
 use crate::activity::Event;
 use crate::core::Core;
 use baton_model::env::Mono;

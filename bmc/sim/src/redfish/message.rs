@@ -168,3 +168,11 @@ impl RedfishResponse {
         Self::error(error.status, error.id, error.text)
     }
 }
+
+pub(super) fn only_get(request: &Request<'_>, body: impl FnOnce() -> Value) -> RedfishResponse {
+    if request.method == Method::GET || request.method == Method::HEAD {
+        RedfishResponse::json(&body())
+    } else {
+        RedfishResponse::method_not_allowed("GET, HEAD")
+    }
+}

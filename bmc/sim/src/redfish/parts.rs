@@ -2,8 +2,7 @@
 //! only in serial numbers and MAC addresses.
 
 use super::ROOT;
-use super::message::{RedfishResponse, Request};
-use super::resource::only_get;
+use super::message::{RedfishResponse, Request, only_get};
 use crate::core::Core;
 use crate::fault::Part;
 use crate::sensors::health_of;

@@ -2,9 +2,8 @@
 //! `Systems/{id}/Storage/2`.
 
 use super::ROOT;
-use super::message::{RedfishResponse, Request};
+use super::message::{RedfishResponse, Request, only_get};
 use super::parts::collection;
-use super::resource::only_get;
 use crate::core::Core;
 use crate::fault::FaultKind;
 use hyper::Method;

@@ -1,8 +1,8 @@
 //! The attribute registry of the simulated BIOS.
 
 use super::ROOT;
-use super::message::{RedfishResponse, Request};
-use super::resource::{collection, only_get};
+use super::message::{RedfishResponse, Request, only_get};
+use super::resource::collection;
 use serde_json::json;
 
 /// The registry's name in the Bios resource.

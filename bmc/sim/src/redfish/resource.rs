@@ -1,22 +1,13 @@
 //! The small resources of a simulated Redfish service: versions, service root, collections,
 //! manager, chassis, sessions.
 
-use super::message::{RedfishResponse, Request};
+use super::message::{RedfishResponse, Request, only_get};
 use super::quirks::MediaBoot;
 use super::{ROOT, attributes, parts};
 use crate::core::Core;
 use baton_model::machine::PowerReading;
-use hyper::Method;
 use serde_json::{Value, json};
 use uuid::Uuid;
-
-pub(super) fn only_get(request: &Request<'_>, body: impl FnOnce() -> Value) -> RedfishResponse {
-    if request.method == Method::GET || request.method == Method::HEAD {
-        RedfishResponse::json(&body())
-    } else {
-        RedfishResponse::method_not_allowed("GET, HEAD")
-    }
-}
 
 pub(super) fn versions(request: &Request<'_>) -> RedfishResponse {
     only_get(

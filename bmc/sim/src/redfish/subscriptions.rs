@@ -1,9 +1,8 @@
 //! The event subscriptions of a simulated BMC.
 
 use super::ROOT;
-use super::message::{RedfishResponse, Request};
+use super::message::{RedfishResponse, Request, only_get};
 use super::parts::collection;
-use super::resource::only_get;
 use hyper::Method;
 use serde_json::{Map, Value, json};
 

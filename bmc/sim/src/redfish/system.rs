@@ -2,8 +2,8 @@
 //! and the reset action.
 
 use super::boot::Boot;
-use super::message::{RedfishResponse, Request};
-use super::resource::{chassis, only_get};
+use super::message::{RedfishResponse, Request, only_get};
+use super::resource::chassis;
 use super::{Caller, ROOT, RedfishService, parts};
 use crate::core::Core;
 use crate::fault::{FaultKind, Part};

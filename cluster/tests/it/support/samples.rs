@@ -9,6 +9,7 @@ use baton_model::command::{
     DeleteNode, DiscoveredNode, DrainOrder, EditNode, EventDone, EventOutcome, Fence, LimitedWork,
     NodeChange, Proposal, ProposalId, Refusal, ReleaseEvents, Reply, Session,
 };
+use baton_model::hardware::Interfaces;
 use baton_model::ids::{
     ConductorId, Epoch, Incarnation, IntentId, LogIndex, NodeId, RequestId, Revision, StartCount,
     WallMs,
@@ -22,7 +23,7 @@ use baton_model::node::intent::{BmcWrite, Intent, IntentKind};
 use baton_model::node::kept::Kept;
 use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
-use baton_model::node::record::{Fault, Interfaces, NodeRecord, PowerSource, RefusedLogin};
+use baton_model::node::record::{Fault, NodeRecord, PowerSource, RefusedLogin};
 use baton_model::object::allocation::Allocate;
 use baton_model::object::{Kind, Object, ObjectCommand};
 use baton_model::outbox::{DeadReason, Delivery, EventStatus};
