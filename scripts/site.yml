@@ -31,6 +31,7 @@ nav:
       - Maintain hardware:
           - how-to/firmware.md
           - how-to/raid.md
+          - how-to/dry-run.md
           - how-to/baselines.md
           - how-to/health.md
           - how-to/console.md

@@ -6,7 +6,9 @@ use clap::Command;
 const GROUPS: [(&str, &[&str]); 5] = [
     (
         "Inspect the fleet",
-        &["status", "top", "nodes", "node", "rack", "console"],
+        &[
+            "status", "top", "nodes", "node", "rack", "console", "dry-run",
+        ],
     ),
     (
         "Change machines",

@@ -147,6 +147,8 @@ where
         let forwarder = Forwarder::new(api, &parts);
         parts.extensions.insert(forwarder);
     }
+    // A dry run makes the same checks as the Bare Metal API.
+    parts.extensions.insert(api.options());
     let request = Request::from_parts(parts, body);
     if is_api {
         api.handle(request).await

@@ -138,6 +138,23 @@ impl Client {
         exchange.await.map_err(ClientError::because(what))
     }
 
+    /// Like `send`, for a `POST` that waits for a BMC and therefore has a timeout of its own.
+    pub(crate) async fn post_within(
+        &self,
+        limit: Duration,
+        path: &str,
+        body: &Value,
+    ) -> Result<(u16, Value), ClientError> {
+        let request = self.request(&Method::POST, path, body);
+        let exchange = async {
+            let response = timeout(limit, self.http.start(request)).await??;
+            let response = timeout(LIMIT, self.http.read(response)).await??;
+            Ok::<_, Cause>((response.status, response.json()?))
+        };
+        let what = format!("POST {}{path} got no response", self.base);
+        exchange.await.map_err(ClientError::because(what))
+    }
+
     /// Sends a `POST` whose response has one JSON document per line, and passes each document to
     /// `on_line` as it arrives. Returns the HTTP status and, for an error response, the body.
     ///

@@ -4,6 +4,7 @@ use super::args::{AdminArgs, FormatArgs, ReportArgs, load, names};
 use super::baseline::BaselineArgs;
 use super::console::ConsoleArgs;
 use super::corrections::CorrectionsCommand;
+use super::dry_run::DryRunArgs;
 use super::import::{IronicArgs, Move, secrets};
 use super::power::PowerArgs;
 use super::racks::RackCommand;
@@ -127,6 +128,19 @@ pub enum FleetCommand {
         /// The options of the comparison.
         #[command(flatten)]
         args: BaselineArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
+    },
+    /// Show which RAID volumes and firmware a cleaning or service would change, and change nothing.
+    /// Exits with 1 unless every selected machine has a valid plan.
+    DryRun {
+        /// The conductor to connect to.
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// The machines and the steps.
+        #[command(flatten)]
+        args: DryRunArgs,
         /// As text or JSON.
         #[command(flatten)]
         form: FormatArgs,
@@ -274,6 +288,10 @@ impl FleetCommand {
                 Self::Baseline { admin, args, form } => {
                     let operator = admin.operator()?;
                     return operator.baseline(&args, form.is_json(), print, warn).await;
+                }
+                Self::DryRun { admin, args, form } => {
+                    let operator = admin.operator()?;
+                    return operator.dry_run(&args, form.is_json(), print, warn).await;
                 }
                 Self::Import {
                     admin,

@@ -9,6 +9,7 @@ mod command;
 mod console;
 mod corrections;
 mod doctor;
+mod dry_run;
 mod import;
 mod nodes;
 mod power;
@@ -24,6 +25,7 @@ pub use client::ClientError;
 pub use command::{FleetCommand, MembersCommand};
 pub use console::ConsoleArgs;
 pub use doctor::CheckPolicy;
+pub use dry_run::DryRunArgs;
 pub use import::IronicArgs;
 pub use power::{PowerAction, PowerArgs};
 

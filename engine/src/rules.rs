@@ -7,12 +7,16 @@ use crate::work::early_end::{self, Cause};
 use crate::work::{Rules, steps};
 use baton_model::command::{BreakLock, NodeChange};
 use baton_model::hardware::Provided;
-use baton_model::machine::Flow;
+use baton_model::machine::{Call, Flow};
 use baton_model::node::edit::Refused;
+use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
+use baton_model::port::dry_run::{Plan, Reading};
 use baton_model::port::node::NodeRequest;
 use baton_model::port::work::WorkRules;
 use baton_model::state::ClusterState;
+use serde_json::{Map, Value};
+use std::ops::ControlFlow;
 
 /// The only implementation of [`WorkRules`].
 #[derive(Debug)]
@@ -49,5 +53,15 @@ impl WorkRules for EngineRules {
 
     fn needs_agent_again(&self, node: &NodeRecord, flow: Flow) -> bool {
         steps::needs_agent_again(node, flow)
+    }
+
+    fn dry_run(
+        &self,
+        node: &NodeRecord,
+        verb: Verb,
+        arguments: &Map<String, Value>,
+        readings: &[Reading],
+    ) -> ControlFlow<Plan, Call> {
+        steps::dry_run(node, verb, arguments, readings)
     }
 }

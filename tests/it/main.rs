@@ -15,6 +15,7 @@ mod dev;
 mod disabled;
 mod doctor;
 mod drivers;
+mod dry_run;
 mod failover;
 mod faults;
 mod fencing;

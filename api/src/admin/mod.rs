@@ -15,6 +15,7 @@ mod compute;
 pub(crate) mod compute_metrics;
 mod conductors;
 mod corrections;
+mod dry_run;
 mod error;
 mod fleet;
 pub(crate) mod host_metrics;

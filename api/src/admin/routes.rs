@@ -13,8 +13,8 @@
 
 use super::openapi::{document, operation};
 use super::{
-    Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, corrections, fleet,
-    locks, members, nodes, pins, racks, rebalance, sensors, staleness, watch,
+    Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, corrections, dry_run,
+    fleet, locks, members, nodes, pins, racks, rebalance, sensors, staleness, watch,
 };
 use crate::http::reply::Reply;
 use axum::Router;
@@ -160,6 +160,8 @@ fn of_nodes(routes: Routes) -> Routes {
             baselines::list)
         .post("/admin/v1/nodes/{node}/firmware/read", "Reads BIOS settings and firmware versions now, and records them.",
             Value::Null, Value::Null, baselines::read::now)
+        .add(MethodFilter::POST, "/admin/v1/nodes/{node}/dry-run", "What clean or service steps would change on the machine. Changes nothing.",
+            dry_run::bodies(), dry_run::run)
         .get("/admin/v1/summary", "Number of nodes by power state, provision state and fault",
             json!({
                 "nodes": "int", "power_state": {"*": "int"}, "provision_state": {"*": "int"}, "fault": {"*": "int"},

@@ -81,6 +81,11 @@ impl PublicApi {
         self.0.options.set(ApiOptions { auth, ..options });
     }
 
+    /// Returns the current options.
+    pub(crate) fn options(&self) -> Arc<ApiOptions> {
+        self.0.options.get()
+    }
+
     /// Registers the API's metrics.
     pub fn register_metrics(&self, registry: &mut Registry) {
         self.0.metrics.register(registry);

@@ -9,7 +9,7 @@ mod drivers;
 mod events;
 mod healthcheck;
 mod inspection_rules;
-mod nodes;
+pub(crate) mod nodes;
 mod object;
 pub(crate) mod payloads;
 mod portgroups;

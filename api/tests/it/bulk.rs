@@ -45,7 +45,7 @@ async fn fleet(level: u32) -> (World, Vec<NodeId>) {
 
 /// Runs a `baton` command line. Returns the output, the warnings and the error in one string;
 /// warnings and the error are marked by a prefix.
-async fn baton(world: &World, line: &str) -> String {
+pub(crate) async fn baton(world: &World, line: &str) -> String {
     baton_with(world, line, true).await
 }
 

@@ -12,6 +12,7 @@ mod clients;
 mod compute;
 mod contract;
 mod docs;
+mod dry_run;
 #[path = "../../../tests/contract/generated.rs"]
 mod generated;
 mod limits;

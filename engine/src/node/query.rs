@@ -25,6 +25,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
             only_redfish("get_supported_indicators")
         }
         Call::ReadFirmware => only_redfish("bios"),
+        Call::ReadStorage => only_redfish("raid"),
         Call::ReadInventory => only_redfish("inspect"),
         Call::ReadSubscriptions => only_redfish("get_all_subscriptions"),
         Call::ReadMedia => only_redfish("get_virtual_media"),
@@ -36,7 +37,6 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         | Call::Identify
         | Call::ReadBiosRegistry
         | Call::ReadTask(_)
-        | Call::ReadStorage
         | Call::ReadSensors(_)
         | Call::ReadLog(_)
         | Call::Send { .. }

@@ -6,6 +6,7 @@ pub mod broker;
 pub mod cluster;
 pub mod compute;
 pub mod console;
+pub mod dry_run;
 pub mod lease;
 pub mod machine;
 pub mod network;

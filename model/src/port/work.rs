@@ -2,13 +2,17 @@
 //! `baton-engine` need. `baton-engine` implements the rules. They are behind a trait so that a
 //! change in the engine does not rebuild the crates that use them.
 
+use super::dry_run::{Plan, Reading};
 use super::node::NodeRequest;
 use crate::command::{BreakLock, NodeChange};
 use crate::hardware::Provided;
-use crate::machine::Flow;
+use crate::machine::{Call, Flow};
 use crate::node::edit::Refused;
+use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
 use crate::state::ClusterState;
+use serde_json::{Map, Value};
+use std::ops::ControlFlow;
 
 /// Pure functions of the records; none of them performs I/O.
 pub trait WorkRules: Sync {
@@ -41,4 +45,14 @@ pub trait WorkRules: Sync {
     /// Whether any remaining step of `flow` (a cleaning, deployment or servicing) needs the deploy
     /// agent.
     fn needs_agent_again(&self, node: &NodeRecord, flow: Flow) -> bool;
+
+    /// Plans the steps of a provision request without running them. `Continue` names a read-only
+    /// call that the plan needs: add its result to `readings`, and call this method again.
+    fn dry_run(
+        &self,
+        node: &NodeRecord,
+        verb: Verb,
+        arguments: &Map<String, Value>,
+        readings: &[Reading],
+    ) -> ControlFlow<Plan, Call>;
 }

@@ -4,6 +4,9 @@
 mod arguments;
 mod chooser;
 
+pub(crate) use arguments::check_step_list;
+pub(crate) use chooser::check_allowed;
+
 use super::states_location;
 use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
@@ -26,7 +29,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::LESSEE;
 use baton_model::object::{Kind, runbook, volume};
 use baton_model::port::node::NodeRequest;
-use chooser::{StepSource, check_allowed, check_children, check_choice};
+use chooser::{StepSource, check_children, check_choice};
 use serde_json::{Map, Value};
 use sha_crypt::{PasswordHasher as _, ShaCrypt};
 
@@ -81,7 +84,7 @@ pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiErr
     }
     let mut arguments = arguments.into_map();
     let chooser = expand(&cluster, &call, &node, verb, &mut arguments)?;
-    check_allowed(&cluster, &arguments)?;
+    check_allowed(&cluster.options(), &arguments)?;
     check_children(&cluster, &call, &node, &arguments, chooser)?;
     if let Some(Value::String(password)) = arguments.remove("rescue_password") {
         let hash = hash(&password, &*cluster.env.entropy)?;

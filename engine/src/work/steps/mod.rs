@@ -2,9 +2,11 @@
 //! run, and what an interruption means for them. `work::flow` runs them one after another.
 
 pub(crate) mod catalog;
+mod dry_run;
 mod interruption;
 mod job;
 mod list;
+mod preview;
 mod raid_config;
 mod request;
 mod step;
@@ -14,6 +16,7 @@ mod tests;
 
 pub use catalog::all_steps;
 pub(super) use catalog::{fake_failure, resolve, uses_agent};
+pub(crate) use dry_run::dry_run;
 pub(crate) use interruption::{defer_abort, has_begun, is_abort_pending, resume_error};
 pub(crate) use list::{automated, needs_agent_again, unlisted, with_offers};
 pub(super) use request::{check, request_changes, required_level, runbook_steps};

@@ -17,7 +17,7 @@ use serde_json::{Map, Value};
 use std::sync::Arc;
 
 /// Returns the flow (cleaning, deployment or service) that a verb starts, and its list of steps.
-fn requested(
+pub(super) fn requested(
     node: &NodeRecord,
     verb: Verb,
     arguments: &Map<String, Value>,

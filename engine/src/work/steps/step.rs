@@ -1,6 +1,7 @@
 //! The trait that every step implements, and the values that its methods take and return. A *flow*
 //! is the cleaning, deployment or service that runs the steps.
 
+use super::preview::{Machine, PreviewResult};
 use crate::work::{Action, ActionResponse, Next, NodeView};
 use baton_model::command::NodeChange;
 use baton_model::machine::{BmcCommand, CallResponse, Flow};
@@ -38,6 +39,12 @@ pub(super) trait Step: Sync {
     /// Whether the deploy agent's step of the same name has to run instead of this one.
     fn is_left_to_agent(&self, _node: &NodeRecord, _step: &Value) -> bool {
         false
+    }
+
+    /// For a dry run: returns what the step would do, and makes these changes in `machine`. It must
+    /// plan with the same functions as the real step.
+    fn preview(&self, _step: &Value, _machine: &mut Machine<'_>) -> PreviewResult {
+        Ok(None)
     }
 
     /// Plans the actions of the current stage.
@@ -220,6 +227,7 @@ pub(in crate::work) trait AnyStep: Sync {
     fn check_arguments(&self, step: &Value) -> Result<(), &'static str>;
     fn validate(&self, request: StepRequest<'_>) -> Result<(), String>;
     fn is_left_to_agent(&self, node: &NodeRecord, step: &Value) -> bool;
+    fn preview(&self, step: &Value, machine: &mut Machine<'_>) -> PreviewResult;
     fn begin(&self, run: StepRun<'_>) -> StepResult;
     fn on_response(&self, run: StepRun<'_>, response: ActionResponse<'_>) -> Result<Next, String>;
     fn finish(&self, run: StepRun<'_>, last: Option<CallResponse>) -> StepResult;
@@ -244,6 +252,10 @@ impl<S: Step> AnyStep for S {
 
     fn is_left_to_agent(&self, node: &NodeRecord, step: &Value) -> bool {
         Step::is_left_to_agent(self, node, step)
+    }
+
+    fn preview(&self, step: &Value, machine: &mut Machine<'_>) -> PreviewResult {
+        Step::preview(self, step, machine)
     }
 
     fn begin(&self, run: StepRun<'_>) -> StepResult {

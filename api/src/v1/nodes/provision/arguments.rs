@@ -43,7 +43,7 @@ pub(super) fn check_arguments(
                     "Only one of \"runbook\" and \"{key}\" may be given"
                 )));
             }
-            check_steps(key, arguments)?;
+            check_step_list(key, arguments.get(key).unwrap_or(&Value::Null))?;
         } else if fits && !deploys && !runbook {
             return Err(ApiError::bad(format!(
                 "\"{key}\" is required when setting target provision state to {verbs}"
@@ -118,9 +118,9 @@ const fn is_base64(byte: u8) -> bool {
         || matches!(byte, b'+' | b'/' | b'=' | b'\n' | b'\r' | b'\t' | b' ')
 }
 
-fn check_steps(key: &str, arguments: &Arguments) -> Result<(), ApiError> {
+/// Checks the form of the steps in the argument `key`, such as `clean_steps`.
+pub(crate) fn check_step_list(key: &str, steps: &Value) -> Result<(), ApiError> {
     let bad = |text: String| ApiError::bad(format!("Invalid {key}: {text}"));
-    let steps = arguments.get(key).unwrap_or(&Value::Null);
     let kind = if key == "deploy_steps" {
         Steps::Prioritised
     } else if steps.as_array().is_some_and(Vec::is_empty) {

@@ -5,6 +5,7 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::policy::Action;
 use crate::http::query::Arguments;
+use crate::options::ApiOptions;
 use crate::resource::authority::check_reserved;
 use baton_model::authority::reserved;
 use baton_model::ids::NodeId;
@@ -72,11 +73,11 @@ fn name(step: &Value) -> String {
 
 /// Checks that the configuration does not disallow any of the steps, including those of runbooks
 /// and templates.
-pub(super) fn check_allowed(
-    cluster: &Cluster,
+pub(crate) fn check_allowed(
+    options: &ApiOptions,
     arguments: &Map<String, Value>,
 ) -> Result<(), ApiError> {
-    for (flow, disallowed) in &cluster.options().disallowed_steps {
+    for (flow, disallowed) in &options.disallowed_steps {
         let (deploys, flow) = (*flow == Flow::Deploy, flow.as_str());
         let lists = [
             arguments.get(&format!("{flow}_steps")),

@@ -3,6 +3,7 @@
 
 use super::{require_power_off, require_redfish};
 use crate::work::steps::job::{JobRun, check_disks_are_listed};
+use crate::work::steps::preview::{Machine, PreviewResult};
 use crate::work::steps::step::{Step, StepRequest, StepResult};
 use crate::work::{ActionResponse, Next};
 use baton_model::machine::{CallResponse, Controller, Drive, Job};
@@ -21,6 +22,10 @@ impl Step for ClearForeign {
         require_redfish(request)?;
         parse_args(request.step)?;
         require_power_off(request)
+    }
+
+    fn preview(&self, step: &Value, machine: &mut Machine<'_>) -> PreviewResult {
+        super::raid::preview::of_jobs(machine, |found| jobs(step, found))
     }
 
     fn begin(&self, run: JobRun<'_>) -> StepResult {

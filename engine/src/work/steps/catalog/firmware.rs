@@ -4,8 +4,11 @@
 //!
 //! An update is attempted again only if it is certain that the BMC never received the file.
 
+mod preview;
+
 use super::{require_power_off, require_redfish};
 use crate::work::steps::job::{JOB_LIMIT, JobRun, READY_LIMIT, RESULT_LIMIT};
+use crate::work::steps::preview::{Machine, PreviewResult};
 use crate::work::steps::step::{Outcome, Step, StepRequest, StepResult, perform};
 use crate::work::{Action, ActionResponse, Next};
 use baton_model::json::Json;
@@ -41,6 +44,10 @@ impl Step for UpdateFirmware {
         require_redfish(request)?;
         parse_args(request.step)?;
         require_power_off(request)
+    }
+
+    fn preview(&self, step: &Value, machine: &mut Machine<'_>) -> PreviewResult {
+        preview::update(step, machine)
     }
 
     fn begin(&self, run: JobRun<'_>) -> StepResult {

@@ -1,10 +1,12 @@
 //! The steps that delete and create hardware RAID volumes, with one BMC job for each volume.
 
 pub(crate) mod layout;
+pub(super) mod preview;
 mod volumes;
 
 use super::{require_power_off, require_redfish};
 use crate::work::steps::job::{JobRun, check_disks_are_listed};
+use crate::work::steps::preview::{Machine, PreviewResult};
 use crate::work::steps::step::{Step, StepRequest, StepResult};
 use crate::work::{ActionResponse, Next};
 use baton_model::machine::CallResponse;
@@ -31,6 +33,10 @@ impl Step for ConfigureRaid {
     /// the middle of the step.
     fn is_left_to_agent(&self, node: &NodeRecord, step: &Value) -> bool {
         step.get(jobs::KEY).is_none() && layout::is_software(node, step)
+    }
+
+    fn preview(&self, step: &Value, machine: &mut Machine<'_>) -> PreviewResult {
+        preview::configure(step, machine)
     }
 
     fn begin(&self, run: JobRun<'_>) -> StepResult {
