@@ -30,6 +30,8 @@ pub(super) const AT_ONCE_MAX: usize = 32;
 /// Time limit for loading a registry. Other calls to the same BMC have to wait meanwhile. A power
 /// command waits at most 30 s for its turn, so the limit must be shorter than that.
 const TIME_MAX: Duration = Duration::from_secs(20);
+/// The registry to look for if the Bios resource names none, as on NVIDIA's GH200 and GB200.
+const USUAL_NAME: &str = "BiosAttributeRegistry";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -188,9 +190,7 @@ impl Conversation<'_> {
     }
 
     async fn registry_of(&mut self, bios: &Value) -> Result<Option<BiosRegistry>, BmcError> {
-        let Some(name) = bios["AttributeRegistry"].as_str() else {
-            return Ok(None);
-        };
+        let name = bios["AttributeRegistry"].as_str().unwrap_or(USUAL_NAME);
         let root = self.required(&self.root_path()?).await?;
         let files = self.linked(&root, "/Registries").await?.unwrap_or_default();
         let file = file_of(name, decode::members(&files));

@@ -40,7 +40,7 @@ fn state_of(overrides: &Overrides) -> BootState {
             Some("Once") => Some(false),
             _ => None,
         },
-        mode: match overrides.get("Mode") {
+        mode: match overrides.next_mode() {
             Some("UEFI") => Some(BootMode::Uefi),
             Some("Legacy") => Some(BootMode::Bios),
             _ => None,

@@ -69,6 +69,8 @@ pub(super) struct Conversation<'a> {
     pub(super) is_authenticated: bool,
     /// Maximum size of a response body, in bytes.
     pub(super) body_max: usize,
+    /// Whether a resource whose whole body is `null` counts as absent, instead of as an error.
+    pub(super) is_null_absent: bool,
     /// When the last response of this call arrived.
     pub(super) responded_at: Option<Instant>,
     /// The URL of the boot or firmware image that this call uses. The URL can contain a secret, so

@@ -171,6 +171,14 @@ pub(super) fn link_at(resource: &Value, pointer: &str) -> Option<Uri> {
     link(resource.pointer(pointer)?["@odata.id"].as_str()?)
 }
 
+/// Returns the last segment of a path, which is the id of the resource.
+#[must_use]
+pub(super) fn last_segment(path: &str) -> &str {
+    path.rsplit('/')
+        .find(|word| !word.is_empty())
+        .unwrap_or(path)
+}
+
 /// Returns the path to which the action `name` of `resource` is posted.
 #[must_use]
 pub(super) fn action_target(resource: &Value, name: &str) -> Option<Uri> {

@@ -11,17 +11,30 @@
 //! Comparing the first two entries also shows at which end of the log the newest entries are.
 
 use super::conversation::Conversation;
-use super::decode::{self, link_at};
+use super::decode::{self, last_segment, link_at};
+use super::resource::is_absent;
 use crate::mark::mark_of;
 use crate::vendor::Extensions;
 use baton_model::ids::WallMs;
 use baton_model::machine::{BmcError, Health, LOG_ENTRIES_MAX, LogEntry, LogPart, LogSource};
-use hyper::Uri;
+use hyper::{Method, Uri};
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
 use serde_json::{Value, json};
 
 /// Maximum number of resources that are visited in the search for the log: enough for a Redfish
 /// system and three managers.
 const SEARCH_MAX: usize = 16;
+/// Maximum size of a page of entries. A BMC that ignores `$top` sends its whole log, and an entry
+/// of Lenovo's XCC has 1.4 KiB. So this is enough for 4,096 entries.
+const PAGE_BYTES_MAX: usize = 8 << 20;
+/// Maximum number of JSON values in a page: 64 for each of 4,096 entries. A parsed value takes up
+/// to a few hundred bytes, however short it is in the response.
+const PAGE_VALUES_MAX: usize = 64 * 4096;
+/// Maximum number of pages that a conductor receives at the same time with `PAGE_BYTES_MAX` as
+/// their limit. Together they have at most 256 MiB.
+pub(super) const LONG_AT_ONCE_MAX: usize = 32;
 
 impl Conversation<'_> {
     /// Reads the next part of the log; reading the whole log takes several calls. The result
@@ -47,7 +60,7 @@ impl Conversation<'_> {
                 mark,
             } => return self.log_head(path, *is_short, *mark).await,
             LogSource::Page(path) => {
-                let page = self.required(&self.parse_path(path)?).await?;
+                let page = self.log_page(path).await??;
                 part = self.newest(members(&page));
             }
             LogSource::Entries(paths) => {
@@ -119,10 +132,46 @@ impl Conversation<'_> {
                 .iter()
                 .find(|path| last_segment(path.path()).eq_ignore_ascii_case(id))
         });
-        let named = known.cloned().chain(link_at(&found, "/LogServices"));
+        let named = known.cloned().chain(preferred_log(&found));
+        let named = named.chain(link_at(&found, "/LogServices"));
         places.splice(..0, named.map(|path: Uri| path.path().into()));
         places.truncate(SEARCH_MAX);
         Ok(Some(found))
+    }
+
+    /// Reads a page of entries. The inner error means that the BMC does not serve this path or
+    /// query. Callers must not keep the page across an `await`, so that a thread holds one parsed
+    /// page at most.
+    async fn log_page(&mut self, path: &str) -> Result<Result<Value, BmcError>, BmcError> {
+        let (shared, path) = (self.shared, self.parse_path(path)?);
+        // Most pages are short, so a read without a permit does not wait. It has the usual limit.
+        let permit = shared.long_log_permits.try_acquire();
+        let usual = self.body_max;
+        if permit.is_ok() {
+            self.body_max = PAGE_BYTES_MAX;
+        }
+        let response = self.request(&Method::GET, &path, None).await;
+        self.body_max = usual;
+        let response = match response {
+            Err(BmcError::Garbled { .. }) if permit.is_err() => Err(BmcError::Busy {
+                bmc: self.name(),
+                reason: "the long event logs of other BMCs are being read".into(),
+                retry_after: None,
+            }),
+            response => response,
+        }?;
+        if is_absent(response.status) {
+            return Ok(Err(self.unexpected(&response)));
+        }
+        if !response.status.is_success() {
+            return Err(self.garbled(&self.error_text(&response)));
+        }
+        let body = response.body;
+        if body.iter().filter(|byte| b"{[,".contains(byte)).count() > PAGE_VALUES_MAX {
+            return Err(self.garbled("the event log is too long to be read; clear it"));
+        }
+        let page = decode::resource(&body).map_err(|reason| self.garbled(&reason))?;
+        Ok(Ok(page))
     }
 
     async fn log_head(
@@ -131,19 +180,14 @@ impl Conversation<'_> {
         is_short: bool,
         known: Option<u64>,
     ) -> Result<LogPart, BmcError> {
-        let page = if is_short {
-            let page = self
-                .resource(&self.parse_path(&format!("{path}?$top=2"))?)
-                .await?;
+        let query = if is_short { "?$top=2" } else { "" };
+        let page = match self.log_page(&format!("{path}{query}")).await? {
+            Ok(page) if !is_short || total(&page) != 2 => page,
+            Err(refusal) if !is_short => return Err(refusal),
             // Repeat the read without `$top` in two cases: the BMC has refused `$top`, or it
             // reports a count of exactly 2. That count could be the size of this page instead of
             // the whole log.
-            match page.filter(|page| total(page) != 2) {
-                Some(page) => page,
-                None => return Ok(head(path, false, known).into()),
-            }
-        } else {
-            self.required(&self.parse_path(path)?).await?
+            _ => return Ok(head(path, false, known).into()),
         };
         let (all, total) = (members(&page), total(&page));
         let last = all.iter().max_by_key(|entry| sort_key(entry));
@@ -214,10 +258,11 @@ fn total(page: &Value) -> u64 {
     count.unwrap_or(0).max(members(page).len() as u64)
 }
 
-fn last_segment(path: &str) -> &str {
-    path.rsplit('/')
-        .find(|word| !word.is_empty())
-        .unwrap_or(path)
+/// Returns the path of the hardware event log, if a vendor file names it for this kind of manager.
+fn preferred_log(manager: &Value) -> Option<Uri> {
+    let services = link_at(manager, "/LogServices")?;
+    let id = Extensions::manager_log(|property| manager.pointer(property).is_some())?;
+    decode::link(&format!("{}/{id}", services.path().trim_end_matches('/')))
 }
 
 /// Returns a sort key that is greater for a later entry. Ids take precedence over times, because
@@ -232,8 +277,15 @@ fn sort_key(entry: &Value) -> (Option<Vec<u64>>, Option<WallMs>) {
     )
 }
 
+/// Returns the time of an entry. A time without an offset, such as `"2025-01-02 03:04:05 "` of a
+/// Cisco M4, is taken as UTC.
 fn created(entry: &Value) -> Option<WallMs> {
-    let at: jiff::Timestamp = entry["Created"].as_str()?.parse().ok()?;
+    let text = entry["Created"].as_str()?.trim();
+    let without_offset = || Offset::UTC.to_timestamp(text.parse::<DateTime>()?);
+    wall(text.parse().or_else(|_| without_offset()).ok()?)
+}
+
+fn wall(at: Timestamp) -> Option<WallMs> {
     at.as_millisecond().try_into().ok().map(WallMs)
 }
 
@@ -247,8 +299,11 @@ fn message(entry: &Value) -> &str {
 }
 
 /// Returns the hash that identifies an entry. It does not depend on the time zone of the BMC.
+/// Node records store it, so a time that is not in the standard format is always hashed as text.
 fn entry_mark(entry: &Value) -> u64 {
-    let at = created(entry).map_or_else(|| entry["Created"].to_string(), |at| at.0.to_string());
+    let created = &entry["Created"];
+    let at = created.as_str().and_then(|text| wall(text.parse().ok()?));
+    let at = at.map_or_else(|| created.to_string(), |at| at.0.to_string());
     mark_of(format!("{at} {}", message(entry)))
 }
 

@@ -5,7 +5,7 @@
 
 use super::conversation::Conversation;
 use super::decode;
-use super::parts::{Disk, Interface, Parts, Processor, Storage, pci_function, volume};
+use super::parts::{Disk, Interface, Parts, Processor, Storage, module_mb, pci_function, volume};
 use super::resource::links;
 use baton_model::machine::{BmcError, Inventory};
 use serde_json::Value;
@@ -30,10 +30,14 @@ const PCI_DEVICES_MAX: usize = 64;
 /// Maximum number of functions of one PCI device that are read. Any further functions are virtual
 /// functions, which are all alike.
 const PCI_FUNCTIONS_MAX: usize = 8;
+/// Maximum memory modules that are read. A server with eight sockets has 128 slots.
+const MODULES_MAX: usize = 128;
 
 impl Conversation<'_> {
     /// Reads the hardware inventory of the machine.
     pub(super) async fn read_inventory(&mut self) -> Result<Inventory, BmcError> {
+        // Recorded responses of Cisco's BMCs have `null` for some controllers, drives and volumes.
+        self.is_null_absent = true;
         let system = self.read_system().await?;
         let mut parts = Parts {
             serial: self.link.vendor.serial.as_deref(),
@@ -89,7 +93,27 @@ impl Conversation<'_> {
         }
         parts.pci_functions = self.read_pci_functions(&system).await?;
         parts.system = system;
+        if parts.memory_mb().is_none() {
+            parts.modules_mb = self.read_modules_mb(&parts.system).await?;
+        }
         Ok(parts.inventory())
+    }
+
+    /// Adds up the sizes of the memory modules. Returns `None` unless all of them can be read,
+    /// because a part of the sum would be a wrong size. The inspection then uses the node's
+    /// `memory_mb`, so an error of the BMC must not fail it.
+    async fn read_modules_mb(&mut self, system: &Value) -> Result<Option<u64>, BmcError> {
+        let sum = async {
+            let collection = self.linked(system, "/Memory").await?.unwrap_or_default();
+            let paths = decode::members(&collection);
+            let sizes = self.each(&paths, MODULES_MAX, module_mb).await?;
+            let sum = sizes.iter().copied().map(u64::from).sum();
+            Ok((sizes.len() == paths.len() && sum > 0).then_some(sum))
+        };
+        match sum.await {
+            Err(BmcError::Garbled { .. }) => Ok(None),
+            result => result,
+        }
     }
 
     /// Reads the functions of the PCI devices. A device is skipped if the BMC returns a server

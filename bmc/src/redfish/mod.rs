@@ -22,6 +22,7 @@ mod bios_registry;
 mod boot;
 mod calls;
 mod change;
+mod chassis;
 mod config;
 pub(crate) mod console;
 mod conversation;
@@ -116,6 +117,7 @@ struct Shared {
     logout_permits: Arc<Semaphore>,
     uploads: Uploads,
     registry_permits: Semaphore,
+    long_log_permits: Semaphore,
 }
 
 /// Talks to all Redfish BMCs. Cheap to clone; clones share everything.
@@ -161,6 +163,7 @@ impl RedfishClient {
                 logout_permits: Arc::new(Semaphore::new(LOGOUTS_MAX)),
                 uploads: Uploads::default(),
                 registry_permits: Semaphore::new(bios_registry::AT_ONCE_MAX),
+                long_log_permits: Semaphore::new(event_log::LONG_AT_ONCE_MAX),
             }),
         }
     }
@@ -324,6 +327,7 @@ impl<'a> CallScope<'a> {
             if_match: None,
             is_authenticated: false,
             body_max: exchange::BODY_BYTES_MAX,
+            is_null_absent: false,
             responded_at: None,
             image: None,
         }

@@ -62,6 +62,14 @@ impl Overrides {
             .find_map(|boot| boot.get(&key)?.as_str())
     }
 
+    /// Returns the boot mode of the next boot. Dell's iDRAC 9 keeps a new mode in the settings
+    /// resource until then, and the system shows the former one.
+    pub(super) fn next_mode(&self) -> Option<&str> {
+        self.boot_objects()
+            .filter_map(|boot| boot["BootSourceOverrideMode"].as_str())
+            .last()
+    }
+
     /// Whether the BMC has this property, even if its value is null.
     pub(super) fn has_property(&self, field: &str) -> bool {
         let key = format!("BootSourceOverride{field}");

@@ -249,6 +249,22 @@ fn smallest(sizes: impl Iterator<Item = u64>) -> Option<u64> {
     sizes.filter(|bytes| *bytes >= DISK_BYTES_MIN).min()
 }
 
+/// Returns how much a memory module adds to the main memory; `None` if it does not say. An empty
+/// slot and persistent memory add nothing.
+pub(super) fn module_mb(module: &Value) -> Option<u32> {
+    let is_unused = ["Absent", "Disabled"]
+        .map(Some)
+        .contains(&module["Status"]["State"].as_str());
+    if is_unused
+        || module["MemoryType"]
+            .as_str()
+            .is_some_and(|kind| kind != "DRAM")
+    {
+        return Some(0);
+    }
+    number(module, "CapacityMiB")?.try_into().ok()
+}
+
 /// All hardware information that was read from one machine's BMC.
 #[derive(Default)]
 pub(super) struct Parts {
@@ -263,6 +279,8 @@ pub(super) struct Parts {
     /// `Devices` of the older SimpleStorage.
     pub(super) devices: Vec<Disk>,
     pub(super) pci_functions: Vec<Value>,
+    /// The sum of the memory modules, for a system that gives no total.
+    pub(super) modules_mb: Option<u64>,
 }
 
 impl Parts {
@@ -270,7 +288,11 @@ impl Parts {
         self.storages.iter().flat_map(|storage| &storage.drives)
     }
 
-    fn memory_mb(&self) -> Option<u64> {
+    pub(super) fn memory_mb(&self) -> Option<u64> {
+        self.summary_mb().or(self.modules_mb)
+    }
+
+    fn summary_mb(&self) -> Option<u64> {
         let gib = self.system["MemorySummary"]["TotalSystemMemoryGiB"].as_f64()?;
         // Some BMCs report fractions. Implausibly large values are rejected.
         let mib = (gib * 1024.0).round();

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 /// Whether the status means that the resource does not exist, or is not accessible with this BMC
 /// account.
-fn is_absent(status: StatusCode) -> bool {
+pub(super) fn is_absent(status: StatusCode) -> bool {
     status.is_client_error() || status == StatusCode::NOT_IMPLEMENTED
 }
 
@@ -35,6 +35,9 @@ impl Conversation<'_> {
         if !response.status.is_success() {
             let text = self.error_text(&response);
             return Err(self.garbled(&format!("{}: {text}", path.path())));
+        }
+        if self.is_null_absent && response.body.trim_ascii() == b"null" {
+            return Ok(None);
         }
         match decode::resource(&response.body) {
             Ok(resource) => Ok(Some((resource, response))),

@@ -5,6 +5,7 @@
 //! (`ThermalSubsystem`, `PowerSubsystem`, `Sensors`) need one request per sensor. So the older
 //! resources are preferred if a chassis has both.
 
+use super::chassis::{self, Owners};
 use super::conversation::Conversation;
 use super::decode::{self, link_at};
 use super::resource::links;
@@ -21,12 +22,32 @@ impl Conversation<'_> {
         &mut self,
         source: &SensorSource,
     ) -> Result<SensorPart, BmcError> {
-        let SensorSource::Resource(path) = source else {
-            return Ok(of_system(&self.read_system().await?));
+        let path = match source {
+            SensorSource::Resource(path) | SensorSource::Chassis { path, .. } => path.to_string(),
+            // DSP0266 prescribes this path, which saves a read of the service root.
+            SensorSource::AllChassis => {
+                format!("{}/Chassis", self.target.root.trim_end_matches('/'))
+            }
+            SensorSource::All | SensorSource::Record(_) | SensorSource::Described(_) => {
+                return Ok(of_system(&self.read_system().await?));
+            }
         };
-        let path = self.parse_path(path)?;
-        let found = self.resource(&path).await?;
-        Ok(found.as_ref().map(of_resource).unwrap_or_default())
+        let Some(found) = self.resource(&self.parse_path(&path)?).await? else {
+            return Ok(SensorPart::default());
+        };
+        let system = self.system_path().await?;
+        Ok(match source {
+            SensorSource::AllChassis => SensorPart {
+                sensors: Vec::new(),
+                more: chassis::listed(&found),
+            },
+            SensorSource::Chassis { is_contained, .. }
+                if !Owners::of(&found, system.path()).include_system(*is_contained) =>
+            {
+                SensorPart::default()
+            }
+            _ => of_resource(&found, system.path()),
+        })
     }
 }
 
@@ -77,10 +98,13 @@ fn of_system(system: &Value) -> SensorPart {
     // Each memory module costs a request, so the modules are read only if the health in
     // `MemorySummary` is not OK.
     more.extend(link_at(system, "/Memory").filter(|_| memory != Some(Health::Ok)));
-    part(sensors.into(), more)
+    let mut part = part(sensors.into(), more);
+    part.more.push(SensorSource::AllChassis);
+    part
 }
 
-fn of_resource(resource: &Value) -> SensorPart {
+/// `system` is the path of the managed system.
+fn of_resource(resource: &Value, system: &str) -> SensorPart {
     let schema = resource["@odata.type"].as_str().unwrap_or_default();
     let schema = schema.trim_start_matches('#').split('.').next();
     let list = |key: &str| decode::items(&resource[key]);
@@ -102,7 +126,7 @@ fn of_resource(resource: &Value) -> SensorPart {
     };
     let (mut sensors, mut more) = (Vec::new(), decode::members(resource));
     match schema.unwrap_or_default() {
-        "Chassis" => more = of_chassis(resource),
+        "Chassis" => return of_chassis(resource, system),
         "Thermal" => {
             let temperature = |one| member(one, Unit::Celsius, &["/ReadingCelsius"]);
             sensors.extend(list("Temperatures").map(temperature));
@@ -156,19 +180,28 @@ fn of_resource(resource: &Value) -> SensorPart {
         "SimpleStorage" => {
             sensors.extend(list("Devices").map(|one| health_sensor(one, SensorKind::Disk)))
         }
-        "Drive" => {
-            let mut drive = with_id(resource, SensorKind::Disk);
-            let is_failing = resource["FailurePredicted"] == true;
-            drive.health = drive.health.max(is_failing.then_some(Health::Warning));
-            sensors.push(drive);
-        }
+        "Drive" => sensors.push(of_drive(resource)),
         "Memory" => sensors.push(with_id(resource, SensorKind::Memory)),
         _ => {}
     }
     part(sensors, more)
 }
 
-fn of_chassis(chassis: &Value) -> Vec<Uri> {
+fn of_drive(drive: &Value) -> Sensor {
+    let mut sensor = with_id(drive, SensorKind::Disk);
+    // A Cisco M4 shows an empty SD slot as a disabled drive of 0 bytes, and predicts its failure.
+    let is_empty = !is_present(drive)
+        || (drive["Status"]["State"] == "Disabled" && drive["CapacityBytes"] == 0);
+    if is_empty {
+        // A dead drive can look the same, but has a bad health.
+        sensor.health.take_if(|health| *health == Health::Ok);
+    } else if drive["FailurePredicted"] == true {
+        sensor.health = sensor.health.max(Some(Health::Warning));
+    }
+    sensor
+}
+
+fn of_chassis(chassis: &Value, system: &str) -> SensorPart {
     let link = |pointer| link_at(chassis, pointer);
     let mut more = Vec::from_iter(link("/Power").or_else(|| link("/PowerSubsystem")));
     if let Some(thermal) = link("/Thermal") {
@@ -179,11 +212,10 @@ fn of_chassis(chassis: &Value) -> Vec<Uri> {
                 .into_iter()
                 .filter_map(link),
         );
-        // A BMC with the newer resources (`ThermalSubsystem`, `Sensors`) shows each circuit board
-        // as a separate chassis with its own sensors, and lists those chassis in `Links.Contains`.
-        more.extend(links(chassis, "/Links/Contains"));
     }
-    more
+    let mut part = part(Vec::new(), more);
+    part.more.extend(chassis::contained(chassis, system));
+    part
 }
 
 /// Returns the unit of a sensor, if baton reads sensors of this kind. `ReadingUnits` is preferred

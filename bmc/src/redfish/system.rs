@@ -8,7 +8,7 @@
 //! later power command needs no read before it.
 
 use super::conversation::Conversation;
-use super::decode::{self, ResetAction};
+use super::decode::{self, ResetAction, last_segment};
 use super::exchange::HttpResponse;
 use super::resource::links;
 use crate::vendor::Vendor;
@@ -20,6 +20,9 @@ use tokio::time::Instant;
 /// Maximum number of systems listed in an error message; enough for the operator to pick the right
 /// one.
 const SHOWN_MAX: usize = 8;
+/// Maximum number of managers that are read to find the one of a system that names none. A blade of
+/// an HPE Cray EX has a few.
+const MANAGERS_MAX: usize = 8;
 
 impl Conversation<'_> {
     /// The power state and the health.
@@ -210,7 +213,8 @@ impl Conversation<'_> {
 
     /// Returns the managers that a system links to in `Links.ManagedBy`. Huawei's 1288H lists them
     /// in `Links.Managers` instead (sushy release note `retry-on-missing-managedby`). If the system
-    /// lists none, and the BMC's `Managers` collection has exactly one member, returns that member.
+    /// lists none, returns the only member of the BMC's `Managers` collection, or the first one that
+    /// names the system in `Links.ManagerForServers`, as on an HPE Cray EX.
     pub(super) async fn managers(&mut self, system: &Value) -> Result<Vec<Uri>, BmcError> {
         for pointer in ["/Links/ManagedBy", "/Links/Managers"] {
             let found = links(system, pointer);
@@ -219,8 +223,26 @@ impl Conversation<'_> {
             }
         }
         let managers = self.linked_from_root("/Managers").await?;
-        let members = managers.as_ref().map(decode::members);
-        Ok(members.filter(|all| all.len() == 1).unwrap_or_default())
+        let members = managers.as_ref().map(decode::members).unwrap_or_default();
+        if members.len() == 1 {
+            return Ok(members);
+        }
+        let own = self.system_path().await?;
+        let is_own = |named: &Uri| last_segment(named.path()) == last_segment(own.path());
+        for path in members.into_iter().take(MANAGERS_MAX) {
+            let manager = match self.resource(&path).await {
+                // It may be the manager of another machine, whose failure is not one of this call.
+                Err(BmcError::Garbled { .. }) => continue,
+                result => result?.unwrap_or_default(),
+            };
+            if links(&manager, "/Links/ManagerForServers")
+                .iter()
+                .any(is_own)
+            {
+                return Ok(vec![path]);
+            }
+        }
+        Ok(Vec::new())
     }
 
     /// Reads the manufacturer and model of the system, and the firmware version of its first

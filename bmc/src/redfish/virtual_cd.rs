@@ -48,7 +48,7 @@ impl Conversation<'_> {
         let Some(path) = managers.first() else {
             return Ok(None);
         };
-        let manager = self.required(path).await?;
+        let manager = self.resource(path).await?.unwrap_or_default();
         let Some(firmware) = decode::text(&manager, "FirmwareVersion") else {
             return Ok(None);
         };

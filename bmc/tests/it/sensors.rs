@@ -9,7 +9,7 @@ use baton_model::machine::{
     BmcCommand, BmcError, Call, CallResponse, Health, LogSource, Sensor, SensorSource, Unit,
 };
 use baton_model::secret::Secret;
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use tokio::process::Command;
@@ -19,6 +19,7 @@ pub(crate) async fn walk(
     call_bmc: impl AsyncFn(Call) -> Result<CallResponse, BmcError>,
 ) -> Vec<Sensor> {
     let (mut sources, mut sensors) = (VecDeque::from([SensorSource::All]), Vec::new());
+    let mut seen = HashSet::new();
     while let Some(source) = sources.pop_front() {
         let CallResponse::SensorPart(part) = call_bmc(Call::ReadSensors(source))
             .await
@@ -26,7 +27,8 @@ pub(crate) async fn walk(
         else {
             panic!("another answer");
         };
-        sources.extend(part.more);
+        // Like a conductor, read a source only once, however many links lead to it.
+        sources.extend(part.more.into_iter().filter(|one| seen.insert(one.clone())));
         sensors.extend(part.sensors.into_iter().filter(|one| !one.is_blank()));
     }
     sensors
@@ -89,11 +91,17 @@ async fn confirmed(target: IpmiTarget) -> Vec<Sensor> {
 /// Record (SDR), and `formula` is bytes 21 to 30 of that record. Without `formula`, it gets a
 /// Compact Sensor Record.
 fn sensor(number: u8, name: &str, sensor_type: u8, formula: Option<[u8; 10]>) -> String {
-    let (layout, reading_type, length) = if formula.is_some() {
-        (1, 0x01, 47)
-    } else {
-        (2, 0x6F, 31)
-    };
+    let reading_type = if formula.is_some() { 0x01 } else { 0x6F };
+    typed_sensor(number, name, [sensor_type, reading_type], formula)
+}
+
+fn typed_sensor(
+    number: u8,
+    name: &str,
+    [sensor_type, reading_type]: [u8; 2],
+    formula: Option<[u8; 10]>,
+) -> String {
+    let (layout, length) = if formula.is_some() { (1, 47) } else { (2, 31) };
     let mut record = vec![
         0,
         0,
@@ -196,6 +204,52 @@ async fn the_client_reads_from_ipmi_sim_what_ipmitool_reads() {
                 .any(|one| one.measure.is_some() && one.health == Some(health)),
             "{sensors:#?}"
         );
+    }
+}
+
+#[tokio::test]
+async fn discrete_states_have_the_meaning_that_ipmitool_gives_them() {
+    use Health::{Critical, Ok as Fine, Warning};
+    // The sensor type and the reading type, and ipmitool's words for each state.
+    #[rustfmt::skip]
+    let kinds: [([u8; 2], &[(&str, Health)]); 7] = [
+        ([0x0D, 0x04], &[("Predictive Failure Deasserted", Fine), ("Predictive Failure Asserted", Warning)]),
+        ([0x01, 0x05], &[("Limit Not Exceeded", Fine), ("Limit Exceeded", Warning)]),
+        ([0x15, 0x07], &[("to OK", Fine), ("to Non-critical from OK", Warning), ("to Critical from less", Critical),
+            ("to Non-recoverable from less", Critical), ("to Non-critical from more", Warning), ("to Critical from Non-rec", Critical),
+            ("to Non-recoverable", Critical), ("Monitor", Fine), ("Informational", Fine)]),
+        ([0x04, 0x0B], &[("Fully Redundant", Fine), ("Redundancy Lost", Warning), ("Redundancy Degraded", Warning),
+            ("Sufficient from Redundant", Warning), ("Sufficient from Insufficient", Warning), ("Insufficient Resources", Critical),
+            ("Degraded from Fully", Warning), ("Degraded from Non", Warning)]),
+        ([0x09, 0x6F], &[("Power off", Fine), ("Power cycle", Fine), ("240VA", Critical), ("Interlock", Warning), ("AC lost", Warning),
+            ("control failure", Critical), ("Failure detected", Critical), ("Predictive failure", Warning)]),
+        ([0x21, 0x6F], &[("Fault", Critical), ("Identify", Fine), ("Installed", Fine)]),
+        ([0x29, 0x6F], &[("Low", Warning), ("Failed", Critical), ("Presence", Fine)]),
+    ];
+    let (mut lines, mut wanted) = (String::new(), Vec::new());
+    for (types, states) in kinds {
+        for (state, meaning) in states.iter().enumerate() {
+            let number = u8::try_from(wanted.len() + 1).expect("few");
+            lines += &typed_sensor(number, &format!("S{number}"), types, None);
+            lines += &format!("sensor_set_bit 0x20 0 {number} {state} 1 0\n");
+            wanted.push(meaning);
+        }
+    }
+    let sim = Sim::with(&lines).await;
+    let (client, target) = (client(), sim.target());
+    let sensors = walk(async |call| client.call(&target, &call, BUDGET).await).await;
+    let reader = IpmiTarget {
+        username: "reader".into(),
+        ..IpmiTarget::clone(&target)
+    };
+    let output = ipmitool(&reader, ["sdr", "elist"]).await;
+    assert_eq!([sensors.len(), output.lines().count()], [wanted.len(); 2]);
+    for ((sensor, line), (words, health)) in sensors.iter().zip(output.lines()).zip(wanted) {
+        assert!(
+            line.starts_with(&format!("{},", sensor.name)) && line.contains(words),
+            "{line}"
+        );
+        assert_eq!(sensor.health, Some(*health), "{line}");
     }
 }
 

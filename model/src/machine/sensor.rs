@@ -172,6 +172,15 @@ pub enum SensorSource {
     Record(u16),
     /// The IPMI sensor that these bytes of a sensor data record describe.
     Described(Box<[u8]>),
+    /// The collection of all Redfish chassis of the BMC.
+    AllChassis,
+    /// A Redfish chassis that the system does not name. It may belong to another machine.
+    Chassis {
+        /// Its path.
+        path: Box<str>,
+        /// Whether a chassis of this machine contains it.
+        is_contained: bool,
+    },
 }
 
 /// The result of reading one source.

@@ -46,7 +46,10 @@ impl<'a> SensorCall<'a> {
         let id = match source {
             SensorSource::Described(record) => return self.reading(record).await,
             SensorSource::Record(id) => *id,
-            SensorSource::All | SensorSource::Resource(_) => 0,
+            SensorSource::All
+            | SensorSource::Resource(_)
+            | SensorSource::AllChassis
+            | SensorSource::Chassis { .. } => 0,
         };
         let (record, next) = match self.record(id).await {
             // `record` first reserves the repository of sensor data records. If another client then

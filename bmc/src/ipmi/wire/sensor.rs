@@ -33,6 +33,55 @@ pub(super) const fn is_own([owner, lun]: [u8; 2], controller: u8) -> bool {
     (owner == controller || owner == BMC_ADDRESS) && lun & 3 == 0
 }
 
+/// Returns the kind of a sensor by its sensor type (table 42-3).
+const fn kind_of(sensor_type: u8) -> SensorKind {
+    match sensor_type {
+        0x01 => SensorKind::Temperature,
+        0x02 => SensorKind::Voltage,
+        0x03 | 0x08 | 0x09 | 0x29 => SensorKind::Power,
+        0x04 | 0x0A => SensorKind::Fan,
+        0x0C => SensorKind::Memory,
+        0x0D => SensorKind::Disk,
+        _ => SensorKind::System,
+    }
+}
+
+/// Returns two bit masks of a sensor's states (tables 42-2 and 42-3): those that mean a warning,
+/// and the critical ones. "State asserted" is in neither, because its meaning is up to the vendor.
+/// Nor are past events, such as an opened chassis or an expired watchdog, which the event log has.
+const fn bad_states(reading_type: u8, sensor_type: u8) -> [u16; 2] {
+    match (reading_type, sensor_type) {
+        // Warning: beyond a non-critical limit. Critical: beyond a critical or non-recoverable
+        // limit.
+        (THRESHOLD, _) => [0x0009, 0x0036],
+        // Warning: failure predicted, or limit exceeded.
+        (0x04 | 0x05, _) => [0x0002, 0],
+        // Severity. Warning: transition to non-critical. Critical: to critical or non-recoverable.
+        (0x07, _) => [0x0012, 0x006C],
+        // Redundancy. Warning: lost or degraded. Critical: insufficient resources.
+        (0x0B, _) => [0x00DE, 0x0020],
+        // Processor. Warning: disabled or throttled. Critical: errors and failures.
+        (SPECIFIC, 0x07) => [0x0500, 0x087F],
+        // Power supply. Warning: failure predicted, input out of range, wrong configuration.
+        // Critical: failed or without input.
+        (SPECIFIC, 0x08) => [0x0064, 0x001A],
+        // Power unit. Warning: interlock, input lost, failure predicted. Critical: overload or
+        // failure.
+        (SPECIFIC, 0x09) => [0x0098, 0x0064],
+        // Memory. Warning: disabled, too many corrected errors, wrong configuration. Critical:
+        // uncorrected errors or too hot.
+        (SPECIFIC, 0x0C) => [0x00B0, 0x040E],
+        // Drive slot. Warning: failure predicted, array degraded or rebuilding. Critical: drive,
+        // array or rebuild failed.
+        (SPECIFIC, 0x0D) => [0x00A4, 0x0142],
+        // Slot or connector. Critical: fault.
+        (SPECIFIC, 0x21) => [0, 0x0001],
+        // Battery. Warning: low. Critical: failed.
+        (SPECIFIC, 0x29) => [0x0001, 0x0002],
+        _ => [0, 0],
+    }
+}
+
 /// The record of a sensor that baton reads.
 #[derive(Clone, Copy, Debug)]
 pub struct SensorRecord<'a> {
@@ -43,8 +92,7 @@ pub struct SensorRecord<'a> {
     kind: SensorKind,
     unit: Option<Unit>,
     name: &'a [u8],
-    /// Two bit masks of sensor states: first the states that mean a warning, then the critical
-    /// states.
+    /// The result of `bad_states`.
     bad: [u16; 2],
 }
 
@@ -84,24 +132,13 @@ impl<'a> SensorRecord<'a> {
             (1, _) if sensor_type == 0x04 => Some(Unit::Percent),
             _ => None,
         };
-        let (kind, bad) = match (reading_type, sensor_type) {
-            // Warning: beyond a non-critical limit. Critical: beyond a critical or non-recoverable
-            // limit.
-            (THRESHOLD, _) => (unit?.kind(), [0x0009, 0x0036]),
-            // Processor. Warning: disabled or throttled. Critical: errors and failures.
-            (SPECIFIC, 0x07) => (SensorKind::System, [0x0500, 0x087F]),
-            // Power supply. Warning: failure predicted, input out of range, wrong configuration.
-            // Critical: failed or without input.
-            (SPECIFIC, 0x08) => (SensorKind::Power, [0x0064, 0x001A]),
-            // Memory. Warning: disabled, too many corrected errors, wrong configuration. Critical:
-            // uncorrected errors or too hot.
-            (SPECIFIC, 0x0C) => (SensorKind::Memory, [0x00B0, 0x040E]),
-            // Drive slot. Warning: failure predicted, array degraded or rebuilding. Critical:
-            // drive, array or rebuild failed.
-            (SPECIFIC, 0x0D) => (SensorKind::Disk, [0x00A4, 0x0142]),
-            // Any other sensor with a known unit: read its value, and ignore its states. HPE's fans
-            // are such sensors; their states are vendor-specific.
-            _ => (unit?.kind(), [0, 0]),
+        let bad = bad_states(reading_type, sensor_type);
+        let kind = match (reading_type, sensor_type) {
+            (SPECIFIC, 0x07 | 0x08 | 0x0C | 0x0D) => kind_of(sensor_type),
+            // A sensor without states of a known meaning is read only for its value. HPE's fans are
+            // such sensors; their states are vendor-specific.
+            _ if reading_type == THRESHOLD || bad == [0, 0] => unit?.kind(),
+            _ => unit.map_or(kind_of(sensor_type), Unit::kind),
         };
         is_own([owner, lun], controller).then(|| Self {
             bytes,

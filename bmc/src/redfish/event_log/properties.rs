@@ -3,8 +3,6 @@
 
 use super::*;
 use crate::redfish::strategies::damaged;
-use jiff::Timestamp;
-use jiff::tz::Offset;
 use proptest::option::of;
 use proptest::prelude::*;
 
@@ -42,6 +40,14 @@ proptest! {
         });
         prop_assert_eq!(one.1, Some(WallMs(u64::from(entries[0].1) * 1000)));
         prop_assert_eq!(one.cmp(&other), entries[0].1.cmp(&entries[1].1));
+    }
+
+    #[test]
+    fn a_time_without_an_offset_is_utc_and_is_hashed_as_text(seconds in any::<u32>(), between in "[T ]", end in " ?") {
+        let text = time(seconds, 0).replace("+00:00", &end).replace('T', &between);
+        let entry = json!({"Created": text, "Message": "Fan"});
+        prop_assert_eq!(created(&entry), Some(WallMs(u64::from(seconds) * 1000)));
+        prop_assert_eq!(entry_mark(&entry), mark_of(format!("\"{text}\" Fan")));
     }
 
     /// baton reports an entry as new if its mark is unknown. So the mark must differ for different

@@ -9,6 +9,8 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::json;
 
+const SYSTEM: &str = "/redfish/v1/Systems/1";
+
 /// Generates a resource with the fields of all supported schemas.
 fn any_resource() -> impl Strategy<Value = Value> {
     let schema = "Chassis|Thermal|Power|ThermalSubsystem|Sensor|Fan|PowerSupply|Storage|SimpleStorage|Drive|Memory";
@@ -19,7 +21,8 @@ fn any_resource() -> impl Strategy<Value = Value> {
             "@odata.type": format!("#{schema}.v1_0_0.{schema}"), "@odata.id": path, "Id": name, "Name": name,
             "Status": {"State": "Enabled", "Health": "OK"}, "Reading": 1, "ReadingUnits": "Cel",
             "Temperatures": one, "Fans": one, "PowerSupplies": one, "PowerControl": one, "Devices": one,
-            "Thermal": link, "Storage": link, "Drives": [link], "Links": {"Chassis": [link]},
+            "Thermal": link, "Storage": link, "Drives": [link],
+            "Links": {"Chassis": [link], "Contains": [link], "ComputerSystems": [{"@odata.id": SYSTEM}]},
         })
     })
 }
@@ -34,7 +37,7 @@ proptest! {
             "Name": n.to_string(), "ReadingCelsius": reading.map(celsius),
             "Status": {"State": state, "Health": health.as_str()},
         })).collect();
-        let read = of_resource(&json!({"@odata.type": "#Thermal.v1_0_0.Thermal", "Temperatures": members}));
+        let read = of_resource(&json!({"@odata.type": "#Thermal.v1_0_0.Thermal", "Temperatures": members}), SYSTEM);
         prop_assert_eq!(read.sensors.len(), slots.len());
         for (n, (sensor, (reading, state, health))) in read.sensors.iter().zip(slots).enumerate() {
             prop_assert_eq!(&*sensor.name, n.to_string());
@@ -53,7 +56,7 @@ proptest! {
         let health = |schema: &str| {
             let status = json!({"Health": own.as_str(), "HealthRollup": rollup.map(Health::as_str)});
             let resource = json!({"@odata.type": schema, "Status": status, "FailurePredicted": is_failing});
-            of_resource(&resource).sensors[0].health.unwrap()
+            of_resource(&resource, SYSTEM).sensors[0].health.unwrap()
         };
         prop_assert_eq!(health("#Storage.v1.Storage"), own.max(rollup.unwrap_or(own)));
         let predicted = if is_failing { Health::Warning } else { Health::Ok };
@@ -62,13 +65,17 @@ proptest! {
 
     #[test]
     fn names_are_short_lines_and_links_stay_on_the_bmc(resource in damaged(any_resource())) {
-        for part in [of_resource(&resource), of_system(&resource)] {
+        for part in [of_resource(&resource, SYSTEM), of_system(&resource)] {
             for Sensor { name, .. } in part.sensors {
                 prop_assert!(!name.is_empty() && !name.contains(char::is_control), "{:?}", name);
                 prop_assert!(name.chars().count() < 3 * decode::TEXT_CHARS_MAX);
             }
             for source in part.more {
-                let SensorSource::Resource(path) = source else { panic!("{source:?}") };
+                let path = match source {
+                    SensorSource::Resource(path) | SensorSource::Chassis { path, .. } => path,
+                    SensorSource::AllChassis => continue,
+                    other => panic!("{other:?}"),
+                };
                 prop_assert!(path.starts_with('/') && !path.starts_with("//"), "{}", path);
             }
         }

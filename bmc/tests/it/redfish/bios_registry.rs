@@ -12,15 +12,25 @@ use std::io::Write as _;
 /// The BMC also lists another version and another language of the registry, which the client must
 /// not choose.
 async fn read(status: u16, file: Vec<u8>) -> Option<BiosRegistry> {
+    read_named(Some("A43.v2"), status, file).await
+}
+
+/// `name` is the registry that the Bios resource names.
+async fn read_named(
+    name: Option<&'static str>,
+    status: u16,
+    file: Vec<u8>,
+) -> Option<BiosRegistry> {
+    let path = format!("/files/{}/", name.unwrap_or("BiosAttributeRegistry"));
     let link = |path: &str| json!({ "@odata.id": path });
     let bmc = FakeBmc::new();
     bmc.state().root = json!({"Registries": link("/files")});
     let server = Server::plain(move |seen: &RecordedRequest| {
         json_response(&match seen.path.as_str() {
             "/redfish/v1/Systems/1" => json!({"PowerState": "On", "Bios": link("/bios")}),
-            "/bios" => json!({"AttributeRegistry": "A43.v2", "Attributes": {"Cores": 8}}),
-            "/files" => json!({"Members": [link("/files/A43.v2/"), link("/files/A43.v1/")]}),
-            "/files/A43.v2/" => json!({"Location": [{"Language": "ja", "Uri": "/ja"}, {"Language": "en-US", "Uri": "/en"}]}),
+            "/bios" => json!({"AttributeRegistry": name, "Attributes": {"Cores": 8}}),
+            "/files" => json!({"Members": [link(&path), link("/files/A43.v1/")]}),
+            asked if asked == path => json!({"Location": [{"Language": "ja", "Uri": "/ja"}, {"Language": "en-US", "Uri": "/en"}]}),
             "/en" => {
                 let head = format!("HTTP/1.1 {status} So\r\nContent-Length: {}\r\n\r\n", file.len());
                 return Reply::Bytes([head.as_bytes(), &file].concat());
@@ -63,6 +73,12 @@ async fn registries_that_say_the_same_are_the_same() {
         r#"{"Cores":["Integer",null,1,null,null,null,null,null,64]}"#
     );
     assert_eq!(read(200, gzip(&file(9))).await, Some(large));
+}
+
+#[tokio::test]
+async fn a_listed_registry_is_found_although_the_bios_does_not_name_it() {
+    let named = read(200, file(9)).await.unwrap();
+    assert_eq!(read_named(None, 200, file(9)).await, Some(named));
 }
 
 #[tokio::test]

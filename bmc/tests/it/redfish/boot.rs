@@ -2,7 +2,7 @@
 //! quirks.
 
 use super::Calls as _;
-use super::fake::{FakeBmc, error};
+use super::fake::{FakeBmc, error, json_response};
 use super::server::{RecordedRequest, Reply, Server, http_response};
 use super::world::{Machine, World, from};
 use super::{client, target};
@@ -170,6 +170,45 @@ async fn each_property_is_changed_where_the_settings_of_the_next_start_show_it()
         let paths: Vec<&str> = changes.iter().map(|(path, ..)| path.as_str()).collect();
         assert_eq!(paths, wanted, "{shown}");
     }
+}
+
+async fn boot_state(server: &Server) -> BootState {
+    let target = target(&server.origin, json!({}));
+    match client().call_once(&target, Call::ReadBoot).await {
+        Ok(CallResponse::Boot(state)) => state,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// If the former mode were reported, a deployment that needs it would not undo the pending change.
+#[tokio::test]
+async fn the_boot_mode_is_that_of_the_next_boot() {
+    for (pending, wanted) in [(None, BootMode::Uefi), (Some("Legacy"), BootMode::Bios)] {
+        let settings = json!({"BootSourceOverrideMode": pending});
+        let (server, _) = with_patch_handler("", settings, |_| http_response(204, &[], "")).await;
+        assert_eq!(boot_state(&server).await.mode, Some(wanted));
+    }
+}
+
+#[tokio::test]
+async fn the_boot_device_of_a_dell_is_read_without_its_manager() {
+    let bmc = FakeBmc::new();
+    let server = Server::plain(move |seen: &RecordedRequest| match &*seen.path {
+        SYSTEM => json_response(&json!({
+            "Manufacturer": "Dell Inc.", "Boot": {"BootSourceOverrideTarget": "Pxe"},
+            "Links": {"ManagedBy": [{"@odata.id": "/missing"}]},
+        })),
+        "/missing" => error(404, "Base.1.8.ResourceMissingAtURI", "nothing"),
+        _ => bmc.respond(seen),
+    })
+    .await;
+    assert_eq!(boot_state(&server).await.device, Some(BootDevice::Pxe));
+    assert!(
+        server
+            .take_requests()
+            .iter()
+            .any(|one| one.path == "/missing")
+    );
 }
 
 #[tokio::test]

@@ -3,14 +3,16 @@
 
 use super::fake::{FakeBmc, json_response};
 use super::sensors::link;
-use super::server::{RecordedRequest, Server, http_response};
+use super::server::{RecordedRequest, Reply, Server, http_response};
 use super::{BUDGET, Calls as _, PASSWORD, client, target};
 use crate::event_log::walk;
+use baton_bmc::redfish::RedfishClient;
 use baton_model::ids::WallMs;
-use baton_model::machine::{BmcCommand, LogPart, LogSource};
+use baton_model::machine::{BmcCommand, BmcError, Call, LogPart, LogSource};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use tokio::task::JoinSet;
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Quirk {
@@ -66,6 +68,9 @@ async fn the_newest_entries_are_found_and_an_unchanged_log_costs_one_request() {
         (Quirk::RefusesQueries, 100),
         (Quirk::IgnoresQueriesAndSortsAsText, 100),
         (Quirk::CountsWhatItSends, 100),
+        // Each of these logs has 600 kB.
+        (Quirk::RefusesQueries, 5000),
+        (Quirk::IgnoresQueriesAndSortsAsText, 5000),
     ] {
         let counters = Arc::new([10_010, 0].map(AtomicUsize::new));
         let (bmc, shared) = (FakeBmc::new(), counters.clone());
@@ -147,4 +152,93 @@ async fn neither_an_audit_log_nor_a_substitute_is_cleared() {
             "{result:?}"
         );
     }
+}
+
+/// AMI's BMCs list the same three logs as an HPE Cray EX, and record logins in `EventLog`. The
+/// system of a Cray names no manager, and its BMC lists several.
+#[tokio::test]
+async fn the_event_log_of_a_manager_is_read_only_on_a_cray() {
+    for (action, wanted) in [
+        ("#CrayProcess.Schedule", "EventLog"),
+        ("#AMIManager.RedfishDBReset", "SEL"),
+    ] {
+        let bmc = FakeBmc::new();
+        bmc.state().root = json!({"Managers": link("Managers")});
+        let server = Server::plain(move |seen: &RecordedRequest| {
+            let path = seen.path.trim_start_matches("/redfish/v1/");
+            let logs = ["SEL", "AuditLog", "EventLog"].map(|id| link(&format!("Managers/1/Logs/{id}")));
+            json_response(&match Vec::from_iter(path.split(['/', '?']))[..] {
+                ["Systems", "1"] => json!({}),
+                ["Managers"] => json!({"Members": [link("Managers/0"), link("Managers/1")]}),
+                ["Managers", id] => json!({
+                    "LogServices": link(&format!("Managers/{id}/Logs")), "Actions": {"Oem": {action: {}}},
+                    "Links": {"ManagerForServers": [link(&format!("Systems/{id}"))]},
+                }),
+                ["Managers", "1", "Logs"] => json!({"Members": logs}),
+                ["Managers", "1", "Logs", id] => json!({"Entries": link(&format!("Entries/{id}"))}),
+                ["Entries", id, ..] => json!({"Members": [{"Id": "1", "Message": id}]}),
+                _ => return bmc.respond(seen),
+            })
+        })
+        .await;
+        let (client, target) = (client(), target(&server.origin, json!({})));
+        let read = walk(LogSource::Start, async |call| {
+            client.call(&target, &call, BUDGET).await
+        })
+        .await;
+        assert_eq!(&*read.entries[0].text, wanted);
+    }
+}
+
+/// Starts a BMC that responds to a request for `/Entries` with `reply`, and reads that page.
+async fn read_page(
+    client: &RedfishClient,
+    reply: impl Fn() -> Reply + Send + Sync + 'static,
+) -> Result<(), BmcError> {
+    let bmc = FakeBmc::new();
+    let server = Server::plain(move |seen: &RecordedRequest| match &*seen.path {
+        "/Entries" => reply(),
+        _ => bmc.respond(seen),
+    })
+    .await;
+    let call = Call::ReadLog(Box::new(LogSource::Page("/Entries".into())));
+    let target = target(&server.origin, json!({}));
+    client.call_once(&target, call).await.map(drop)
+}
+
+#[tokio::test]
+async fn a_log_that_would_take_too_much_memory_is_refused() {
+    for (members, wanted) in [
+        (format!("\"{}\"", "x".repeat(8 << 20)), "larger than"),
+        ("{\"a\":1},".repeat(200_000) + "1", "too long to be read"),
+    ] {
+        let page = format!("{{\"Members\": [{members}]}}");
+        let result = read_page(&client(), move || http_response(200, &[], &page)).await;
+        let error = result.expect_err("it is too long").to_string();
+        assert!(error.contains(wanted), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn while_many_logs_are_read_a_short_one_is_read_too_and_a_long_one_later() {
+    let (client, waiting) = (client(), Arc::new(AtomicUsize::new(0)));
+    let page = |bytes| move || json_response(&json!({"Name": "x".repeat(bytes)}));
+    let mut stalled = JoinSet::new();
+    for _ in 0..32 {
+        let (client, waiting) = (client.clone(), waiting.clone());
+        let stall = move || {
+            waiting.fetch_add(1, Relaxed);
+            Reply::Hang
+        };
+        stalled.spawn(async move { read_page(&client, stall).await });
+    }
+    while waiting.load(Relaxed) < 32 {
+        assert!(stalled.try_join_next().is_none());
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(read_page(&client, page(1000)).await, Ok(()));
+    let long = read_page(&client, page(300_000)).await;
+    assert!(matches!(long, Err(BmcError::Busy { .. })), "{long:?}");
+    stalled.shutdown().await;
+    assert_eq!(read_page(&client, page(300_000)).await, Ok(()));
 }

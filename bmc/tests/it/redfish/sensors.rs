@@ -116,6 +116,64 @@ async fn the_newer_model_disks_and_memory_modules_are_read() {
 }
 
 #[tokio::test]
+async fn all_chassis_of_the_machine_are_read_and_none_of_another() {
+    // The name of a chassis, the systems that it names, and the chassis that it contains.
+    let all: [(&str, &[&str], &[&str]); 10] = [
+        ("Named", &[], &["Board", "Sled"]),
+        ("Board", &[], &[]),
+        ("Sled", &["10"], &["SledBoard"]),
+        ("SledBoard", &[], &[]),
+        ("Linked", &["1/"], &["Riser"]),
+        ("Riser", &[], &["Linked"]),
+        ("Gpu", &["HGX_Baseboard_0"], &[]),
+        ("Enclosure", &["10", "1"], &["Unclear"]),
+        ("Unclear", &[], &[]),
+        ("Unrelated", &[], &[]),
+    ];
+    let chassis = |name: &str| link(&format!("{name}/Chassis"));
+    let mut resources = json!({"Chassis": {"Members": all.map(|(name, ..)| chassis(name))}});
+    for (name, systems, contains) in all {
+        let systems = Vec::from_iter(systems.iter().map(|id| link(&format!("Systems/{id}"))));
+        let contains = Vec::from_iter(contains.iter().copied().map(chassis));
+        resources[format!("{name}/Chassis")] = json!({
+            "Sensors": link(&format!("{name}/Sensor")), "Links": {"ComputerSystems": systems, "Contains": contains},
+        });
+        resources[format!("{name}/Sensor")] =
+            json!({"Name": name, "Reading": 1, "ReadingUnits": "W"});
+    }
+    let system = json!({"Links": {"Chassis": [chassis("Named")]}});
+    let mut found = read(&serve(system, resources).await).await;
+    found.sort();
+    let wanted = ["Board", "Enclosure", "Gpu", "Linked", "Named", "Riser"];
+    assert_eq!(found, wanted.map(|name| format!("{name}: 1 W -")));
+}
+
+#[tokio::test]
+async fn a_search_checks_a_limited_number_of_chassis() {
+    let members = Vec::from_iter((0..1000).map(|id| link(&format!("Chassis/{id}"))));
+    let server = serve(json!({}), json!({"Chassis": {"Members": members}})).await;
+    read(&server).await;
+    let requests = server.take_requests();
+    let checked = requests.iter().filter(|one| one.path.contains("/Chassis/"));
+    assert_eq!(checked.count(), 128);
+}
+
+#[tokio::test]
+async fn an_empty_slot_is_no_failing_drive_but_a_dead_drive_is() {
+    for (state, bytes, health, wanted) in [
+        ("Disabled", 0, "OK", None),
+        ("Absent", 0, "OK", None),
+        ("Disabled", 0, "Critical", Some("SD: Critical")),
+        ("Disabled", 512, "OK", Some("SD: Warning")),
+    ] {
+        let drive = json!({"Name": "SD", "CapacityBytes": bytes, "FailurePredicted": true, "Status": {"State": state, "Health": health}});
+        let resources = json!({"Storage": {"Drives": [link("Drive")]}, "Drive": drive});
+        let server = serve(json!({"Storage": link("Storage")}), resources).await;
+        assert_eq!(read(&server).await, Vec::from_iter(wanted), "{state}");
+    }
+}
+
+#[tokio::test]
 async fn health_comes_with_the_power_state_and_an_odd_one_does_not_hide_it() {
     for (status, health) in [
         (

@@ -87,6 +87,50 @@ async fn a_bmc_that_stumbles_is_asked_again_and_one_that_falls_fails_the_inspect
     }
 }
 
+/// Starts a BMC with these resources, which are keyed by path.
+async fn with_resources(all: Value) -> Server {
+    with_cards(move |seen| all.get(&seen.path).map(json_response)).await
+}
+
+#[tokio::test]
+async fn parts_that_are_null_are_left_out_of_the_inventory() {
+    let [odd, storage, drive] =
+        ["/null", "/storage", "/drive"].map(|path| json!({"@odata.id": path}));
+    let server = with_resources(json!({
+        "/redfish/v1/Systems/1/Storage": {"Members": [odd, storage]},
+        "/storage": {"Drives": [odd, drive], "Volumes": odd},
+        "/drive": {"CapacityBytes": 1_u64 << 40},
+        "/null": Value::Null,
+    }))
+    .await;
+    let found = inventory(&server, BUDGET).await.expect("the rest is there");
+    assert_eq!((found.local_gb, found.ports.len()), (1023, 2));
+}
+
+#[tokio::test]
+async fn without_a_total_the_memory_is_the_sum_of_all_modules() {
+    for (total, last, wanted) in [
+        (None, "/dimm", Some(2048)),
+        (Some(0), "/dimm", Some(2048)),
+        (Some(4), "/dimm", Some(4096)),
+        (None, "/missing", None),
+        (None, "/garbled", None),
+    ] {
+        let modules = ["/dimm", "/empty", "/optane", last].map(|path| json!({"@odata.id": path}));
+        let server = with_resources(json!({
+            "/redfish/v1/Systems/1": {"MemorySummary": {"TotalSystemMemoryGiB": total}, "Memory": {"@odata.id": "/memory"}},
+            "/memory": {"Members": modules},
+            "/dimm": {"CapacityMiB": 1024, "MemoryType": "DRAM"},
+            "/empty": {"CapacityMiB": null, "Status": {"State": "Absent"}},
+            "/optane": {"CapacityMiB": 8192, "MemoryType": "IntelOptane"},
+            "/garbled": [],
+        }))
+        .await;
+        let found = inventory(&server, BUDGET).await.expect("an inventory");
+        assert_eq!(found.memory_mb, wanted, "{total:?} {last}");
+    }
+}
+
 /// Every link under `Storage` points back to the same resource.
 #[tokio::test]
 async fn a_collection_that_contains_itself_ends() {
