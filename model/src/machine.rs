@@ -37,6 +37,7 @@ pub use job::{
     Controller, Drive, FirmwareFile, FirmwareSource, Job, NewVolume, Receipt, Task, TaskState,
     Volume,
 };
+pub use job::{SizeRule, VolumeLimits};
 pub use power::{PowerAction, PowerReading};
 pub use provision::{Network, ProvisionCall, ProvisionError, Tenant, WebCall};
 pub use response::{BmcIdentity, CallResponse, Findings, FoundPort, Inventory, PowerRead};

@@ -196,7 +196,7 @@ const LOGICAL_DISK: [(&str, &str); 10] = [
     ),
     (
         "raid_level",
-        "RAID level: JBOD, 0, 1, 2, 5, 6, 1+0, 5+0 or 6+0. Required.",
+        "RAID level: JBOD, 0, 1, 5, 6, 1+0, 5+0 or 6+0. Required.",
     ),
     (
         "share_physical_disks",

@@ -74,6 +74,9 @@ pub struct Machine {
     on: bool,
     /// Number of boots so far.
     starts: u32,
+    /// The time of the last boot; `None` if the machine has been running from the beginning.
+    started_at: Option<Mono>,
+    settled_at: Mono,
     pending: VecDeque<PendingEdge>, // at most two: a cycle is off, then on
     timing: Timing,
     journal: Journal,
@@ -86,6 +89,8 @@ impl Machine {
         Self {
             on,
             starts: 0,
+            started_at: None,
+            settled_at: Mono(0),
             pending: VecDeque::new(),
             timing,
             journal: Journal::new(journal_capacity),
@@ -94,6 +99,7 @@ impl Machine {
 
     /// Applies every change that is due by `now`.
     pub fn settle(&mut self, now: Mono) {
+        self.settled_at = now;
         while let Some(step) = self.pending.pop_front_if(|step| step.due <= now) {
             self.edge(step.due, step.edge, step.origin);
         }
@@ -184,6 +190,13 @@ impl Machine {
         self.starts
     }
 
+    /// Returns the time since the last boot, as of the last call of `settle`; `None` if it is off.
+    pub(crate) fn uptime(&self) -> Option<Duration> {
+        let since = |at| self.settled_at.since(at);
+        self.on
+            .then(|| self.started_at.map_or(Duration::MAX, since))
+    }
+
     /// Sets the delays for future commands.
     pub const fn set_timing(&mut self, timing: Timing) {
         self.timing = timing;
@@ -235,12 +248,12 @@ impl Machine {
 
     fn edge(&mut self, at: Mono, edge: Edge, origin: Origin) {
         match edge {
-            Edge::On => {
-                self.on = true;
+            Edge::On | Edge::Reset => {
+                self.on |= edge == Edge::On;
                 self.starts = self.starts.wrapping_add(1);
+                self.started_at = Some(at);
             }
             Edge::Off => self.on = false,
-            Edge::Reset => self.starts = self.starts.wrapping_add(1),
             Edge::Nmi => {}
         }
         self.journal.write(at, JournalEvent::Edge(edge), origin);

@@ -7,6 +7,7 @@
 
 use super::conversation::Conversation;
 use super::exchange::HttpResponse;
+use crate::vendor::Extensions;
 use baton_model::machine::BmcError;
 use bytes::Bytes;
 use hyper::header::{self, HeaderMap, HeaderValue};
@@ -16,8 +17,8 @@ use serde_json::Value;
 /// The single request that starts a job, which is an asynchronous operation of the BMC, such as
 /// creating a RAID volume.
 pub(super) struct JobRequest {
+    pub(super) method: Method,
     pub(super) target: Uri,
-    /// The body of a POST. If it is `None`, the request is a DELETE.
     pub(super) body: Option<Value>,
     pub(super) at_restart: bool,
 }
@@ -101,6 +102,25 @@ impl Conversation<'_> {
     ) -> Result<HttpResponse, BmcError> {
         let version = version_in(&self.get(path).await?.headers);
         self.change(path, version, body).await
+    }
+
+    /// Sends the request that starts a job. Some iDRACs refuse a DELETE because of its only
+    /// parameter, the apply time. Nothing has started then, so it is sent again without a body.
+    pub(super) async fn send_job_request(
+        &mut self,
+        job: &JobRequest,
+    ) -> Result<HttpResponse, BmcError> {
+        let body = job.body.as_ref().map(|body| Bytes::from(body.to_string()));
+        let response = self.request(&job.method, &job.target, body).await?;
+        let text = String::from_utf8_lossy(&response.body);
+        let is_apply_time_refused = job.method == Method::DELETE
+            && !response.status.is_success()
+            && text.contains("OperationApplyTime")
+            && Extensions::all(|oem| &oem.apply_time_refused).any(|id| text.contains(id));
+        if is_apply_time_refused {
+            return self.request(&job.method, &job.target, None).await;
+        }
+        Ok(response)
     }
 
     /// Invokes an action.

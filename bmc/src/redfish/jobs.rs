@@ -10,7 +10,6 @@ use super::multipart::Form;
 use super::upload;
 use crate::vendor::{Extensions, OemAction};
 use baton_model::machine::{BmcError, Job, Receipt, Task, TaskState};
-use bytes::Bytes;
 use hyper::{Method, StatusCode, Uri, header};
 use serde_json::{Value, json};
 
@@ -137,16 +136,7 @@ impl Conversation<'_> {
                 // upload's task, so that the next poll of that task reports the interruption.
                 None => return Ok(uploads(task.into())),
             },
-            Start::Request(order) => {
-                let body = order.body.map(|body| Bytes::from(body.to_string()));
-                let method = if body.is_some() {
-                    Method::POST
-                } else {
-                    Method::DELETE
-                };
-                let response = self.request(&method, &order.target, body).await?;
-                (response, order.at_restart)
-            }
+            Start::Request(order) => (self.send_job_request(&order).await?, order.at_restart),
         };
         self.check_change(&response)?;
         Ok(Receipt {
@@ -282,6 +272,7 @@ impl Conversation<'_> {
     ) -> Result<Start<'static>, BmcError> {
         let target = decode::action_target(resource, action);
         Ok(Start::Request(JobRequest {
+            method: Method::POST,
             target: target
                 .ok_or_else(|| self.unsupported(&format!("it has no action {action}")))?,
             body: Some(body),

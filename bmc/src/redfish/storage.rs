@@ -4,93 +4,46 @@
 //! A resource that cannot be read is an error here, whereas hardware inspection skips it. If a
 //! volume were skipped, its disks would look free.
 
+mod limits;
+mod members;
+mod readiness;
+
 use super::change::JobRequest;
 use super::conversation::Conversation;
 use super::decode;
+use super::exchange::HttpResponse;
 use super::resource::links;
-use crate::vendor::Extensions;
-use baton_model::machine::{BmcError, Controller, Drive, NewVolume, Volume};
-use hyper::Uri;
+use baton_model::machine::{BmcError, Controller, NewVolume, Volume};
+use hyper::{Method, Uri, header};
+use members::{drive, plain, volume, word};
 use serde_json::{Value, json};
 
 /// Maximum number of members of one list, such as a controller's disks. Large controllers support
 /// 240 disks.
 const MEMBERS_MAX: usize = 256;
 
-fn word(resource: &Value, key: &str) -> Box<str> {
-    decode::text(resource, key).unwrap_or_default()
+const APPLY_TIME: &str = "@Redfish.OperationApplyTime";
+
+/// A resource with its path, and with the methods that the BMC allows for it.
+struct Member {
+    path: Uri,
+    body: Value,
+    /// The `Allow` header, if the response had one.
+    allow: Option<String>,
 }
 
-/// Returns the path without a trailing slash, because HPE writes the same path with and without
-/// one.
-fn plain(path: &Uri) -> Box<str> {
-    path.path().trim_end_matches('/').into()
-}
-
-fn drive((path, found): &(Uri, Value)) -> Drive {
-    let bytes = found["CapacityBytes"].as_u64().unwrap_or_default();
-    let status = &found["Status"];
-    let mut states = Extensions::all(|oem| &oem.drive_states)
-        .filter_map(|pointer| found.pointer(pointer)?.as_str());
-    let unfit = if states.any(|state| state.to_ascii_lowercase().contains("foreign")) {
-        Some(Drive::FOREIGN)
-    } else if found["HotspareType"]
-        .as_str()
-        .is_some_and(|kind| kind != "None")
-    {
-        Some("is a hot spare")
-    } else if bytes == 0
-        || matches!(
-            status["State"].as_str(),
-            Some("Absent" | "Disabled" | "UnavailableOffline")
-        )
-    {
-        Some("is not available")
-    } else if status["Health"]
-        .as_str()
-        .is_some_and(|health| health != "OK")
-    {
-        Some("is not healthy")
-    } else {
-        None
-    };
-    Drive {
-        id: word(found, "Id"),
-        path: plain(path),
-        bytes,
-        media: word(found, "MediaType"),
-        protocol: word(found, "Protocol"),
-        unfit: unfit.map(Into::into),
+impl Member {
+    fn forbids(&self, method: &Method) -> bool {
+        let allow = self.allow.as_ref();
+        allow.is_some_and(|allow| !allow.contains(method.as_str()))
     }
 }
 
-fn volume((path, found): &(Uri, Value)) -> Volume {
-    let mut drives: Vec<_> = links(found, "/Links/Drives").iter().map(plain).collect();
-    drives.sort();
-    // If any link to a disk is unusable, list no disks at all. baton assumes that a volume without
-    // a disk list can be using every disk of its controller. With a partial list, the missing disks
-    // would look free.
-    if found["Links"]["Drives"].as_array().map(Vec::len) != Some(drives.len()) {
-        drives.clear();
-    }
-    let wwn = decode::items(&found["Identifiers"])
-        .find(|name| name["DurableNameFormat"] == "NAA")
-        .map(|name| word(name, "DurableName"));
-    Volume {
-        id: word(found, "Id"),
-        path: plain(path),
-        name: word(found, "Name"),
-        raid_type: if found["VolumeType"] == "RawDevice" {
-            Volume::JBOD.into()
-        } else {
-            word(found, "RAIDType")
-        },
-        bytes: found["CapacityBytes"].as_u64().unwrap_or_default(),
-        drives,
-        wwn: wwn.filter(|wwn| {
-            matches!(wwn.len(), 16 | 32) && wwn.bytes().all(|byte| byte.is_ascii_hexdigit())
-        }),
-    }
+fn allowed_methods(response: &HttpResponse) -> Option<String> {
+    let values = response.headers.get_all(header::ALLOW).iter();
+    let values: Vec<&str> = values.filter_map(|value| value.to_str().ok()).collect();
+    // A list without the method that has just worked is not a list of this resource.
+    Some(values.join(",").to_ascii_uppercase()).filter(|methods| methods.contains("GET"))
 }
 
 /// Returns the `@Redfish.OperationApplyTime` to request for changes of this collection: `Immediate`
@@ -104,25 +57,38 @@ fn apply_time(collection: &Value) -> Option<&'static str> {
 }
 
 impl Conversation<'_> {
-    /// Reads every resource in the list of links at the JSON pointer `list`.
-    async fn every(&mut self, resource: &Value, list: &str) -> Result<Vec<(Uri, Value)>, BmcError> {
-        let paths = links(resource, list);
-        let count = resource
-            .pointer(list)
-            .and_then(Value::as_array)
-            .map_or(0, Vec::len);
-        if count != paths.len()
-            || count > MEMBERS_MAX
-            || resource["Members@odata.nextLink"].is_string()
-        {
-            return Err(
-                self.unsupported("a list of its disks or volumes cannot be read completely")
-            );
+    async fn member(&mut self, path: Uri) -> Result<Member, BmcError> {
+        let response = self.get(&path).await?;
+        Ok(Member {
+            path,
+            body: decode::resource(&response.body).map_err(|reason| self.garbled(&reason))?,
+            allow: allowed_methods(&response),
+        })
+    }
+
+    /// Reads every resource in the list of links `key`, from all pages of the list.
+    async fn every(&mut self, resource: &Value, key: &str) -> Result<Vec<Member>, BmcError> {
+        let (mut page, mut paths) = (resource.clone(), Vec::new());
+        loop {
+            let listed = links(&page, &format!("/{key}"));
+            let next = page[format!("{key}@odata.nextLink")].as_str();
+            // Each page has to add a member, so `MEMBERS_MAX` also limits the number of pages.
+            let is_usable = listed.len() == decode::items(&page[key]).count()
+                && paths.len() + listed.len() <= MEMBERS_MAX
+                && !listed.iter().any(|path| paths.contains(path))
+                && (next.is_none() || !listed.is_empty());
+            if !is_usable {
+                return Err(
+                    self.unsupported("a list of its disks or volumes cannot be read completely")
+                );
+            }
+            paths.extend(listed);
+            let Some(next) = next else { break };
+            page = self.required(&self.parse_path(next)?).await?;
         }
         let mut found = Vec::new();
         for path in paths {
-            let member = self.required(&path).await?;
-            found.push((path, member));
+            found.push(self.member(path).await?);
         }
         Ok(found)
     }
@@ -132,45 +98,85 @@ impl Conversation<'_> {
         &mut self,
         resource: &Value,
         pointer: &str,
-    ) -> Result<Vec<(Uri, Value)>, BmcError> {
+    ) -> Result<Vec<Member>, BmcError> {
         let Some(path) = decode::link_at(resource, pointer) else {
             return Ok(Vec::new());
         };
         let collection = self.required(&path).await?;
-        self.every(&collection, "/Members").await
+        self.every(&collection, "Members").await
     }
 
-    /// Reads the RAID controllers. A controller that lists no supported RAID level other than JBOD
-    /// is left out.
+    /// Reads the RAID controllers. Fails with `Busy` while the BMC says that they are not ready,
+    /// because it then lists only some of them.
     pub(super) async fn read_storage(&mut self) -> Result<Vec<Controller>, BmcError> {
         let system = self.read_system().await?;
-        let mut found = Vec::new();
-        for (_, storage) in self.every_member(&system, "/Storage").await? {
+        self.check_storage_is_ready(&system).await?;
+        let mut candidates = Vec::new();
+        for Member { body: storage, .. } in self.every_member(&system, "/Storage").await? {
+            self.check_has_started(&storage)?;
             let Some(collection) = decode::link_at(&storage, "/Volumes") else {
                 continue;
             };
             let mut controller = storage["StorageControllers"][0].clone();
             if !controller["SupportedRAIDTypes"].is_array() {
                 let linked = self.every_member(&storage, "/Controllers").await?;
-                controller = linked.into_iter().next().unwrap_or_default().1;
+                controller = linked.into_iter().next().map_or(controller, |one| one.body);
             }
-            let types: Vec<Box<str>> = decode::items(&controller["SupportedRAIDTypes"])
-                .filter_map(Value::as_str)
-                .map(|one| decode::printable(one).into())
-                .collect();
+            self.check_has_started(&controller)?;
+            if controller.is_object() {
+                candidates.push((storage, controller, collection));
+            }
+        }
+        // Older BMCs never list the RAID types. One that does omits them where there is no RAID.
+        let lists_types = candidates
+            .iter()
+            .any(|(_, controller, _)| controller["SupportedRAIDTypes"].is_array());
+        let mut found = Vec::new();
+        for (storage, controller, collection) in candidates {
+            let types = if lists_types {
+                limits::words(&controller["SupportedRAIDTypes"])
+            } else {
+                limits::COMMON_TYPES.map(Into::into).into()
+            };
             if types.iter().any(|one| &**one != Volume::JBOD) {
-                let drives = self.every(&storage, "/Drives").await?;
-                let volumes = self.every_member(&storage, "/Volumes").await?;
-                found.push(Controller {
-                    id: word(&storage, "Id"),
-                    collection: plain(&collection),
-                    types,
-                    drives: drives.iter().map(drive).collect(),
-                    volumes: volumes.iter().map(volume).collect(),
-                });
+                let read = self.read_controller(&storage, &controller, collection, types);
+                found.push(read.await?);
             }
         }
         Ok(found)
+    }
+
+    async fn read_controller(
+        &mut self,
+        storage: &Value,
+        controller: &Value,
+        collection: Uri,
+        types: Vec<Box<str>>,
+    ) -> Result<Controller, BmcError> {
+        let drives = self.every(storage, "Drives").await?;
+        let collection = self.member(collection).await?;
+        let volumes = self.every(&collection.body, "Members").await?;
+        let volumes: Vec<Volume> = volumes.iter().map(volume).collect();
+        let capabilities = self.read_capabilities(&collection.body).await?;
+        Ok(Controller {
+            id: word(storage, "Id"),
+            collection: plain(&collection.path),
+            types: capabilities.allowed_types(types),
+            drives: drives.iter().map(|one| drive(one, &volumes)).collect(),
+            volumes,
+            limits: limits::of(storage, controller, &collection, &capabilities),
+        })
+    }
+
+    async fn read_capabilities(
+        &mut self,
+        collection: &Value,
+    ) -> Result<limits::Capabilities, BmcError> {
+        let found = match limits::capabilities_link(collection) {
+            Some(path) => self.resource(&path).await?,
+            None => None,
+        };
+        Ok(limits::Capabilities(found.unwrap_or_default()))
     }
 
     /// The request that creates a volume.
@@ -179,20 +185,25 @@ impl Conversation<'_> {
         new: &NewVolume,
     ) -> Result<JobRequest, BmcError> {
         let target = self.parse_path(&new.collection)?;
-        let time = apply_time(&self.required(&target).await?);
+        let collection = self.required(&target).await?;
+        let time = apply_time(&collection);
+        let capabilities = self.read_capabilities(&collection).await?;
+        let name_key = capabilities.name_key();
+        let default_name = capabilities.requires(name_key).then_some("Volume");
         let drives: Vec<Value> = new
             .drives
             .iter()
             .map(|path| json!({"@odata.id": path}))
             .collect();
         let mut body = json!({
-            "RAIDType": new.raid_type, "Links": {"Drives": drives}, "CapacityBytes": new.bytes, "Name": new.name,
-            "@Redfish.OperationApplyTime": time,
+            "RAIDType": new.raid_type, "Links": {"Drives": drives}, "CapacityBytes": new.bytes,
+            name_key: new.name.as_deref().or(default_name), APPLY_TIME: time,
         });
         if let Value::Object(fields) = &mut body {
             fields.retain(|_, value| !value.is_null());
         }
         Ok(JobRequest {
+            method: Method::POST,
             target,
             body: Some(body),
             at_restart: time == Some("OnReset"),
@@ -205,11 +216,12 @@ impl Conversation<'_> {
         collection: &str,
         path: &str,
     ) -> Result<JobRequest, BmcError> {
-        let collection = self.required(&self.parse_path(collection)?).await?;
+        let time = apply_time(&self.required(&self.parse_path(collection)?).await?);
         Ok(JobRequest {
+            method: Method::DELETE,
             target: self.parse_path(path)?,
-            body: None,
-            at_restart: apply_time(&collection) == Some("OnReset"),
+            body: time.map(|time| json!({APPLY_TIME: time})),
+            at_restart: time == Some("OnReset"),
         })
     }
 }

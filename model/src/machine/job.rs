@@ -146,6 +146,37 @@ pub struct Controller {
     pub drives: Vec<Drive>,
     /// Its logical disks.
     pub volumes: Vec<Volume>,
+    /// What it accepts besides `types`.
+    pub limits: VolumeLimits,
+}
+
+/// The limits of a RAID controller for its volumes. The default is a controller without any.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct VolumeLimits {
+    /// Why it creates no volumes, such as "is read-only".
+    pub refusal: Option<Box<str>>,
+    /// It is a boot device whose only volume is part of the product, and is not a configuration.
+    pub is_preconfigured: bool,
+    /// Whether the request for a new volume has a size.
+    pub size: SizeRule,
+    /// The smallest size of a volume.
+    pub bytes_min: u64,
+    /// The maximum number of volumes.
+    pub volumes_max: Option<usize>,
+    /// The maximum length of a volume's name.
+    pub name_chars_max: Option<usize>,
+}
+
+/// Whether a RAID controller takes the size of a new volume.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub enum SizeRule {
+    /// Without a size, the volume gets all free space on its disks.
+    #[default]
+    Optional,
+    /// A request without a size is refused.
+    Required,
+    /// A request with a size is refused: a volume always fills its disks.
+    Refused,
 }
 
 /// A physical disk.
@@ -163,6 +194,8 @@ pub struct Drive {
     pub protocol: Box<str>,
     /// Why it must not become part of a volume, such as "is a hot spare".
     pub unfit: Option<Box<str>>,
+    /// The disk itself says that it is passed through. Other BMCs list a [`Volume::JBOD`] for it.
+    pub is_jbod: bool,
 }
 
 impl Drive {
@@ -185,7 +218,7 @@ pub struct Volume {
     pub path: Box<str>,
     /// Its name.
     pub name: Box<str>,
-    /// Its `RAIDType`; empty if the BMC does not report it.
+    /// Its `RAIDType`, or the older `VolumeType` if that implies RAID; otherwise empty.
     pub raid_type: Box<str>,
     /// Its size.
     pub bytes: u64,
@@ -193,6 +226,8 @@ pub struct Volume {
     pub drives: Vec<Box<str>>,
     /// Its World Wide Name in hexadecimal digits.
     pub wwn: Option<Box<str>>,
+    /// The BMC does not allow its deletion.
+    pub is_permanent: bool,
 }
 
 impl Volume {
@@ -203,6 +238,12 @@ impl Volume {
     #[must_use]
     pub fn is_jbod(&self) -> bool {
         &*self.raid_type == Self::JBOD
+    }
+
+    /// Whether it is known to be a RAID volume. One without a type can be a plain disk.
+    #[must_use]
+    pub fn is_raid(&self) -> bool {
+        !self.raid_type.is_empty() && !self.is_jbod()
     }
 }
 

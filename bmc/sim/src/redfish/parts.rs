@@ -37,8 +37,8 @@ pub(super) fn handle(
     );
     let count = if place == "EthernetInterfaces" {
         INTERFACES
-    } else if place == "Storage" && core.personality.has_raid() {
-        2
+    } else if place == "Storage" {
+        core.personality.storage_count()
     } else {
         1
     };

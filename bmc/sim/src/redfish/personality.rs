@@ -6,6 +6,9 @@
 //! The simulator takes the limits of BMC sessions from that file.
 
 mod models;
+mod raid;
+
+pub(super) use raid::RaidModel;
 
 pub use models::{AMI, CISCO, HUAWEI, IDRAC9_5, IDRAC10, ILO6, SUPERMICRO_UNLICENSED};
 
@@ -51,13 +54,6 @@ pub struct Personality {
     pub busy: VendorErrorResponse,
     /// The deviations from the standard.
     pub quirks: RedfishQuirks,
-}
-
-impl Personality {
-    /// Whether its machine has a RAID controller.
-    pub(super) fn has_raid(&self) -> bool {
-        matches!(self.name, "idrac" | "ilo" | "xcc" | "supermicro")
-    }
 }
 
 /// Standard Redfish without quirks, as specified by DSP0266 and the Base message registry.

@@ -3,6 +3,7 @@
 
 use super::boot::Boot;
 use super::message::{RedfishResponse, Request, only_get};
+use super::raid::Raid;
 use super::resource::chassis;
 use super::{Caller, ROOT, RedfishService, parts};
 use crate::core::Core;
@@ -283,6 +284,12 @@ fn write_system(
         write!(
             out,
             r#","LogServices":{{"@odata.id":"{path}/LogServices"}}"#
+        )?;
+    }
+    if let Some(state) = Raid::discovery(core) {
+        write!(
+            out,
+            r#","Oem":{{"Hpe":{{"DeviceDiscoveryComplete":{{"DeviceDiscovery":"{state}"}}}}}}"#
         )?;
     }
     write!(out, r#","IndicatorLED":"{}""#, boot.led)?;

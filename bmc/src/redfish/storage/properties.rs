@@ -1,17 +1,19 @@
 //! Property tests with generated disks and volumes: a disk that is in use, or could be, never looks
 //! free.
 
+use super::limits::Capabilities;
 use super::*;
 use crate::redfish::strategies::{damaged, json};
 use proptest::collection::btree_set;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
-fn at(resource: Value) -> (Uri, Value) {
-    (
-        Uri::from_static("/redfish/v1/Storage/1/Members/1/"),
-        resource,
-    )
+fn at(resource: Value) -> Member {
+    Member {
+        path: Uri::from_static("/redfish/v1/Storage/1/Members/1/"),
+        body: resource,
+        allow: None,
+    }
 }
 
 fn healthy_drive() -> Value {
@@ -31,6 +33,12 @@ fn obstacles() -> Vec<(&'static str, Value)> {
             "/Oem/Lenovo/DriveStatus",
             json!("Unconfigured good (foreign)"),
         ),
+        ("/Oem/Cisco/DriveState", json!("UnConfiguredBad")),
+        ("/Oem/Huawei/FirmwareStatus", json!("HotSpareDrive")),
+        ("/Oem/Dell/DellPhysicalDisk/RaidStatus", json!("Blocked")),
+        ("/Oem/Lenovo/DriveStatus", json!("Online")),
+        ("/Links/Volumes", json!([{"@odata.id": "/not/listed"}])),
+        ("/Status/State", json!("StandbySpare")),
         ("/HotspareType", json!("Global")),
         ("/HotspareType", json!("Dedicated")),
         ("/CapacityBytes", json!(0)),
@@ -45,7 +53,41 @@ fn obstacles() -> Vec<(&'static str, Value)> {
 
 #[test]
 fn a_healthy_disk_is_fit() {
-    assert_eq!(drive(&at(healthy_drive())).unfit, None);
+    let found = drive(&at(healthy_drive()), &[]);
+    assert_eq!((found.unfit, found.is_jbod), (None, false));
+}
+
+#[test]
+fn the_jbod_states_of_all_vendors_are_recognized() {
+    for oem in [
+        json!({"Cisco": {"DriveState": "Jbod"}}),
+        json!({"Dell": {"DellPhysicalDisk": {"RaidStatus": "NonRAID"}}}),
+        json!({"Huawei": {"FirmwareStatus": "JBOD"}}),
+        json!({"Lenovo": {"DriveStatus": "JBOD"}}),
+        json!({"xFusion": {"FirmwareStatus": "JBOD"}}),
+    ] {
+        assert!(drive(&at(json!({"Oem": oem})), &[]).is_jbod, "{oem}");
+    }
+}
+
+#[test]
+fn a_volume_is_raid_only_if_its_type_says_so() {
+    for (resource, is_raid) in [
+        (json!({"RAIDType": "RAID0"}), true),
+        (json!({"VolumeType": "Mirrored"}), true),
+        (json!({"VolumeType": "NonRedundant"}), false),
+        (
+            json!({"VolumeType": "RawDevice", "RAIDType": "RAID0"}),
+            false,
+        ),
+        (json!({"RAIDType": null}), false),
+    ] {
+        assert_eq!(
+            volume(&at(resource.clone())).is_raid(),
+            is_raid,
+            "{resource}"
+        );
+    }
 }
 
 proptest! {
@@ -62,7 +104,23 @@ proptest! {
             place = &mut place[key];
         }
         *place = value;
-        prop_assert!(drive(&at(resource)).unfit.is_some());
+        prop_assert!(drive(&at(resource), &[]).unfit.is_some());
+    }
+
+    #[test]
+    fn damaged_capabilities_set_no_limit_that_they_do_not_state(
+        resource in damaged(Just(json!({
+            "RAIDType@Redfish.AllowableValues": ["RAID1", "RAID6"],
+            "Name@Redfish.AllowablePattern": "^.{0,15}$",
+            "CapacityBytes@Redfish.AllowableNumbers": ["1024:4096"],
+        }))),
+    ) {
+        let (text, capabilities) = (resource.to_string(), Capabilities(resource));
+        let found = limits::of(&Value::Null, &Value::Null, &at(Value::Null), &capabilities);
+        prop_assert!(found.bytes_min == 0 || text.contains(&found.bytes_min.to_string()));
+        prop_assert!(found.name_chars_max.is_none_or(|max| text.contains(&max.to_string())));
+        let types = capabilities.allowed_types(vec!["RAID1".into()]);
+        prop_assert!(types.iter().all(|one| &**one == "RAID1"));
     }
 
     /// A parsed volume must list either all of its disks or none. With an empty list, baton chooses

@@ -16,6 +16,7 @@ mod pool;
 mod reads;
 mod sensors;
 mod server;
+mod storage;
 mod sushy;
 mod tls;
 mod upload;

@@ -40,6 +40,7 @@ impl Jobs {
             media: "SSD".into(),
             protocol: "SAS".into(),
             unfit: (number == 3).then(|| Drive::FOREIGN.into()),
+            ..Drive::default()
         };
         let old = Volume {
             id: "old".into(),
@@ -58,6 +59,7 @@ impl Jobs {
                 types: vec!["RAID0".into(), "RAID1".into()],
                 drives: (0..4).map(drive).collect(),
                 volumes: vec![old],
+                ..Controller::default()
             },
             bios: 1,
             next_bios: 1,

@@ -251,6 +251,7 @@ fn controller() -> Controller {
         types: ["None", "RAID1", "RAID5"].map(Into::into).into(),
         drives: (0..7).map(drive).collect(),
         volumes: vec![Volume {
+            raid_type: "RAID1".into(),
             drives: vec!["0".into(), "1".into()],
             ..Volume::default()
         }],

@@ -1,7 +1,9 @@
 //! The steps that delete and create hardware RAID volumes, with one BMC job for each volume.
 
+mod disk;
 pub(crate) mod layout;
 pub(super) mod preview;
+mod search;
 mod volumes;
 
 use super::{require_power_off, require_redfish};

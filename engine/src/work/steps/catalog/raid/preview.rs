@@ -1,8 +1,8 @@
 //! The dry run of RAID steps: describes the jobs that a step plans, and applies them to a copy of
 //! the controllers.
 
-use super::layout::{self, LEVELS};
-use super::volumes;
+use super::disk::LEVELS;
+use super::{layout, volumes};
 use crate::work::steps::job::check_disks_are_listed;
 use crate::work::steps::preview::{Machine, NoPreview, PreviewResult};
 use baton_model::command::NodeChange;
@@ -95,6 +95,9 @@ fn apply(node: &NodeRecord, job: &Job, controller: &mut Controller) -> Option<Ch
                 old.is_jbod() && old.drives.iter().any(|path| new.drives.contains(path))
             };
             controller.volumes.retain(|old| !is_replaced(old));
+            for drive in &mut controller.drives {
+                drive.is_jbod &= !new.drives.contains(&drive.path);
+            }
             // The BMC chooses the id and the path, and for `MAX` the size. So the volume has none.
             let volume = Volume {
                 name: new.name.clone().unwrap_or_default(),

@@ -1,7 +1,7 @@
 //! Checks whether a RAID job has had its effect on the machine's volumes, and stores the volumes in
 //! the node record.
 
-use super::layout::LEVELS;
+use super::disk::LEVELS;
 use crate::work::steps::raid_config;
 use baton_model::command::NodeChange;
 use baton_model::json::Json;
@@ -45,8 +45,10 @@ pub(super) fn check_result<'a>(
         }
         Job::CreateVolume(new) => volumes(&new.collection)?
             .find(|one| {
+                // Older BMCs report no `RAIDType`, or only a `VolumeType` that fits several.
+                let has_level = LEVELS.iter().any(|level| level.1 == &*one.raid_type);
                 !before.contains(&one.path)
-                    && one.raid_type == new.raid_type
+                    && (one.raid_type == new.raid_type || !has_level)
                     && one.drives == new.drives
             })
             .map(|volume| new.is_root.then_some(volume))

@@ -1,10 +1,9 @@
 //! Property tests with generated controllers and layouts: no job touches a disk or a volume that
 //! the step did not allow.
 
-use super::{LEVELS, parse_args};
-use baton_model::ids::{NodeId, WallMs};
+use super::super::disk::LEVELS;
+use super::tests::{GIB, controller, drive, plan};
 use baton_model::machine::{Controller, Drive, Job, NewVolume, Volume};
-use baton_model::node::record::NodeRecord;
 use proptest::collection::{btree_set, vec};
 use proptest::option::weighted;
 use proptest::prelude::*;
@@ -12,54 +11,35 @@ use proptest::sample::select;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-const GIB: u64 = 1 << 30;
-
-fn drive(controller: usize, number: usize, gib: u64, media: &str) -> Drive {
-    Drive {
-        id: format!("d{number}").into(),
-        path: format!("/c{controller}/d{number}").into(),
-        bytes: gib * GIB,
-        media: media.into(),
-        protocol: "SAS".into(),
-        unfit: None,
-    }
-}
-
-fn controller(number: usize, drives: Vec<Drive>) -> Controller {
-    Controller {
-        id: format!("c{number}").into(),
-        collection: format!("/c{number}/volumes").into(),
-        types: LEVELS.iter().map(|level| level.1.into()).collect(),
-        drives,
-        volumes: Vec::new(),
-    }
-}
-
 /// Generates a controller with some unusable disks, and with volumes that do not always list their
 /// disks.
 fn any_controller(number: usize) -> impl Strategy<Value = Controller> {
     let media = select(vec!["HDD", "HDD", "HDD", "SSD"]);
-    let drives = vec((1..4_u64, media, prop::bool::weighted(0.1)), 3..10);
-    let volume = (btree_set(0..10_usize, 0..3), prop::bool::weighted(0.3));
+    let rarely = || prop::bool::weighted(0.1);
+    let drives = vec((1..3_u64, media, rarely(), rarely()), 3..10);
+    let raid_type = select(vec!["RAID0", "RAID0", "RAID0", Volume::JBOD, ""]);
+    let volume = (btree_set(0..10_usize, 0..3), raid_type, rarely());
     (drives, vec(volume, 0..3), weighted(0.2, 0..LEVELS.len())).prop_map(
         move |(drives, volumes, unsupported)| {
             let drives = drives.into_iter().enumerate();
-            let drives = drives.map(|(n, (size, media, is_unfit))| Drive {
+            let drives = drives.map(|(n, (size, media, is_unfit, is_jbod))| Drive {
+                is_jbod,
                 unfit: is_unfit.then(|| "is a hot spare".into()),
                 ..drive(number, n, size * 100, media)
             });
             let mut controller = controller(number, drives.collect());
             unsupported.map(|level| controller.types.remove(level));
-            for (n, (on, is_jbod)) in volumes.into_iter().enumerate() {
+            for (n, (on, raid_type, is_permanent)) in volumes.into_iter().enumerate() {
                 let on = on.into_iter().filter_map(|at| controller.drives.get(at));
                 controller.volumes.push(Volume {
                     id: n.to_string().into(),
                     path: format!("/c{number}/volumes/{n}").into(),
                     name: "".into(),
-                    raid_type: if is_jbod { Volume::JBOD } else { "RAID0" }.into(),
+                    raid_type: raid_type.into(),
                     bytes: GIB,
                     drives: on.map(|drive| drive.path.clone()).collect(),
                     wwn: None,
+                    is_permanent,
                 });
             }
             controller
@@ -84,20 +64,6 @@ fn logical_disk() -> impl Strategy<Value = Value> {
     )
 }
 
-/// Returns the jobs for these logical disks. Each new volume is named after the index of its
-/// logical disk.
-fn plan(disks: &[Value], deletes: bool, controllers: &[Controller]) -> Result<Vec<Job>, String> {
-    let mut disks = disks.to_vec();
-    for (n, disk) in disks.iter_mut().enumerate() {
-        disk["volume_name"] = n.to_string().into();
-    }
-    let step = json!({"step": "apply_configuration", "args": {
-        "raid_config": {"logical_disks": disks}, "create_nonroot_volumes": true, "delete_existing": deletes,
-    }});
-    let node = NodeRecord::new(NodeId(uuid::Uuid::nil()), "redfish".into(), WallMs(0));
-    parse_args(&node, &step)?.jobs(controllers)
-}
-
 /// Returns Redfish's name of a RAID level, and how many of `count` disks hold data if the level
 /// allows that count.
 fn geometry(level: &str, count: u64) -> (&'static str, Option<u64>) {
@@ -114,9 +80,9 @@ fn geometry(level: &str, count: u64) -> (&'static str, Option<u64>) {
     }
 }
 
-/// Asserts that the volume matches `disk` and is on free disks. Returns the capacity of those
-/// disks.
-fn check_volume(new: &NewVolume, disk: &Value, deletes: bool, controller: &Controller) -> u64 {
+/// Asserts that the volume matches `disk`, and is on disks that are free once the volumes in
+/// `deleted` are gone. Returns the capacity of those disks.
+fn check_volume(new: &NewVolume, disk: &Value, deleted: &[&str], controller: &Controller) -> u64 {
     let on = controller.drives.iter();
     let on: Vec<&Drive> = on.filter(|one| new.drives.contains(&one.path)).collect();
     assert_eq!(on.len(), new.drives.len(), "a disk is foreign or repeated");
@@ -127,13 +93,17 @@ fn check_volume(new: &NewVolume, disk: &Value, deletes: bool, controller: &Contr
     assert!(named.is_empty() || named.len() == on.len());
     for drive in &on {
         let is_named = named.contains(&json!(drive.id));
-        assert!(named.is_empty() || is_named);
+        assert!(is_named || (named.is_empty() && !drive.is_jbod && drive.bytes == on[0].bytes));
         assert!(is("disk_type", json!(drive.media.to_lowercase())));
         assert_eq!((&drive.unfit, &drive.media), (&None, &on[0].media));
         let may_be_on_it =
             |old: &&Volume| old.drives.is_empty() || old.drives.contains(&drive.path);
         for old in controller.volumes.iter().filter(may_be_on_it) {
-            let may_go = if old.is_jbod() { is_named } else { deletes };
+            let may_go = if old.is_jbod() {
+                is_named
+            } else {
+                deleted.contains(&&*old.path)
+            };
             assert!(may_go, "{} has data of {}", drive.path, old.path);
         }
     }
@@ -141,7 +111,7 @@ fn check_volume(new: &NewVolume, disk: &Value, deletes: bool, controller: &Contr
     assert_eq!(&*new.raid_type, raid_type);
     assert!(controller.types.contains(&new.raid_type));
     let bytes = disk["size_gb"].as_u64().map(|gib| gib * GIB);
-    assert_eq!(new.bytes, bytes.filter(|_| raid_type != Volume::JBOD));
+    assert!(new.bytes.is_none() || (new.bytes == bytes && raid_type != Volume::JBOD));
     on.iter().map(|drive| drive.bytes).min().unwrap() * data.unwrap()
 }
 
@@ -158,21 +128,19 @@ proptest! {
         let Ok(jobs) = plan(&disks, deletes, &controllers) else {
             return Ok(());
         };
-        let old = controllers.iter().flat_map(|one| one.volumes.iter().rev());
-        let old: Vec<&Volume> = old.filter(|volume| deletes && !volume.is_jbod()).collect();
-        prop_assert_eq!(jobs.len(), old.len() + disks.len());
-        for (job, volume) in jobs.iter().zip(&old) {
-            let is_deleted = matches!(job, Job::DeleteVolume { path, .. } if *path == volume.path);
-            prop_assert!(is_deleted, "{:?}", job);
-        }
+        let deleted: Vec<&str> = jobs.iter().map_while(|job| match job {
+            Job::DeleteVolume { path, .. } => Some(&**path),
+            _ => None,
+        }).collect();
+        prop_assert_eq!(jobs.len(), deleted.len() + disks.len());
 
         // For each logical disk, by index: its volume, and the free bytes on its physical disks.
         let mut made: BTreeMap<usize, (&NewVolume, u64)> = BTreeMap::new();
-        for job in &jobs[old.len()..] {
+        for job in &jobs[deleted.len()..] {
             let Job::CreateVolume(new) = job else { panic!("{job:?}") };
             let index: usize = new.name.as_deref().unwrap().parse().unwrap();
             let controller = controllers.iter().find(|one| one.collection == new.collection);
-            let mut capacity = check_volume(new, &disks[index], deletes, controller.unwrap());
+            let mut capacity = check_volume(new, &disks[index], &deleted, controller.unwrap());
             for (other, (earlier, left)) in &made {
                 if earlier.drives.iter().any(|path| new.drives.contains(path)) {
                     prop_assert_eq!((&earlier.drives, &earlier.raid_type), (&new.drives, &new.raid_type));
@@ -181,31 +149,48 @@ proptest! {
                 }
             }
             prop_assert!(capacity >= disks[index]["size_gb"].as_u64().map_or(1, |gib| gib * GIB));
+            if let (None, Some(gib)) = (new.bytes, disks[index]["size_gb"].as_u64()) {
+                let is_nearly_all = capacity - gib * GIB <= 2 * GIB * new.drives.len() as u64;
+                prop_assert!(is_nearly_all || &*new.raid_type == Volume::JBOD);
+            }
             let left = capacity - new.bytes.unwrap_or(capacity);
             prop_assert!(made.insert(index, (new, left)).is_none());
         }
+
+        let mut expected = Vec::new();
+        for controller in &controllers {
+            for old in controller.volumes.iter().rev().filter(|old| deletes && old.is_raid()) {
+                let is_replaced = made.iter().any(|(index, (new, _))| {
+                    new.collection == controller.collection
+                        && (disks[*index]["physical_disks"] == json!([])
+                            || old.drives.is_empty()
+                            || old.drives.iter().any(|path| new.drives.contains(path)))
+                });
+                prop_assert!(!(is_replaced && old.is_permanent));
+                expected.extend(is_replaced.then_some(&*old.path));
+            }
+        }
+        prop_assert_eq!(deleted, expected);
     }
 }
 
 proptest! {
     #[test]
-    fn a_volume_gets_the_fewest_disks_that_are_enough_if_any_are(
-        sizes in vec(1..5_u64, 1..10),
+    fn a_volume_gets_the_fewest_of_the_first_equal_disks_that_are_enough(
+        sizes in vec(1..4_u64, 1..14),
         (level, _, _) in select(LEVELS.to_vec()),
-        gib in 1..10_u64,
+        hundreds in 1..10_u64,
     ) {
-        let drives = sizes.iter().enumerate().map(|(n, gib)| drive(0, n, *gib, "HDD"));
-        let disk = json!({"raid_level": level, "size_gb": gib});
+        let drives = sizes.iter().enumerate().map(|(n, size)| drive(0, n, size * 100, "HDD"));
+        let disk = json!({"raid_level": level, "size_gb": hundreds * 100});
         let jobs = plan(&[disk], false, &[controller(0, drives.collect())]);
         let used = jobs.ok().map(|jobs| match &jobs[..] {
-            [Job::CreateVolume(new)] => new.drives.len(),
+            [Job::CreateVolume(new)] => new.drives.len() as u64,
             other => panic!("{other:?}"),
         });
-        let mut largest_first = sizes;
-        largest_first.sort_by(|one, other| other.cmp(one));
-        let fewest = (1..=largest_first.len()).find(|count| {
-            let (_, data) = geometry(level, *count as u64);
-            data.is_some_and(|data| data * largest_first[count - 1] >= gib)
+        let fewest = sizes.iter().find_map(|size| {
+            let equal = sizes.iter().filter(|other| *other == size).count() as u64;
+            (1..=equal).find(|count| geometry(level, *count).1.is_some_and(|data| data * size >= hundreds))
         });
         prop_assert_eq!(used, fewest);
     }
