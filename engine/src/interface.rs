@@ -65,8 +65,8 @@ pub struct Context<'a> {
     /// known.
     pub usual_boot: Option<Duration>,
     /// The stored objects that the current work reads: the
-    /// [inputs](baton_model::inspection::report::inputs) of an inspection, or the runbook of
-    /// automated cleaning.
+    /// [inputs](baton_model::inspection::report::inputs) of an inspection, the runbook of
+    /// automated cleaning, or the recorded firmware versions.
     pub objects: &'a [Arc<Object>],
     /// The configuration options that affect nodes.
     pub settings: &'a NodeSettings,

@@ -23,6 +23,7 @@ mod power;
 mod provision;
 mod response;
 mod sensor;
+mod task;
 
 pub use agent::{AgentCall, AgentSteps, Flow};
 pub use bios_registry::BiosRegistry;
@@ -34,7 +35,7 @@ pub use event_log::{LOG_ENTRIES_MAX, LogAlarm, LogEntry, LogPart, LogReport, Log
 pub use health::Health;
 pub use indicator::{Component, Indicator, IndicatorState};
 pub use job::{
-    Controller, Drive, FirmwareFile, FirmwareSource, Job, NewVolume, Receipt, Task, TaskState,
+    Controller, Drive, FirmwareFile, FirmwareInventory, FirmwareSource, Job, NewVolume, Receipt,
     Volume,
 };
 pub use job::{SizeRule, VolumeLimits};
@@ -45,3 +46,4 @@ pub use sensor::{
     Measure, Peaks, Sensor, SensorCounts, SensorDigest, SensorId, SensorKind, SensorPart,
     SensorReport, SensorSource, Unit,
 };
+pub use task::{ListedTask, Task, TaskState};

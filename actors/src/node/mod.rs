@@ -31,7 +31,7 @@ use baton_model::machine::BmcError;
 use baton_model::node::flash_guard::relative_flashes;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
-use baton_model::object::Object;
+use baton_model::object::{Kind, Object};
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 use baton_model::settings::NodeSettings;
 use std::collections::BTreeMap;
@@ -146,16 +146,20 @@ impl Drop for NodeActor {
 }
 
 /// Returns the stored objects that the node's running operation reads: for an inspection, the
-/// rules, ports, inventory and report; for cleaning, the runbook.
+/// rules, ports, inventory and report; for cleaning and service, the runbook and the firmware
+/// versions.
 fn work_inputs(shared: &Shared, settings: &NodeSettings, record: &NodeRecord) -> Vec<Arc<Object>> {
-    match (record.provision_state, &settings.cleaning_runbooks) {
-        (ProvisionState::Inspecting | ProvisionState::InspectWait, _) => {
+    match record.provision_state {
+        ProvisionState::Inspecting | ProvisionState::InspectWait => {
             let state = shared.state.read();
             report::inputs(state.objects(), record)
         }
-        (ProvisionState::Cleaning, Some(runbooks)) => {
+        ProvisionState::Cleaning | ProvisionState::Servicing => {
             let state = shared.state.read();
-            runbooks.find(state.objects(), record).into_iter().collect()
+            let runbooks = settings.cleaning_runbooks.as_ref();
+            let runbook = runbooks.and_then(|all| all.find(state.objects(), record));
+            let firmware = state.objects().get(Kind::Firmware, record.id.0);
+            runbook.into_iter().chain(firmware.cloned()).collect()
         }
         _ => Vec::new(),
     }

@@ -88,6 +88,11 @@ impl Conversation<'_> {
                 self.read_upload(name).await.map(CallResponse::Task)
             }
             Call::ReadTask(path) => self.read_task(path).await.map(CallResponse::Task),
+            Call::ReadTasks => Box::pin(self.read_tasks()).await.map(CallResponse::Tasks),
+            Call::ReadFirmwareInventory => {
+                let found = Box::pin(self.read_firmware_inventory()).await?;
+                Ok(CallResponse::FirmwareInventory(Box::new(found)))
+            }
             Call::ReadStorage => self.read_storage().await.map(CallResponse::Storage),
             Call::ReadMedia => self.read_media().await.map(CallResponse::Media),
             Call::ReadResource(path) => self.read_resource(path).await.map(CallResponse::Resource),
@@ -116,9 +121,7 @@ impl Conversation<'_> {
     async fn command(&mut self, command: &BmcCommand) -> Result<CallResponse, BmcError> {
         let done = match command {
             BmcCommand::Job(numbered) => {
-                return Box::pin(self.start_job(numbered.0, &numbered.1))
-                    .await
-                    .map(CallResponse::Receipt);
+                return Box::pin(self.start_job(numbered.0, &numbered.1)).await;
             }
             BmcCommand::Power(action) => self.send_power_action(*action).await,
             BmcCommand::SetBootDevice(order) => self.boot_from(*order).await,

@@ -1,15 +1,15 @@
-//! Starts jobs, and reads the Redfish tasks that show their progress. A job is an operation that a
-//! BMC accepts at once and carries out later, such as a firmware update or a new RAID volume.
-//! Sources: DSP0266 §Asynchronous operations; DSP2046 UpdateService, Task, Manager and SecureBoot.
+//! Starts jobs. A job is an operation that a BMC accepts at once and carries out later, such as a
+//! firmware update or a new RAID volume. Sources: DSP0266 §Asynchronous operations; DSP2046
+//! UpdateService, Manager and SecureBoot.
 
 use super::change::JobRequest;
 use super::conversation::Conversation;
 use super::decode;
 use super::exchange::HttpResponse;
 use super::multipart::Form;
-use super::upload;
+use super::{task, upload};
 use crate::vendor::{Extensions, OemAction};
-use baton_model::machine::{BmcError, Job, Receipt, Task, TaskState};
+use baton_model::machine::{BmcError, CallResponse, Job, Receipt, Task, TaskState};
 use hyper::{Method, StatusCode, Uri, header};
 use serde_json::{Value, json};
 
@@ -18,21 +18,6 @@ enum Start<'a> {
     Request(JobRequest),
     Upload(Form),
     FinishUpload(&'a str),
-}
-
-fn message_id(message: &Value) -> Option<&str> {
-    message["MessageId"].as_str()?.rsplit('.').next()
-}
-
-/// Whether a message reports that the BMC could not download the firmware file. The standard
-/// message `CouldNotEstablishConnection` can be about any URL, so it counts only if it mentions a
-/// firmware URL. `TransferFailed` does not count, because it is about the transfer from the BMC to
-/// the component that is updated.
-fn is_not_fetched(message: &Value) -> bool {
-    match message_id(message) {
-        Some("CouldNotEstablishConnection") => message.to_string().contains("/firmware/"),
-        id => Extensions::all(|oem| &oem.not_fetched).any(|known| id == Some(known)),
-    }
 }
 
 /// Returns the path at which an accepted job can be polled. The Task resource is preferred to the
@@ -47,59 +32,13 @@ fn task_of(accepted: &HttpResponse) -> Option<Uri> {
     })
 }
 
-/// Parses a task; `None` if the resource is not a task. An unknown state counts as running.
-fn task(resource: &Value) -> Option<Task> {
-    let word = resource["TaskState"]
-        .as_str()
-        .or(resource["JobState"].as_str())?;
-    let state = match word {
-        "Completed" if resource["TaskStatus"] != "Critical" => TaskState::Done,
-        "Completed" | "CompletedWithErrors" | "Exception" | "Killed" | "Cancelled" | "Failed" => {
-            TaskState::Failed
-        }
-        "New" | "Starting" | "Pending" | "Scheduled" => TaskState::Waiting,
-        _ => TaskState::Running,
-    };
-    let messages = resource["Messages"]
-        .as_array()
-        .map_or(std::slice::from_ref(resource), Vec::as_slice);
-    let not_fetched = messages
-        .iter()
-        .find(|message| state == TaskState::Failed && is_not_fetched(message));
-    let state = not_fetched.map_or(state, |_| TaskState::NotReceived);
-    let message = not_fetched.or(messages.last()).unwrap_or(resource);
-    let id = message_id(message);
-    let percent = resource["PercentComplete"]
-        .as_u64()
-        .map(|percent| format!("{percent} %"));
-    let parts = [Some(word), percent.as_deref(), message["Message"].as_str()];
-    let parts: Vec<&str> = parts.into_iter().flatten().collect();
-    Some(Task {
-        state,
-        wants_restart: Extensions::all(|oem| &oem.wants_restart).any(|known| id == Some(known)),
-        message: parts.join(", ").into(),
-    })
-}
-
-/// Masks firmware URLs in a text. BMCs quote these URLs in their messages, and anyone who knows
-/// such a URL can download the file.
-fn without_addresses(text: &str) -> String {
-    let words = text.split(' ').map(|word| {
-        // A firmware URL has a secret token before `/firmware/`. A truncated text (`…`) can end
-        // after the token but before `/firmware/`, and the token must be masked then too.
-        let is_cut = word.contains('/') && word.contains('…');
-        if is_cut || word.contains("/firmware/") {
-            "***"
-        } else {
-            word
-        }
-    });
-    words.collect::<Vec<_>>().join(" ")
-}
-
 impl Conversation<'_> {
     /// Starts a job. Any reads come first, and then a single request starts the job.
-    pub(super) async fn start_job(&mut self, number: u64, job: &Job) -> Result<Receipt, BmcError> {
+    pub(super) async fn start_job(
+        &mut self,
+        number: u64,
+        job: &Job,
+    ) -> Result<CallResponse, BmcError> {
         let start = self.prepare(job).await.map_err(|error| match error {
             // Only reads were sent, so the job has certainly not started. Return `Busy`, which
             // tells the caller that a retry is safe.
@@ -117,20 +56,15 @@ impl Conversation<'_> {
             },
             error => error,
         })?;
-        let uploads = |task| Receipt {
-            task: Some(task),
-            at_restart: false,
+        let uploads = |task| {
+            CallResponse::Receipt(Receipt {
+                task: Some(task),
+                at_restart: false,
+            })
         };
         let (response, at_restart) = match start {
             Start::Upload(form) => return Ok(uploads(self.plan_upload(number, form))),
             Start::FinishUpload(task) => match self.finish_upload(task).await? {
-                // OpenBMC sometimes installs a file even after a "busy" response. Returning `Busy`
-                // would make the caller retry the update, so return `Garbled` instead.
-                Some(response)
-                    if matches!(self.check_change(&response), Err(BmcError::Busy { .. })) =>
-                {
-                    return Err(self.garbled(&self.error_text(&response)));
-                }
                 Some(response) => (response, false),
                 // The upload has ended before its last bytes were sent. Return the name of the
                 // upload's task, so that the next poll of that task reports the interruption.
@@ -138,11 +72,21 @@ impl Conversation<'_> {
             },
             Start::Request(order) => (self.send_job_request(&order).await?, order.at_restart),
         };
-        self.check_change(&response)?;
-        Ok(Receipt {
-            task: task_of(&response).map(|path| path.to_string().into()),
-            at_restart,
-        })
+        let Err(error) = self.check_change(&response) else {
+            let task = task_of(&response).map(|path| path.to_string().into());
+            return Ok(CallResponse::Receipt(Receipt { task, at_restart }));
+        };
+        let is_upload = matches!(job, Job::FinishUpload(_));
+        let state = match error {
+            _ if is_upload && task::is_same_version(&response.body) => TaskState::Skipped,
+            // A server error does not say whether the job has begun. OpenBMC sometimes installs a
+            // file even after a "busy" response, so the caller must not retry that either.
+            BmcError::Garbled { .. } if job.writes() => TaskState::Failed,
+            BmcError::Busy { .. } if is_upload => TaskState::Failed,
+            error => return Err(error),
+        };
+        let text = task::without_addresses(&self.error_text(&response));
+        Ok(CallResponse::Task(Task::new(state, text)))
     }
 
     async fn prepare_flash(
@@ -286,37 +230,4 @@ impl Conversation<'_> {
             None => Err(self.unsupported("its system has no manager")),
         }
     }
-
-    /// Reads the Task resource or task monitor at `path`.
-    pub(super) async fn read_task(&mut self, path: &str) -> Result<Task, BmcError> {
-        let uri = self.parse_path(path)?;
-        let response = self.request(&Method::GET, &uri, None).await?;
-        let body = decode::resource(&response.body);
-        let mut found = match body.as_ref().ok().and_then(task) {
-            Some(found) => found,
-            None => Task {
-                state: match response.status.as_u16() {
-                    202 => TaskState::Running,
-                    404 | 410 => TaskState::Gone,
-                    // The remaining arms are for task monitors, which are recognised by "mon" in
-                    // the path. When the operation has ended, a monitor returns the response of the
-                    // operation itself, without a `TaskState`. In a Task resource, a missing
-                    // `TaskState` is an error.
-                    _ if !path.to_ascii_lowercase().contains("mon") => {
-                        return Err(self.garbled("the task has no TaskState"));
-                    }
-                    200 | 201 | 204 if body.is_ok() || response.body.is_empty() => TaskState::Done,
-                    400 => TaskState::Failed,
-                    _ => return Err(self.garbled(&without_addresses(&self.error_text(&response)))),
-                },
-                wants_restart: false,
-                message: self.error_text(&response),
-            },
-        };
-        found.message = self.clean(&without_addresses(&found.message));
-        Ok(found)
-    }
 }
-
-#[cfg(test)]
-mod properties;

@@ -49,31 +49,32 @@ pub(super) fn needed(service: &Value, protocol: &str) -> Option<Uri> {
     )
 }
 
-fn task(state: TaskState, text: &str) -> Task {
-    Task {
-        state,
-        wants_restart: false,
-        message: text.into(),
-    }
-}
-
 impl Conversation<'_> {
+    /// Returns the `Targets` of an upload for which none are given. Some BMCs require their own
+    /// Manager resource. For other BMCs the list is empty, and the BMC then updates all components
+    /// that the file applies to.
+    pub(super) async fn default_upload_targets(
+        &mut self,
+        system: &Value,
+    ) -> Result<Vec<Box<str>>, BmcError> {
+        let managers = self.managers(system).await?;
+        let is_required =
+            |path: &&str| Extensions::all(|oem| &oem.upload_targets).any(|end| path.ends_with(end));
+        Ok(managers
+            .iter()
+            .map(Uri::path)
+            .filter(is_required)
+            .map(Into::into)
+            .collect())
+    }
+
     /// The `UpdateParameters` of an upload.
     pub(super) async fn upload_parameters(
         &mut self,
         system: &Value,
         targets: Option<&[Box<str>]>,
     ) -> Result<Value, BmcError> {
-        // Some BMCs require their own Manager resource in `Targets`. For other BMCs the list stays
-        // empty, and the BMC then updates all components that the file applies to.
-        let managers = self.managers(system).await?;
-        let paths = managers.iter().map(Uri::path);
-        let usual: Vec<Box<str>> = paths
-            .filter(|path| {
-                Extensions::all(|oem| &oem.upload_targets).any(|end| path.ends_with(end))
-            })
-            .map(Into::into)
-            .collect();
+        let usual = self.default_upload_targets(system).await?;
         Ok(
             json!({"Targets": targets.unwrap_or(&usual), "@Redfish.OperationApplyTime": "Immediate"}),
         )
@@ -100,7 +101,10 @@ impl Conversation<'_> {
             .as_mut()
             .filter(|upload| *upload.task == *name)
         else {
-            return Ok(task(TaskState::NotReceived, "the upload was interrupted"));
+            return Ok(Task::new(
+                TaskState::NotReceived,
+                "the upload was interrupted",
+            ));
         };
         if let Some(ended) = upload
             .transfer
@@ -113,7 +117,7 @@ impl Conversation<'_> {
                 }
                 Ok(Ok(response)) => {
                     let text = format!("the upload was refused: {}", self.error_text(&response));
-                    return Ok(task(TaskState::Failed, &text));
+                    return Ok(Task::new(TaskState::Failed, text));
                 }
                 Ok(Err(
                     ExchangeError::Closed(reason)
@@ -122,14 +126,17 @@ impl Conversation<'_> {
                 )) => reason,
                 Err(error) => error.to_string(),
             };
-            return Ok(task(
+            return Ok(Task::new(
                 TaskState::NotReceived,
-                &self.clean(&format!("the upload was interrupted: {reason}")),
+                self.clean(&format!("the upload was interrupted: {reason}")),
             ));
         }
         match upload.transfer.as_ref().map(Transfer::percent) {
-            Some(Some(percent)) => Ok(task(TaskState::Running, &format!("Uploading, {percent} %"))),
-            Some(None) => Ok(task(TaskState::Uploaded, "Uploaded")),
+            Some(Some(percent)) => Ok(Task::new(
+                TaskState::Running,
+                format!("Uploading, {percent} %"),
+            )),
+            Some(None) => Ok(Task::new(TaskState::Uploaded, "Uploaded")),
             None => {
                 let form = upload.form.clone();
                 Box::pin(self.begin_upload(&form)).await
@@ -141,19 +148,19 @@ impl Conversation<'_> {
         let uploads = &self.shared.uploads;
         let permit = Arc::clone(&uploads.permits).try_acquire_owned();
         let (Ok(permit), Some(open)) = (permit, uploads.open.get()) else {
-            return Ok(task(
+            return Ok(Task::new(
                 TaskState::Waiting,
                 "Waiting for other uploads of this conductor",
             ));
         };
         let file = match open(form.address.clone()).await {
             Ok(file) => file,
-            Err(reason) => return Ok(task(TaskState::NotReceived, &reason)),
+            Err(reason) => return Ok(Task::new(TaskState::NotReceived, reason)),
         };
         let bytes = file.size_hint().lower();
         if let Some(max) = form.bytes_max.filter(|max| (1..bytes).contains(max)) {
             let text = format!("the file has {bytes} bytes, and the BMC takes at most {max}");
-            return Ok(task(TaskState::Failed, &text));
+            return Ok(Task::new(TaskState::Failed, text));
         }
         // The Redfish session might have expired while the upload waited for its turn. This read
         // logs in again if needed.
@@ -170,7 +177,7 @@ impl Conversation<'_> {
                 permit,
             ));
         }
-        Ok(task(TaskState::Running, "Uploading, 0 %"))
+        Ok(Task::new(TaskState::Running, "Uploading, 0 %"))
     }
 
     /// Sends the last bytes of the upload, which were held back, and returns the BMC's response.

@@ -26,7 +26,7 @@ pub enum Invariant {
     Active,
     /// A firmware or RAID job is sent at most once.
     JobOnce,
-    /// baton does not change the power while a firmware or RAID job runs.
+    /// baton neither changes the power nor sends a job while a firmware or RAID job runs.
     JobUndisturbed,
     /// A machine with `disable_power_off` is never switched off.
     StaysOn,
@@ -182,6 +182,8 @@ impl Checker {
                 let is_new = self.jobs.insert(job.clone());
                 Invariant::JobOnce.ensure(is_new, format_args!("{job} was sent twice"))?;
             }
+            Event::JobDuringJob => Invariant::JobUndisturbed
+                .ensure(false, "a job was sent while another one writes")?,
             Event::Step(step) if step == ERASE_STEP => {
                 (self.has_tenant_data, self.has_image) = (false, false);
             }

@@ -35,7 +35,7 @@ pub(super) enum LoginStatus {
 impl NodeCore {
     pub(super) fn update_login_status(&mut self, result: &Result<CallResponse, CallError>) {
         match result {
-            Ok(CallResponse::Power(_)) => self.login = LoginStatus::Accepted,
+            Ok(response) if response.proves_login() => self.login = LoginStatus::Accepted,
             Err(CallError::Bmc(error)) => {
                 if let Some(refusal) = RefusedLogin::of(error) {
                     self.login = LoginStatus::Refused(refusal);

@@ -36,7 +36,9 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         | Call::LogIn
         | Call::Identify
         | Call::ReadBiosRegistry
+        | Call::ReadFirmwareInventory
         | Call::ReadTask(_)
+        | Call::ReadTasks
         | Call::ReadSensors(_)
         | Call::ReadLog(_)
         | Call::Send { .. }

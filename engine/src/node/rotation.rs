@@ -14,6 +14,7 @@ use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
 use baton_model::machine::{BmcError, Call, CallResponse};
+use baton_model::node::jobs;
 use baton_model::node::logins::{self, LoginReport, Stage, age, budget_wait};
 use baton_model::node::record::NodeRecord;
 use std::time::Duration;
@@ -136,7 +137,7 @@ impl NodeCore {
         }
         let is_current = ticket > self.rotation.outdated;
         let is_repeated = match &result {
-            Ok(CallResponse::Power(_)) if is_current => {
+            Ok(response) if is_current && response.proves_login() => {
                 self.on_login_accepted(out);
                 false
             }
@@ -147,6 +148,10 @@ impl NodeCore {
                 last: BmcError::Refused { .. },
                 ..
             }) => {
+                if self.may_log_in_during_job(context) {
+                    out.push(Effect::ForgetBmc);
+                    self.login = LoginStatus::RetryAllowed;
+                }
                 let switched_at = self.rotation.switched_at.filter(|_| !is_current);
                 switched_at.is_some_and(|at| context.now.since(at) < SWITCH_TAKES)
             }
@@ -177,6 +182,21 @@ impl NodeCore {
             context.now + interval
         };
         None
+    }
+
+    /// Whether a refused login is retried before the auth breaker closes. A BMC that starts with
+    /// new firmware refuses the correct password for a while. The retries are 75 s and then 5
+    /// minutes apart, which is within the login budget.
+    fn may_log_in_during_job(&self, context: Context<'_>) -> bool {
+        let (refused, window) = (self.logins().refused, context.settings.login_window);
+        let pause = match refused.len() {
+            1 => window / 12,
+            2 => window / 3,
+            _ => return false,
+        };
+        refused.iter().all(|at| age(*at, context.wall) >= pause)
+            && self.record.has_provision_lock()
+            && jobs::may_be_running(&self.record)
     }
 
     /// Records that the BMC has accepted the password in use.

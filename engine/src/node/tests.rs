@@ -14,6 +14,7 @@ mod flash_guard;
 mod handover;
 mod health;
 mod inspection;
+mod job_lists;
 mod jobs;
 mod offers;
 mod patience;
@@ -35,7 +36,7 @@ use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, St
 use baton_model::json::Json;
 use baton_model::machine::{
     BmcCommand, BmcError, BmcIdentity, BmcSession, BootState, Call, Controller, Findings,
-    Inventory, PowerAction, PowerRead, PowerReading, Receipt, Task,
+    FirmwareInventory, Inventory, ListedTask, PowerAction, PowerRead, PowerReading, Receipt, Task,
 };
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::{PowerCause, PowerRequest};
@@ -82,7 +83,10 @@ struct World {
     identified: u32,
     hardware: health::Hardware,
     /// The Redfish task that the BMC reports for each long-running job, such as a firmware update.
+    breaker_resets: u32,
     task: Option<Task>,
+    listed_tasks: Option<Vec<ListedTask>>,
+    firmware_inventory: FirmwareInventory,
     storage: Vec<Controller>,
     /// Whether the machine executes power commands. `pending` holds the power state that the last
     /// command leads to, and the time at which the machine reaches that state.
@@ -210,7 +214,10 @@ impl World {
             wake: Mono(0),
             bmc: Ok(PowerReading::On),
             vendor: None,
+            breaker_resets: 0,
             task: None,
+            listed_tasks: None,
+            firmware_inventory: FirmwareInventory::default(),
             storage: Vec::new(),
             identified: 0,
             hardware: health::Hardware::default(),
@@ -421,6 +428,15 @@ impl World {
         match call {
             Call::ReadBoot => self.boot_state.clone().map(CallResponse::Boot),
             Call::ReadFirmware => Ok(CallResponse::Firmware(self.findings.clone())),
+            Call::ReadFirmwareInventory => {
+                let findings = self.findings.clone();
+                let found = FirmwareInventory {
+                    findings,
+                    ..self.firmware_inventory.clone()
+                };
+                Ok(CallResponse::FirmwareInventory(Box::new(found)))
+            }
+            Call::ReadTasks => Ok(CallResponse::Tasks(self.listed_tasks.clone())),
             Call::ReadBiosRegistry => Ok(self.registry.clone()),
             Call::ReadInventory => Ok(CallResponse::Inventory(Box::new(self.inventory.clone()))),
             Call::Provision(call) => self.agent.respond(self.now, call),
@@ -589,7 +605,7 @@ impl World {
                     Effect::Respond { caller, response } => self.responses.push((caller, response)),
                     Effect::WakeAt(at) => self.wake = at,
                     Effect::Log(event) => self.log_events.push(event),
-                    Effect::ForgetBmc => {}
+                    Effect::ForgetBmc => self.breaker_resets += 1,
                     Effect::Probe { ticket, .. } => {
                         self.probes += 1;
                         let probed = self.peer.clone().map(|reach| Probed {

@@ -24,6 +24,7 @@ use baton_model::node::ramdisk::{self, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, forget_ramdisk, is_manual, name};
 use baton_model::node::unfinished;
+use baton_model::object::Kind;
 use std::time::Duration;
 
 #[derive(Debug)]
@@ -80,7 +81,10 @@ impl FlowWork {
             && let Some(runbook_steps) = steps::runbook_steps(
                 runbooks,
                 node,
-                view.context.objects.first(),
+                view.context
+                    .objects
+                    .iter()
+                    .find(|one| one.kind == Kind::Runbook),
                 settings.limits.wait_step_seconds,
             )
             .transpose()

@@ -440,6 +440,8 @@ pub(super) enum Next {
     Done(Vec<NodeChange>),
     /// The work has failed for this reason.
     Fail(String),
+    /// The work has failed for this reason, and it is not certain that its BMC job has stopped.
+    FailInDoubt(String),
 }
 
 /// Refuses an operation if the node is in maintenance, with Ironic's message.

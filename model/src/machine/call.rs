@@ -64,6 +64,12 @@ pub enum Call {
     /// Reads the power state in a new BMC session, so that the credentials are checked.
     #[serde(serialize_with = "Since::<3>::unit_variant")]
     LogIn,
+    /// Reads the BMC's lists of tasks and jobs.
+    #[serde(serialize_with = "Since::<3>::unit_variant")]
+    ReadTasks,
+    /// Reads what `ReadFirmware` reads, and the versions of all other parts.
+    #[serde(serialize_with = "Since::<3>::unit_variant")]
+    ReadFirmwareInventory,
 }
 
 impl Call {
@@ -74,7 +80,7 @@ impl Call {
             Self::ReadPower | Self::LogIn => "power status",
             Self::Identify => "identify",
             Self::ReadBoot => "get boot device",
-            Self::ReadFirmware => "get firmware",
+            Self::ReadFirmware | Self::ReadFirmwareInventory => "get firmware",
             Self::ReadBiosRegistry => "get BIOS registry",
             Self::ReadInventory => "inspect",
             Self::ReadIndicators => "get indicators",
@@ -83,6 +89,7 @@ impl Call {
             Self::ReadSensors(_) => "get sensors",
             Self::ReadLog(_) => "get event log",
             Self::ReadTask(_) => "get task",
+            Self::ReadTasks => "list tasks",
             Self::ReadStorage => "get RAID volumes",
             Self::ReadMedia => "get virtual media",
             Self::Send { command, .. } => command.operation(),
@@ -127,7 +134,9 @@ impl Call {
             | Self::ReadInventory
             | Self::ReadIndicators
             | Self::ReadSubscriptions
+            | Self::ReadFirmwareInventory
             | Self::ReadTask(_)
+            | Self::ReadTasks
             | Self::ReadStorage
             | Self::ReadMedia
             | Self::ReadResource(_)
@@ -149,6 +158,8 @@ impl Call {
             Self::ReadFirmware
             | Self::ReadBiosRegistry
             | Self::ReadInventory
+            | Self::ReadFirmwareInventory
+            | Self::ReadTasks
             | Self::ReadStorage => true,
             Self::Send { command, .. } => command.is_laborious(),
             _ => false,

@@ -85,36 +85,6 @@ impl Receipt {
     pub const UPLOAD: &str = "upload:";
 }
 
-/// The status of a job.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Task {
-    /// The state of the job.
-    pub state: TaskState,
-    /// Whether the task's last message asks for a restart.
-    pub wants_restart: bool,
-    /// The BMC's message.
-    pub message: Box<str>,
-}
-
-/// The state of a job.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum TaskState {
-    /// It has not begun.
-    Waiting,
-    /// It runs, or may be running.
-    Running,
-    /// It has succeeded.
-    Done,
-    /// It has failed or was cancelled.
-    Failed,
-    /// The task no longer exists. Many BMCs lose their tasks when they restart.
-    Gone,
-    /// The job ended before the BMC had received the firmware file, so nothing was written.
-    NotReceived,
-    /// The file is uploaded except for its last bytes, which [`Job::FinishUpload`] sends.
-    Uploaded,
-}
-
 /// A firmware file, as given in the arguments of a clean, deploy or service step.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct FirmwareSource {
@@ -131,6 +101,19 @@ pub struct FirmwareFile {
     pub stored_as: Box<str>,
     /// The SHA-256 hash of the file; the BMC gets only this content.
     pub sha256: Box<str>,
+}
+
+/// What the BMC reports about the firmware that it can update.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct FirmwareInventory {
+    /// The same as the response to `ReadFirmware`.
+    pub findings: super::Findings,
+    /// The running versions in Redfish's `FirmwareInventory`, by the name of the part. The versions
+    /// of parts with the same name are joined.
+    pub parts: std::collections::BTreeMap<String, String>,
+    /// The path that `Targets` has to name for a BIOS, on a BMC that takes any other file as its
+    /// own firmware. Such a BMC needs the machine to be off while it writes the BIOS.
+    pub bios_target: Option<Box<str>>,
 }
 
 /// A RAID controller.

@@ -8,9 +8,10 @@ use super::call::BmcSession;
 use super::event_log::LogPart;
 use super::health::Health;
 use super::indicator::Indicator;
-use super::job::{Controller, FirmwareFile, Receipt, Task};
+use super::job::{Controller, FirmwareFile, FirmwareInventory, Receipt};
 use super::power::PowerReading;
 use super::sensor::{SensorPart, SensorReport};
+use super::task::{ListedTask, Task};
 use crate::json::Json;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
@@ -60,7 +61,8 @@ pub enum CallResponse {
     /// Response to `Send` with a job.
     #[serde(serialize_with = "Since::<2>::variant")]
     Receipt(Receipt),
-    /// Response to `ReadTask`.
+    /// Response to `ReadTask`. Also the response to a job for which the BMC reports an outcome
+    /// instead of a task: `Skipped`, or `Failed` for a server error.
     #[serde(serialize_with = "Since::<2>::variant")]
     Task(Task),
     /// Response to `ReadStorage`.
@@ -78,6 +80,21 @@ pub enum CallResponse {
     /// Response to `ReadBiosRegistry`: `None` if the BMC has no readable registry.
     #[serde(serialize_with = "Since::<2>::variant")]
     BiosRegistry(Option<BiosRegistry>),
+    /// Response to `ReadTasks`: `None` if the BMC keeps no list.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Tasks(Option<Vec<ListedTask>>),
+    /// Response to `ReadFirmwareInventory`.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    FirmwareInventory(Box<FirmwareInventory>),
+}
+
+impl CallResponse {
+    /// Whether the response shows that the BMC accepts the credentials. Power sync and the steps
+    /// with BMC jobs get one of these responses soon after any login.
+    #[must_use]
+    pub const fn proves_login(&self) -> bool {
+        matches!(self, Self::Power(_) | Self::Tasks(_))
+    }
 }
 
 /// The result of reading the power state.

@@ -29,6 +29,17 @@ pub struct Update {
     pub wait: Option<u64>,
     /// Redfish's `Targets`, if the user has named them.
     pub targets: Option<Vec<Box<str>>>,
+    /// The version in the file, if the user has named it.
+    #[serde(default)]
+    pub version: Option<Box<str>>,
+}
+
+impl Update {
+    /// Whether the file is the BMC's own firmware, which needs no restart of the machine.
+    #[must_use]
+    pub fn is_for_bmc(&self) -> bool {
+        self.component.as_deref() == Some("bmc")
+    }
 }
 
 /// A job in the list of a step.
@@ -39,6 +50,17 @@ pub enum PlannedJob {
     Update(Update),
     /// Any other job, ready to be sent.
     Job(Job),
+}
+
+impl PlannedJob {
+    /// See [`Job::writes`].
+    #[must_use]
+    pub const fn writes(&self) -> bool {
+        match self {
+            Self::Update(_) => true,
+            Self::Job(job) => job.writes(),
+        }
+    }
 }
 
 /// The stage of the current job, which is the first in `Jobs::left`.
@@ -52,7 +74,7 @@ pub enum Stage {
     /// The job is to be sent. Each BMC command is recorded in the node's lock before it is sent. If
     /// this job is already recorded there, it could have been sent before, and is not sent again.
     Send,
-    /// The BMC's task for the job is being polled.
+    /// The BMC's task for the job is being polled, or its lists if the task is not known.
     Watch,
     /// The machine was switched off for the job, and is being switched on.
     Start,
@@ -85,6 +107,28 @@ pub struct CurrentJob {
     /// The task id of the firmware upload. It is set when only the file's last bytes are left to
     /// send.
     pub upload: Option<Box<str>>,
+    /// The fingerprints of the tasks that the BMC listed before the job was sent. Any other task
+    /// may belong to the job.
+    #[serde(default)]
+    pub earlier_tasks: Option<Vec<u32>>,
+    /// Whether the task in `receipt` no longer exists.
+    #[serde(default)]
+    pub is_task_gone: bool,
+    /// The server error with which the BMC has responded to the job.
+    #[serde(default)]
+    pub server_error: Option<Box<str>>,
+    /// Whether there is no `receipt`, and the BMC's lists show no new task either.
+    #[serde(default)]
+    pub is_unlisted: bool,
+    /// Whether the BMC has reported that the version in the file is already installed.
+    #[serde(default)]
+    pub is_skipped: bool,
+    /// Whether the BMC has reported that the new firmware becomes active only after a restart.
+    #[serde(default)]
+    pub awaits_activation: bool,
+    /// See [`FirmwareInventory::bios_target`](crate::machine::FirmwareInventory::bios_target).
+    #[serde(default)]
+    pub bios_target: Option<Box<str>>,
 }
 
 /// The progress of a step that consists of jobs.
@@ -130,11 +174,7 @@ pub fn may_be_running(node: &NodeRecord) -> bool {
     let info = node.driver_internal_info.to_map();
     all_steps(&info).filter_map(Jobs::of).any(|jobs| {
         let Ok(jobs) = jobs else { return true };
-        let writes = jobs.left.front().is_some_and(|first| match first {
-            PlannedJob::Update(_) => true,
-            PlannedJob::Job(job) => job.writes(),
-        });
-        writes
+        jobs.left.front().is_some_and(PlannedJob::writes)
             && match jobs.current.stage {
                 Stage::Fetch | Stage::Look => false,
                 Stage::Send => is_announced(node, jobs.current.id),

@@ -25,3 +25,32 @@ pub fn steps(runbook: &Object) -> Vec<Value> {
     steps.sort_by_key(|step| step.get("order").and_then(Value::as_u64));
     steps
 }
+
+/// Returns the steps to run for a runbook, in a cluster with this feature level. If the runbook is
+/// a baseline, each firmware file gets the `version` that the baseline names for its component, so
+/// that a component which has this version is not written again.
+#[must_use]
+pub fn steps_to_run(runbook: &Object, level: u32) -> Vec<Value> {
+    let mut steps = steps(runbook);
+    // Conductors of earlier levels refuse the key `version`.
+    if level < 3 {
+        return steps;
+    }
+    let body = Value::Object(runbook.body.to_map());
+    let versions = &body["extra"]["baseline"];
+    for step in &mut steps {
+        let pointer = match (step["interface"].as_str(), step["step"].as_str()) {
+            (Some("firmware"), Some("update")) => "/args/settings",
+            (Some("management"), Some("update_firmware")) => "/args/firmware_images",
+            _ => continue,
+        };
+        let files = step.pointer_mut(pointer).and_then(Value::as_array_mut);
+        for file in files.into_iter().flatten().filter_map(Value::as_object_mut) {
+            let component = file.get("component").and_then(Value::as_str);
+            if let Some(version) = component.and_then(|name| versions[name].as_str()) {
+                file.entry("version").or_insert(version.into());
+            }
+        }
+    }
+    steps
+}

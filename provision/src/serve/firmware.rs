@@ -4,7 +4,7 @@
 
 use super::{Files, Refusal, Served, StoredReader};
 use crate::background;
-use crate::boot::BootFile;
+use crate::boot::{BootError, BootFile};
 use crate::store::Stored;
 use baton_model::ids::NodeId;
 use baton_model::machine::{FirmwareFile, FirmwareSource, ProvisionError};
@@ -74,7 +74,15 @@ impl Files {
         let file = BootFile::parse(url)
             .map_err(|why| ProvisionError::permanent(format!("url of the firmware: {why}")))?;
         let stored = self.boots.file(&file).await;
-        stored.map_err(|error| ProvisionError::permanent(error.to_string()))
+        stored.map_err(|error| match &error {
+            // A web server that restarts, or is overloaded by a rollout, must not fail each machine.
+            BootError::Web(web)
+                if web.is_interrupted || matches!(web.status, Some(429 | 502..=504)) =>
+            {
+                ProvisionError::transient(error.to_string())
+            }
+            _ => ProvisionError::permanent(error.to_string()),
+        })
     }
 
     /// Fetches firmware and checks it.

@@ -154,7 +154,7 @@ fn expand(
                 node.id
             )));
         }
-        let steps = runbook::steps(found.record());
+        let steps = runbook::steps_to_run(found.record(), cluster.state().level());
         let is_of_operators = body.get("owner").is_none_or(Value::is_null)
             || body.get("public") == Some(&Value::Bool(true));
         chooser = if is_of_operators {

@@ -65,7 +65,9 @@ impl IpmiClient {
             | Call::ReadInventory
             | Call::ReadIndicators
             | Call::ReadSubscriptions
+            | Call::ReadFirmwareInventory
             | Call::ReadTask(_)
+            | Call::ReadTasks
             | Call::ReadStorage
             | Call::ReadMedia
             | Call::ReadResource(_) => Err(errors.unsupported("IPMI does not tell")),

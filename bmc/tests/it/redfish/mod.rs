@@ -18,6 +18,7 @@ mod sensors;
 mod server;
 mod storage;
 mod sushy;
+mod tasks;
 mod tls;
 mod upload;
 mod walking;

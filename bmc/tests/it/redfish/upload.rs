@@ -6,7 +6,7 @@ use super::server::{Server, http_response};
 use super::world::{Machine, World};
 use super::{Calls as _, client, target};
 use baton_bmc_sim::redfish::personality::OPENBMC;
-use baton_model::machine::{BmcError, Call, CallResponse, Job, TaskState};
+use baton_model::machine::{Call, CallResponse, Job, TaskState};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use serde_json::json;
@@ -117,7 +117,7 @@ async fn a_busy_answer_to_a_whole_file_leaves_it_in_doubt() {
         .call_once(&target, start(Job::FinishUpload("upload:1".into())))
         .await;
     assert!(
-        matches!(result, Err(BmcError::Garbled { .. })),
-        "{result:?}"
+        matches!(&result, Ok(CallResponse::Task(task)) if task.state == TaskState::Failed),
+        "an error would be retried: {result:?}"
     );
 }

@@ -4,7 +4,7 @@ use super::{Edge, Event, Machine, agent};
 use baton_model::json::Json;
 use baton_model::machine::{
     BmcCommand, BmcError, BmcIdentity, BmcSession, BootState, Call, CallResponse, Findings,
-    PowerAction, PowerRead, PowerReading,
+    FirmwareInventory, PowerAction, PowerRead, PowerReading,
 };
 use serde_json::{Map, json};
 
@@ -50,6 +50,13 @@ impl Machine {
             Call::ReadBiosRegistry => CallResponse::BiosRegistry(None),
             Call::ReadInventory => agent::inventory(),
             Call::ReadTask(path) => CallResponse::Task(self.jobs.task(path)),
+            Call::ReadTasks => CallResponse::Tasks(Some(self.jobs.list())),
+            Call::ReadFirmwareInventory => {
+                CallResponse::FirmwareInventory(Box::new(FirmwareInventory {
+                    findings: self.findings(),
+                    ..FirmwareInventory::default()
+                }))
+            }
             Call::ReadStorage => CallResponse::Storage(self.jobs.controllers(self.is_on)),
             _ => {
                 return Err(BmcError::Unsupported {
@@ -108,6 +115,9 @@ impl Machine {
             }
             BmcCommand::ResetBios => self.next_bios = Some(Map::new()),
             BmcCommand::Job(job) => {
+                if self.is_writing() {
+                    self.record(Event::JobDuringJob);
+                }
                 let (description, receipt) = self.jobs.accept(&job.1, self.now);
                 self.record(Event::Job(description));
                 return Ok(CallResponse::Receipt(receipt));

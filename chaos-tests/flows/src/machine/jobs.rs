@@ -2,12 +2,13 @@
 //!
 //! After the BMC has accepted a job, the job spends some time writing to the hardware. New BIOS
 //! firmware takes effect at the next boot. The RAID controller can be set to stage its jobs, as
-//! Dell's controllers do: RAID jobs then begin only at the next boot.
+//! Dell's controllers do: RAID jobs then begin only at the next boot. [`Vendor`] selects how the BMC
+//! reports its jobs.
 
 use super::Machine;
 use baton_model::env::Mono;
 use baton_model::json::Json;
-use baton_model::machine::{Controller, Drive, Job, Receipt, Task, TaskState, Volume};
+use baton_model::machine::{Controller, Drive, Job, ListedTask, Receipt, Task, TaskState, Volume};
 use serde_json::{Map, json};
 use std::time::Duration;
 
@@ -18,8 +19,24 @@ enum Stage {
     Done,
 }
 
+/// How the BMC reports its jobs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Vendor {
+    /// Each job has a task, which stays.
+    Standard,
+    /// The task is completed at once and names a job, and the BMC's own firmware runs only after a
+    /// reset of the BMC.
+    Lenovo,
+    /// The task is deleted at once, and only the list of jobs has the job. All jobs except the
+    /// BMC's own update wait for the next boot.
+    Dell,
+    /// The response names no task.
+    Hpe,
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Jobs {
+    vendor: Vendor,
     /// How long a job takes to write to the hardware.
     writes: Duration,
     tasks: Vec<(Job, Stage)>,
@@ -29,6 +46,8 @@ pub(super) struct Jobs {
     /// The BIOS version that takes effect at the next boot.
     next_bios: u32,
     bmc: u32,
+    /// The version of the BMC after its next reset.
+    next_bmc: u32,
 }
 
 impl Jobs {
@@ -50,6 +69,7 @@ impl Jobs {
             ..Volume::default()
         };
         Self {
+            vendor: Vendor::Standard,
             writes,
             tasks: Vec::new(),
             stages_raid: false,
@@ -64,6 +84,7 @@ impl Jobs {
             bios: 1,
             next_bios: 1,
             bmc: 1,
+            next_bmc: 1,
         }
     }
 
@@ -74,12 +95,17 @@ impl Jobs {
             Job::Flash { address, .. } => format!("flash {}", file_name(address)),
             other => format!("{other:?}"),
         };
+        if *job == Job::RestartBmc {
+            self.bmc = self.next_bmc;
+        }
         if !job.writes() {
             return (description, Receipt::default());
         }
-        let at_restart = self.stages_raid && !matches!(job, Job::Flash { .. });
-        let task = Some(self.tasks.len().to_string().into());
-        let stage = if at_restart {
+        let is_flash = matches!(job, Job::Flash { .. });
+        let at_restart = self.stages_raid && !is_flash;
+        let task =
+            (self.vendor != Vendor::Hpe).then(|| format!("task/{}", self.tasks.len()).into());
+        let stage = if at_restart || self.vendor == Vendor::Dell && !is_for_bmc(job) {
             Stage::AtNextStart
         } else {
             Stage::WritesUntil(now + self.writes)
@@ -89,21 +115,42 @@ impl Jobs {
     }
 
     pub(super) fn task(&self, path: &str) -> Task {
-        let task = path
+        let (kind, number) = path.split_once('/').unwrap_or_default();
+        let found = number
             .parse()
             .ok()
             .and_then(|index: usize| self.tasks.get(index));
-        let state = match task.map(|(_, stage)| stage) {
+        let state = match found.map(|(_, stage)| stage) {
+            Some(_) if kind == "task" && self.vendor == Vendor::Lenovo => {
+                return Task {
+                    handed_to: Some(format!("job/{number}").into()),
+                    ..Task::new(TaskState::Done, "see the job")
+                };
+            }
+            Some(_) if kind == "task" && self.vendor == Vendor::Dell => TaskState::Gone,
             Some(Stage::AtNextStart) => TaskState::Waiting,
             Some(Stage::WritesUntil(_)) => TaskState::Running,
             Some(Stage::Done) => TaskState::Done,
             None => TaskState::Gone,
         };
         Task {
-            state,
-            wants_restart: false,
-            message: format!("{state:?}").into(),
+            wants_restart: state == TaskState::Waiting
+                || state == TaskState::Done && self.vendor == Vendor::Lenovo,
+            ..Task::new(state, format!("{state:?}"))
         }
+    }
+
+    pub(super) fn list(&self) -> Vec<ListedTask> {
+        let numbers = (0..).take(self.tasks.len());
+        let listed = numbers.map(|fingerprint| {
+            let path = format!("job/{fingerprint}");
+            ListedTask {
+                fingerprint,
+                task: self.task(&path),
+                path: path.into(),
+            }
+        });
+        listed.collect()
     }
 
     /// Returns the RAID controller, or nothing while the machine is off and the controller has no
@@ -147,8 +194,16 @@ impl Jobs {
                 drives, volumes, ..
             } = &mut self.controller;
             match job {
-                Job::Flash { address, .. } if file_name(address).starts_with("bmc") => {
-                    self.bmc += 1
+                _ if is_for_bmc(job) => {
+                    self.next_bmc += 1;
+                    if self.vendor != Vendor::Lenovo {
+                        self.bmc = self.next_bmc;
+                    }
+                }
+                // Dell writes the BIOS while the machine starts, and then runs it.
+                Job::Flash { .. } if self.vendor == Vendor::Dell => {
+                    self.next_bios += 1;
+                    self.bios = self.next_bios;
                 }
                 Job::Flash { .. } => self.next_bios += 1,
                 Job::DeleteVolume { path, .. } => volumes.retain(|volume| volume.path != *path),
@@ -170,11 +225,32 @@ fn file_name(address: &str) -> &str {
     address.rsplit('/').next().unwrap_or_default()
 }
 
+fn is_for_bmc(job: &Job) -> bool {
+    matches!(job, Job::Flash { address, .. } if file_name(address).starts_with("bmc"))
+}
+
 impl Machine {
+    /// Makes the BMC report its jobs as this vendor's do.
+    pub const fn set_vendor(&mut self, vendor: Vendor) {
+        self.jobs.vendor = vendor;
+    }
+
+    /// Begins a job that somebody else has sent, and that changes nothing which baton reads.
+    pub fn begin_foreign_job(&mut self) {
+        let stage = Stage::WritesUntil(self.now + self.jobs.writes);
+        self.jobs.tasks.push((Job::ClearKeys, stage));
+    }
+
     /// Whether a firmware or RAID job is writing to the hardware now.
     #[must_use]
     pub fn is_writing(&self) -> bool {
         self.jobs.next_event().is_some()
+    }
+
+    /// Whether the BMC has accepted this job, and lists it.
+    #[must_use]
+    pub fn has_task_for(&self, job: &Job) -> bool {
+        self.jobs.tasks.iter().any(|(known, _)| known == job)
     }
 
     /// Makes later RAID jobs wait for the next boot.

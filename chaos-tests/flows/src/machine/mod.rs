@@ -18,6 +18,7 @@ use baton_model::machine::{BootDevice, BootOrder};
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk, boots_from_volume, is_medium_url};
 use baton_model::node::record::NodeRecord;
 use jobs::Jobs;
+pub use jobs::Vendor;
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -51,6 +52,8 @@ pub enum Event {
     },
     /// The BMC has accepted the job of this description.
     Job(String),
+    /// The BMC has received a job while another one was writing.
+    JobDuringJob,
     /// The deploy agent has completed the step of this name.
     Step(String),
     /// The BMC has refused to eject the medium.

@@ -26,10 +26,6 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// If the BMC's response to a job is lost, baton polls for the job's result for a limited time.
-/// This is somewhat longer than that time.
-const JOB_LIMIT: Duration = Duration::from_secs(3 * 3600);
-
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Fault {
     /// The effect does not happen, and the core gets an error.
@@ -133,12 +129,11 @@ impl Fault {
                 }
                 promise = match &call {
                     _ if self == Self::Refused => Promise::MayFail,
-                    Some(call) => after_lost_response(call),
+                    Some(call) => after_lost_response(call, self == Self::NoReply),
                     // The conductor does not know whether its proposal was committed. So it resumes
                     // the flow from the stored record, as a new conductor would after a takeover.
-                    None => after_takeover(world.node()),
+                    None => after_takeover(world),
                 };
-                allow_for_job(world);
                 world.deliver(response);
             }
             (Self::KillBefore | Self::KillAfter | Self::Outage | Self::Late(_), point) => {
@@ -157,8 +152,7 @@ impl Fault {
                     // to repair its effect.
                     world.keep_busy(delay * 2);
                 }
-                promise = after_takeover(world.node());
-                allow_for_job(world);
+                promise = after_takeover(world);
                 if self == Self::Outage {
                     world.outage(Duration::from_secs(10));
                     world.heartbeat_races = true;
@@ -287,31 +281,28 @@ fn running_step(node: &NodeRecord) -> Value {
     step.unwrap_or_default()
 }
 
-/// Whether it is unknown if the BMC got a job: the node record says that the job is being sent, but
-/// does not hold the BMC's response.
-fn job_is_in_doubt(node: &NodeRecord) -> bool {
+/// Whether the node record says that a job is being sent, and the BMC's lists cannot show that it
+/// has arrived: it has not, or it is of a kind that has no task.
+fn job_is_lost(world: &World) -> bool {
+    let node = world.node();
     let write = node
         .intent
         .as_ref()
         .and_then(|intent| intent.write.as_ref());
+    let Some(BmcCommand::Job(job)) = write.map(|write| &write.command) else {
+        return false;
+    };
     let current = &running_step(node)["bmc_jobs"]["current"];
-    matches!(write.map(|write| &write.command), Some(BmcCommand::Job(job)) if current["id"] == job.0)
-        && current["stage"] == "Send"
-}
-
-fn allow_for_job(world: &mut World) {
-    if job_is_in_doubt(world.node()) {
-        world.deadline = world.deadline + JOB_LIMIT;
-    }
+    current["id"] == job.0 && current["stage"] == "Send" && !world.machine.has_task_for(&job.1)
 }
 
 /// Returns what the manual promises when another conductor takes over the node. The flow completes,
-/// unless it was in a step that cannot be repeated (`reboot`, `trigger_servicewait`) or had sent a
-/// job whose outcome is unknown.
-fn after_takeover(node: &NodeRecord) -> Promise {
-    let step = running_step(node);
+/// unless it was in a step that cannot be repeated (`reboot`, `trigger_servicewait`) or had
+/// announced a job of which the BMC shows nothing.
+fn after_takeover(world: &World) -> Promise {
+    let step = running_step(world.node());
     let is_repeatable = step["step"] != "reboot" && step["step"] != "trigger_servicewait";
-    if is_repeatable && !job_is_in_doubt(node) {
+    if is_repeatable && !job_is_lost(world) {
         Promise::Completes
     } else {
         Promise::MayFail
@@ -319,10 +310,14 @@ fn after_takeover(node: &NodeRecord) -> Promise {
 }
 
 /// Returns the promise for a call whose response is lost. baton retries the call and the flow
-/// completes, with two exceptions: a BMC command that must not run twice, and the rescue command,
+/// completes, with two exceptions: a BMC command that must not run twice and has no task, and the rescue command,
 /// after which the agent no longer responds.
-fn after_lost_response(call: &Call) -> Promise {
+fn after_lost_response(call: &Call, has_arrived: bool) -> Promise {
     match call {
+        Call::Send {
+            command: BmcCommand::Job(job),
+            ..
+        } if has_arrived && job.1.writes() => Promise::Completes,
         Call::Send { command, .. } if !command.is_repeatable() => Promise::MayFail,
         Call::Provision(ProvisionCall::Agent(AgentCall::Rescue)) => Promise::MayFail,
         _ => Promise::Completes,

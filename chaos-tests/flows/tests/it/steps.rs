@@ -3,7 +3,7 @@
 
 use crate::scenarios::{Scenario, flow};
 use baton_engine::work::steps::all_steps;
-use baton_flows::machine::Machine;
+use baton_flows::machine::{Machine, Vendor};
 use baton_flows::requests::{self, object, run_steps, step, verb, volumes};
 use baton_model::hardware::Slot;
 use baton_model::machine::Flow;
@@ -124,6 +124,27 @@ pub(crate) fn one(name: &str, implementation: &str, kind: Flow) -> Option<Scenar
     })
 }
 
+/// Returns firmware and RAID steps at BMCs that report their jobs in other ways, and at a BMC that
+/// is busy with somebody else's job.
+fn of_vendors() -> Vec<Scenario> {
+    type Prepare = fn(&mut Machine);
+    let preparations: [(&str, Prepare); 4] = [
+        ("Lenovo", |machine| machine.set_vendor(Vendor::Lenovo)),
+        ("Dell", |machine| machine.set_vendor(Vendor::Dell)),
+        ("HPE", |machine| machine.set_vendor(Vendor::Hpe)),
+        ("another job runs", Machine::begin_foreign_job),
+    ];
+    let mut all = Vec::new();
+    for (title, prepare) in preparations {
+        for name in ["firmware.update", "raid.delete_configuration"] {
+            let mut scenario = one(name, "redfish", Flow::Clean).expect("a scenario");
+            scenario.name += &format!(", {title}");
+            all.push(scenario.prepared(prepare));
+        }
+    }
+    all
+}
+
 pub(crate) fn scenarios(kind: Flow) -> Vec<Scenario> {
     let catalog = all_steps().filter(|(_, _, flow)| *flow == kind);
     let reserved = RESERVED.map(|name| (name.to_owned(), "any", kind));
@@ -136,6 +157,7 @@ pub(crate) fn scenarios(kind: Flow) -> Vec<Scenario> {
     all.push(staged.prepared(Machine::stage_raid_jobs));
 
     if kind == Flow::Clean {
+        all.extend(of_vendors());
         // With fast track, the agent is still running after an inspection. These two steps then
         // have to restart the machine although the agent runs.
         for name in ["bios.apply_configuration", "management.update_firmware"] {

@@ -28,15 +28,14 @@ pub(super) fn update() -> Value {
 }
 
 impl World {
-    fn has_bios(&mut self, version: &str) {
+    pub(super) fn has_bios(&mut self, version: &str) {
         self.findings.firmware = Some(object(json!({"bios": {"current_version": version}})));
     }
 
-    fn task_is(&mut self, state: TaskState, wants_restart: bool) {
+    pub(super) fn task_is(&mut self, state: TaskState, wants_restart: bool) {
         self.task = Some(Task {
-            state,
             wants_restart,
-            message: "its words".into(),
+            ..Task::new(state, "its words")
         });
     }
 

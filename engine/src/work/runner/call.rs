@@ -320,7 +320,7 @@ impl Work {
         } else if matches!(
             self.state,
             WorkState::Calling {
-                call: Call::ReadTask(_) | Call::ReadStorage,
+                call: Call::ReadTask(_) | Call::ReadTasks | Call::ReadStorage,
                 ..
             }
         ) || self.keeps_lock(ctx)

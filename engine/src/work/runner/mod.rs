@@ -552,6 +552,7 @@ impl Work {
                 Transition::Save(changes)
             }
             Next::Done(changes) => self.close(changes, ctx),
+            Next::FailInDoubt(error) => self.fail_with_cause(Cause::Timeout, &error, false, ctx),
             Next::Fail(error) => self.fail_with_cause(Cause::Failure, &error, false, ctx),
         }
     }

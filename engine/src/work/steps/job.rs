@@ -4,18 +4,24 @@
 //! before it begins (ADR 33).
 //!
 //! - Before a job is sent, it is written to the node record, as part of the node's lock. A job that
-//!   is found there is never sent again. If the BMC's response is lost, the job counts as complete
-//!   only when its result can be read from the BMC.
-//! - The machine is powered off at most once per job, and only when the BMC reports either that the
-//!   job is done or that the job is waiting for a restart.
+//!   is found there is never sent again. If the BMC's response is lost, the BMC's lists of tasks
+//!   show what has become of the job.
+//! - The machine is powered off only when the BMC reports either that the job is done or that the
+//!   job is waiting for a restart, and at most once per job.
+//! - No job is sent, the machine is not powered off, and the step does not end while the BMC lists
+//!   a running task, whoever began it.
 //! - The node stays locked, in a provision state such as `cleaning` rather than `clean wait`. So
 //!   power sync, abort and undeploy cannot affect it.
+
+mod tasks;
+
+pub(super) use tasks::await_idle;
 
 use super::step::{Outcome, StepProgress, StepResult, StepRun, perform};
 use crate::work::{Action, Next, plan};
 use baton_model::command::NodeChange;
-use baton_model::machine::{BmcCommand, Call, CallResponse, Controller, Job, Task, TaskState};
-use baton_model::node::jobs::{self, CurrentJob, Jobs, PlannedJob, Stage};
+use baton_model::machine::{BmcCommand, Call, CallResponse, Controller, Job, TaskState};
+use baton_model::node::jobs::{self, CurrentJob, Jobs, PlannedJob, Stage, Update};
 use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::ramdisk::Ramdisk;
 use std::time::Duration;
@@ -60,6 +66,18 @@ impl JobRun<'_> {
         }
     }
 
+    /// Returns the current job if it is a firmware update.
+    pub(super) fn current_update(&self) -> Option<Update> {
+        match self.progress.left.front()? {
+            PlannedJob::Update(update) => Some(update.clone()),
+            PlannedJob::Job(_) => None,
+        }
+    }
+
+    fn current_job_writes(&self) -> bool {
+        self.progress.left.front().is_some_and(PlannedJob::writes)
+    }
+
     /// Plans the current stage. `job` is sent in the stage `Send`, and `verify` is performed in the
     /// stage `Verify`. If either argument is an error, the step fails only in the stage that uses
     /// that argument.
@@ -69,23 +87,56 @@ impl JobRun<'_> {
         verify: Result<Vec<Action>, String>,
     ) -> StepResult {
         let current = &self.progress.current;
-        let task = current
-            .receipt
-            .as_ref()
-            .and_then(|receipt| receipt.task.clone());
-        perform(match (current.stage, task) {
-            (Stage::Fetch | Stage::Look, _) => vec![Action::poll(Call::ReadFirmware, READY_LIMIT)],
-            (Stage::Send, _) if !jobs::is_announced(self.view.node, current.id) => {
-                vec![Action::Send(BmcCommand::Job(Box::new((current.id, job?))))]
+        let is_sent = jobs::is_announced(self.view.node, current.id);
+        perform(match current.stage {
+            Stage::Send if is_sent => return Ok(Outcome::Pending(self.enter(Stage::Watch))),
+            Stage::Look | Stage::Send if self.needs_earlier_tasks() => vec![await_idle(false)],
+            Stage::Fetch | Stage::Look => {
+                vec![Action::poll(Call::ReadFirmwareInventory, READY_LIMIT)]
             }
-            (Stage::Watch, Some(task)) => vec![Action::poll(Call::ReadTask(task), JOB_LIMIT)],
-            (Stage::Watch, None) if self.awaits_restart() => self.power(PowerRequest::Off)?,
-            (Stage::Send | Stage::Watch, _) => {
-                return Ok(Outcome::Pending(self.enter(Stage::Verify)));
+            Stage::Send => {
+                // The jobs that write nothing are the operator's remedy for a task that hangs, so
+                // they do not wait for it.
+                let mut actions =
+                    Vec::from_iter(self.current_job_writes().then(|| await_idle(false)));
+                if current.bios_target.is_some() {
+                    actions.extend(self.power(PowerRequest::Off)?);
+                }
+                actions.push(Action::Send(BmcCommand::Job(Box::new((current.id, job?)))));
+                actions
             }
-            (Stage::Start, _) => self.power(PowerRequest::On)?,
-            (Stage::Verify, _) => verify?,
+            Stage::Watch => match self.watch()? {
+                Some(actions) => actions,
+                None => return Ok(Outcome::Pending(self.enter(Stage::Verify))),
+            },
+            Stage::Start => self.power(PowerRequest::On)?,
+            Stage::Verify => verify?,
         })
+    }
+
+    /// Returns the actions of the stage `Watch`; `None` if there is no task to wait for.
+    fn watch(&self) -> Result<Option<Vec<Action>>, String> {
+        let (current, update) = (&self.progress.current, self.current_update());
+        let task = current.receipt.as_ref().map(|receipt| receipt.task.clone());
+        let call = match task {
+            _ if current.is_confirmed => {
+                let wait_s = update.and_then(|update| update.wait);
+                return self.power_off(wait_s.unwrap_or_default()).map(Some);
+            }
+            Some(Some(task)) if !current.is_task_gone => Call::ReadTask(task),
+            Some(None) if self.awaits_restart() => return self.power_off(0).map(Some),
+            // A controller that names no task has changed its volumes at once.
+            Some(None) if update.is_none() => return Ok(None),
+            _ if !self.current_job_writes() => return Ok(None),
+            _ => Call::ReadTasks,
+        };
+        Ok(Some(vec![Action::poll(call, JOB_LIMIT)]))
+    }
+
+    /// Plans the end of a step whose jobs are all verified. A restart for one of them can have
+    /// started another task, and the next step may change the power.
+    pub(super) fn begin_end() -> StepResult {
+        perform(vec![await_idle(true)])
     }
 
     /// Plans the current stage of a step whose jobs change RAID controllers. Such a step reads the
@@ -93,56 +144,38 @@ impl JobRun<'_> {
     pub(super) fn begin_storage_stage(self) -> StepResult {
         if !self.has_progress() {
             // Controllers have no power while the machine is off.
-            let mut actions = self.power(PowerRequest::On)?;
+            let mut actions = vec![await_idle(false)];
+            actions.extend(self.power(PowerRequest::On)?);
             actions.push(Action::poll(Call::ReadStorage, READY_LIMIT));
             return perform(actions);
         }
         let verify = vec![Action::poll(Call::ReadStorage, RESULT_LIMIT)];
         match self.current_job() {
             Some(job) => self.begin_stage(Ok(job), Ok(verify)),
-            None => self.done(Vec::new()),
-        }
-    }
-
-    /// Handles the state of the job's Redfish task. `Err` means that the task has to be polled
-    /// again, and says why.
-    pub(super) fn on_task(mut self, task: &Task) -> Result<Next, String> {
-        let message = &task.message;
-        match task.state {
-            TaskState::Waiting | TaskState::Done if self.awaits_restart() => self.power_off(0),
-            TaskState::Waiting | TaskState::Running | TaskState::Uploaded => {
-                Err(format!("the task of the BMC is not finished: {message}"))
-            }
-            TaskState::Failed | TaskState::NotReceived => {
-                Ok(Next::Fail(format!("the task of the BMC failed: {message}")))
-            }
-            TaskState::Done | TaskState::Gone => {
-                self.progress.current.is_confirmed = task.state == TaskState::Done;
-                Ok(self.enter(Stage::Verify))
-            }
+            None => Self::begin_end(),
         }
     }
 
     /// Moves to the next stage after the actions of the current one are done.
     pub(super) fn finish_stage(mut self, last: Option<CallResponse>) -> StepResult {
+        if self.progress.left.is_empty() {
+            return self.done(Vec::new());
+        }
         let has_job = self.current_job().is_some();
         let current = &mut self.progress.current;
         Ok(Outcome::Pending(match (current.stage, last) {
-            (Stage::Send, Some(CallResponse::Receipt(receipt))) => {
-                current.receipt = Some(receipt);
+            (Stage::Send, Some(CallResponse::Task(task))) if task.state == TaskState::Skipped => {
+                self.skip()
+            }
+            (Stage::Send, response) => {
+                match response {
+                    Some(CallResponse::Receipt(receipt)) => current.receipt = Some(receipt),
+                    Some(CallResponse::Task(task)) => current.server_error = Some(task.message),
+                    _ => {}
+                }
                 self.enter(Stage::Watch)
             }
-            (Stage::Send, _) => self.enter(Stage::Verify),
-            (Stage::Watch, last) => {
-                current.is_confirmed =
-                    matches!(last, Some(CallResponse::Task(task)) if task.state == TaskState::Done);
-                (current.stage, current.was_restarted) = (Stage::Start, true);
-                if Ramdisk::of(self.view.node).is_some() {
-                    self.step["reboot_requested"] = true.into();
-                }
-                let off = self.power_change(PowerState::Off);
-                self.save(vec![off])
-            }
+            (Stage::Watch, _) => self.after_power_off(),
             (Stage::Start, _) => {
                 current.stage = if current.is_confirmed {
                     Stage::Verify
@@ -153,27 +186,54 @@ impl JobRun<'_> {
                 self.save(vec![on])
             }
             (Stage::Verify, _) if has_job => self.complete_job(Vec::new()),
-            (Stage::Fetch | Stage::Look | Stage::Verify, _) => {
+            // The BMC was restarted to activate its firmware, so read its version again.
+            (Stage::Verify, _) => self.enter(Stage::Verify),
+            (Stage::Fetch | Stage::Look, _) => {
                 Next::Fail("Internal error: unexpected response".to_owned())
             }
         }))
     }
 
+    /// Continues after the BMC has reported that the firmware is already installed.
+    fn skip(mut self) -> Next {
+        let current = &mut self.progress.current;
+        (current.is_skipped, current.is_confirmed) = (true, true);
+        if current.bios_target.is_none() {
+            return self.enter(Stage::Verify);
+        }
+        // The machine was switched off before the job was sent.
+        self.after_power_off()
+    }
+
+    /// Records that the machine is off, and continues by switching it on.
+    fn after_power_off(mut self) -> Next {
+        let current = &mut self.progress.current;
+        (current.stage, current.was_restarted) = (Stage::Start, true);
+        if Ramdisk::of(self.view.node).is_some() {
+            self.step["reboot_requested"] = true.into();
+        }
+        let off = self.power_change(PowerState::Off);
+        self.save(vec![off])
+    }
+
     /// Whether the BMC will run the job at the machine's next restart, and that restart has not
     /// happened yet.
-    pub(super) fn awaits_restart(&self) -> bool {
+    fn awaits_restart(&self) -> bool {
         let current = &self.progress.current;
         let receipt = current.receipt.as_ref();
         !current.was_restarted && receipt.is_some_and(|receipt| receipt.at_restart)
     }
 
-    /// Powers the machine off for the job, after `delay_s` seconds. The power-off is not saved as a
-    /// stage of its own. So a conductor that takes the node over reads the task again before it
-    /// powers off.
-    pub(super) fn power_off(&self, delay_s: u64) -> Result<Next, String> {
-        let mut actions = vec![Action::Settle(Duration::from_secs(delay_s))];
+    /// Returns the actions that power the machine off for the job, after `delay_s` seconds. The
+    /// power-off is not saved as a stage of its own. So a conductor that takes the node over reads
+    /// the BMC's tasks again before it powers off.
+    fn power_off(&self, delay_s: u64) -> Result<Vec<Action>, String> {
+        let mut actions = vec![
+            Action::Settle(Duration::from_secs(delay_s)),
+            await_idle(true),
+        ];
         actions.extend(self.power(PowerRequest::Off)?);
-        Ok(Next::Run(actions))
+        Ok(actions)
     }
 
     fn power(&self, request: PowerRequest) -> Result<Vec<Action>, String> {
@@ -181,14 +241,22 @@ impl JobRun<'_> {
         plan::plan(node, request, None, None, settings).map_err(|refused| refused.text.into())
     }
 
-    /// Returns `reason`, which says why the result of the job is not visible yet, with a note if
-    /// the BMC's response to the job was lost.
-    pub(super) fn not_verified(&self, reason: String) -> String {
-        match self.progress.current.receipt {
-            None => {
-                reason + "; the response to the command was lost, and baton does not send it twice"
+    /// Decides how to continue if the result of the job is not visible, for this `reason`. `Err`
+    /// means that it has to be read again.
+    pub(super) fn not_verified(&self, reason: String) -> Result<Next, String> {
+        const LOST: &str = "the response to the command was lost, and baton does not send it twice";
+        let current = &self.progress.current;
+        match (&current.receipt, &current.server_error, current.is_unlisted) {
+            (Some(_), ..) => Err(reason),
+            (None, Some(error), true) => {
+                Ok(Next::Fail(format!("the BMC has refused the job: {error}")))
             }
-            Some(_) => reason,
+            (None, Some(error), false) => Err(format!("{reason}; the BMC's response was {error}")),
+            // A BMC can also work without a task, so this is not certain.
+            (None, None, true) => Ok(Next::FailInDoubt(format!(
+                "{reason}, and the BMC lists no task for the job, which has probably not arrived; {LOST}"
+            ))),
+            (None, None, false) => Err(format!("{reason}; {LOST}")),
         }
     }
 

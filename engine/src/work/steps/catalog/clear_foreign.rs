@@ -34,7 +34,6 @@ impl Step for ClearForeign {
 
     fn on_response(&self, run: JobRun<'_>, read: ActionResponse<'_>) -> Result<Next, String> {
         match (read.response, run.current_job()) {
-            (CallResponse::Task(task), _) => run.on_task(task),
             (CallResponse::Storage(found), None) => {
                 check_disks_are_listed(found)?;
                 let on = run.power_change(PowerState::On);
@@ -42,10 +41,12 @@ impl Step for ClearForeign {
                     .map_or_else(Next::Fail, |jobs| run.plan_jobs(jobs, vec![on])))
             }
             (CallResponse::Storage(found), Some(Job::ClearForeign(id))) => {
-                check_cleared(&id, found).map_err(|reason| run.not_verified(reason))?;
-                Ok(run.complete_job(Vec::new()))
+                match check_cleared(&id, found) {
+                    Ok(()) => Ok(run.complete_job(Vec::new())),
+                    Err(reason) => run.not_verified(reason),
+                }
             }
-            _ => Ok(Next::Continue),
+            _ => run.on_tasks(read),
         }
     }
 

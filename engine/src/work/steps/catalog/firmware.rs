@@ -5,20 +5,20 @@
 //! An update is attempted again only if it is certain that the BMC never received the file.
 
 mod preview;
+mod verify;
 
 use super::{require_power_off, require_redfish};
-use crate::work::steps::job::{JOB_LIMIT, JobRun, READY_LIMIT, RESULT_LIMIT};
+use crate::work::steps::job::{JobRun, READY_LIMIT};
 use crate::work::steps::preview::{Machine, PreviewResult};
 use crate::work::steps::step::{Outcome, Step, StepRequest, StepResult, perform};
 use crate::work::{Action, ActionResponse, Next};
-use baton_model::json::Json;
-use baton_model::machine::{Call, CallResponse, Findings, Job, ProvisionCall, Task, TaskState};
+use baton_model::machine::{Call, CallResponse, Findings, FirmwareInventory, Job, ProvisionCall};
 use baton_model::node::bios::findings;
-use baton_model::node::jobs::{CurrentJob, Jobs, PlannedJob, Stage, Update, Versions};
+use baton_model::node::jobs::{Jobs, PlannedJob, Stage, Update, Versions};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::time::Duration;
+use verify::versions;
 
 /// The maximum number of files in one step. A server has about a dozen components with firmware.
 const FILES_MAX: usize = 32;
@@ -27,13 +27,6 @@ const FILES_MAX: usize = 32;
 const WAIT_S_MAX: u64 = 3600;
 /// The longest file name that is sent to a BMC. Some accept only 255 characters for the whole URL.
 const NAME_MAX: usize = 100;
-/// How long to wait after an update of firmware whose version cannot be read: Ironic's
-/// `firmware_update_reboot_delay`.
-const UNVERIFIED_WAIT: Duration = Duration::from_secs(300);
-/// The maximum number of attempts to transfer one file to a BMC. The conductor that manages the
-/// node serves the file, so a restart of that conductor breaks the transfer. A rolling restart of
-/// three conductors can break three attempts, which leaves a fourth.
-const TRANSFERS_MAX: u8 = 4;
 
 pub(super) struct UpdateFirmware;
 
@@ -57,52 +50,36 @@ impl Step for UpdateFirmware {
             // updated.
             return perform(parse_args(&run.step)?.iter().map(fetch).collect());
         }
-        let Some(update) = current_update(&run) else {
-            return run.done(Vec::new());
+        let Some(update) = run.current_update() else {
+            return JobRun::begin_end();
         };
         if run.progress.current.stage == Stage::Fetch {
             return perform(vec![fetch(&update)]);
         }
-        let (job, verify) = (job(&run, &update), verify(&update, &run.progress.current));
+        let (job, verify) = (
+            job(&run, &update),
+            verify::actions(&update, &run.progress.current),
+        );
         run.begin_stage(job, Ok(verify))
     }
 
     fn on_response(&self, mut run: JobRun<'_>, read: ActionResponse<'_>) -> Result<Next, String> {
-        let Some(update) = current_update(&run) else {
-            return Ok(Next::Continue);
-        };
-        let (node, current) = (run.view.node, &mut run.progress.current);
-        match read.response {
-            CallResponse::FirmwareFile(file) => {
-                current.file = Some(file.clone());
+        let is_before_update = run.progress.current.stage == Stage::Look;
+        match (read.response, run.current_update()) {
+            (CallResponse::FirmwareFile(file), Some(_)) => {
+                run.progress.current.file = Some(file.clone());
                 Ok(run.enter(Stage::Look))
             }
-            CallResponse::Firmware(found) if current.stage == Stage::Look => {
-                current.before = versions(found);
-                if let Some(reason) = unknown_card(&update, &current.before) {
-                    return Ok(Next::Fail(reason));
-                }
-                current.stage = Stage::Send;
-                // Store the versions from before the update, so that a component that is not in the
-                // node record yet gets its initial version.
-                let versions = Findings {
-                    firmware: found.firmware.clone(),
-                    ..Findings::default()
-                };
-                Ok(run.save(findings(node, versions).collect()))
+            (CallResponse::FirmwareInventory(found), Some(update)) if is_before_update => {
+                Ok(on_versions_before(run, &update, found))
             }
-            CallResponse::Task(task) => on_task(run, &update, task),
-            CallResponse::Firmware(found) => {
-                check_installed(
-                    &update,
-                    &current.before,
-                    &versions(found),
-                    current.is_confirmed,
-                )
-                .map_err(|reason| run.not_verified(reason))?;
-                Ok(run.complete_job(findings(node, found.clone()).collect()))
+            (CallResponse::FirmwareInventory(found), Some(update)) => {
+                verify::on_versions(run, &update, &found.findings, &found.parts, read.waited)
             }
-            _ => Ok(Next::Continue),
+            (CallResponse::Firmware(found), Some(update)) => {
+                verify::on_versions(run, &update, found, &Versions::new(), read.waited)
+            }
+            _ => run.on_tasks(read),
         }
     }
 
@@ -123,11 +100,37 @@ impl Step for UpdateFirmware {
     }
 }
 
-fn current_update(run: &JobRun<'_>) -> Option<Update> {
-    match run.progress.left.front()? {
-        PlannedJob::Update(update) => Some(update.clone()),
-        PlannedJob::Job(_) => None,
+/// Whether the file is skipped, because its component has the file's `version` already.
+pub(crate) fn is_installed(update: &Update, versions: &Versions) -> bool {
+    let installed = update
+        .component
+        .as_deref()
+        .and_then(|name| versions.get(name));
+    installed.is_some_and(|installed| update.version.as_deref() == Some(installed))
+}
+
+/// Saves the versions that the result of the update will be compared with.
+fn on_versions_before(mut run: JobRun<'_>, update: &Update, found: &FirmwareInventory) -> Next {
+    let shown = versions(found.findings.firmware.as_ref());
+    if let Some(reason) = unknown_card(update, &shown) {
+        return Next::Fail(reason);
     }
+    // Record them too, so that a component that is not in the record yet gets its initial version.
+    let only_firmware = Findings {
+        firmware: found.findings.firmware.clone(),
+        ..Findings::default()
+    };
+    let changes = findings(run.view.node, only_firmware).collect();
+    if is_installed(update, &shown) {
+        return run.complete_job(changes);
+    }
+    let current = &mut run.progress.current;
+    current.before = verify::before(update, shown, &found.parts, run.view.context.objects);
+    if update.component.as_deref() == Some("bios") && update.targets.is_none() {
+        current.bios_target.clone_from(&found.bios_target);
+    }
+    current.stage = Stage::Send;
+    run.save(changes)
 }
 
 fn fetch(update: &Update) -> Action {
@@ -148,70 +151,11 @@ fn job(run: &JobRun<'_>, update: &Update) -> Result<Job, String> {
         return Ok(Job::FinishUpload(upload.clone()));
     }
     let (url, node, token) = (files_url(run)?, run.view.node.id, &current.token);
+    let bios_target = current.bios_target.clone().map(|path| vec![path]);
     Ok(Job::Flash {
         address: format!("{url}/{node}/{token}/firmware/{}", file_name(update)).into(),
-        targets: update.targets.clone(),
+        targets: update.targets.clone().or(bios_target),
     })
-}
-
-/// Handles the state of the BMC's task. Some states need different handling for a firmware update;
-/// all others go to the common `JobRun::on_task`.
-fn on_task(mut run: JobRun<'_>, update: &Update, task: &Task) -> Result<Next, String> {
-    let is_before_restart = !run.progress.current.was_restarted;
-    // Firmware other than the BMC's own becomes active when the machine starts.
-    let needs_restart = is_before_restart && update.component.as_deref() != Some("bmc");
-    let message = &task.message;
-    match task.state {
-        TaskState::Waiting if needs_restart && task.wants_restart => run.power_off(0),
-        TaskState::Done if needs_restart || run.awaits_restart() => {
-            run.power_off(update.wait.unwrap_or_default())
-        }
-        TaskState::Uploaded => {
-            let current = &mut run.progress.current;
-            current.upload = current.receipt.take().and_then(|receipt| receipt.task);
-            current.id = run.view.node.revision.0;
-            Ok(run.enter(Stage::Send))
-        }
-        TaskState::NotReceived if is_before_restart => {
-            run.progress.failed_transfers += 1;
-            if run.progress.failed_transfers < TRANSFERS_MAX {
-                // The new job serves the file from this conductor.
-                return Ok(run.start_job(Vec::new()));
-            }
-            Ok(Next::Fail(format!(
-                "the file did not reach the BMC in {TRANSFERS_MAX} attempts, and nothing of it was \
-                 installed: {message}"
-            )))
-        }
-        TaskState::Failed if is_before_restart && run.view.taken_over => Ok(Next::Fail(format!(
-            "the task of the BMC failed after the conductor that served its file was replaced, \
-             which may have broken the download: {message}"
-        ))),
-        _ => run.on_task(task),
-    }
-}
-
-/// Returns the actions that wait for the new version.
-fn verify(update: &Update, current: &CurrentJob) -> Vec<Action> {
-    let wait = match (update.wait, previous_version(update, &current.before)) {
-        (Some(seconds), _) => Duration::from_secs(seconds),
-        (None, Some(_)) => Duration::ZERO,
-        (None, None) if update.component.is_some() => UNVERIFIED_WAIT,
-        // If the step names no component, the file may be a BIOS, which is written while the
-        // machine starts. So wait long enough for that.
-        (None, None) => RESULT_LIMIT,
-    };
-    // If the BMC's task has not confirmed success, the BMC may still be writing firmware. So poll
-    // for longer, which keeps the node locked.
-    let limit = if current.is_confirmed {
-        RESULT_LIMIT
-    } else {
-        JOB_LIMIT
-    };
-    vec![
-        Action::Settle(wait),
-        Action::poll(Call::ReadFirmware, limit),
-    ]
 }
 
 /// Parses the files of a step. An error is the rest of a sentence that begins with the name of the
@@ -228,7 +172,15 @@ fn parse_args(step: &Value) -> Result<Vec<Update>, String> {
     let list = list.filter(|list| (1..=FILES_MAX).contains(&list.len()));
     let read = |item: &Value| {
         let given = item.as_object().filter(|_| item[needed].is_string());
-        let known = ["url", "component", "checksum", "wait", "source", "targets"];
+        let known = [
+            "url",
+            "component",
+            "checksum",
+            "wait",
+            "source",
+            "targets",
+            "version",
+        ];
         if let Some(other) = given
             .ok_or_else(shape)?
             .keys()
@@ -255,14 +207,6 @@ fn parse_args(step: &Value) -> Result<Vec<Update>, String> {
     Ok(all)
 }
 
-/// Extracts the firmware versions from the data of a BMC.
-fn versions(found: &Findings) -> Versions {
-    let components = found.firmware.iter().flat_map(Json::to_map);
-    components
-        .filter_map(|(name, known)| Some((name, known["current_version"].as_str()?.to_owned())))
-        .collect()
-}
-
 fn check_update(update: &Update) -> Result<(), String> {
     let is_checksum = |text: &str| {
         matches!(text.len(), 40 | 64 | 128) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
@@ -277,6 +221,8 @@ fn check_update(update: &Update) -> Result<(), String> {
         Err("needs a SHA-1, SHA-256 or SHA-512 checksum.".to_owned())
     } else if !update.component.as_deref().is_none_or(is_component) {
         Err("knows the components bios, bmc and nic:ID.".to_owned())
+    } else if update.version.is_some() && update.component.is_none() {
+        Err("needs a component for a file with a version.".to_owned())
     } else if update
         .wait
         .is_some_and(|wait| !(1..=WAIT_S_MAX).contains(&wait))
@@ -316,11 +262,6 @@ fn file_name(update: &Update) -> String {
     }
 }
 
-/// Returns the component and its version before the update, if the BMC has reported one.
-fn previous_version<'a>(update: &Update, before: &'a Versions) -> Option<(&'a String, &'a String)> {
-    before.get_key_value(update.component.as_deref()?)
-}
-
 /// Returns an error if this file is for a NIC, and the BMC lists NICs but not that one. Such an
 /// update could not be verified.
 fn unknown_card(update: &Update, shown: &Versions) -> Option<String> {
@@ -329,26 +270,4 @@ fn unknown_card(update: &Update, shown: &Versions) -> Option<String> {
     let cards: Vec<_> = shown.keys().map(String::as_str).filter(is_card).collect();
     (!cards.is_empty() && !cards.contains(&name))
         .then(|| format!("the machine has no {name}, but {}", cards.join(", ")))
-}
-
-/// Checks that the update is installed, by comparing the versions. `is_confirmed` is set if the
-/// BMC's task has succeeded.
-fn check_installed(
-    update: &Update,
-    before: &Versions,
-    now: &Versions,
-    is_confirmed: bool,
-) -> Result<(), String> {
-    let has_changed = |(name, old): (&String, &String)| now.get(name).is_some_and(|new| new != old);
-    match previous_version(update, before) {
-        Some(previous) if has_changed(previous) => Ok(()),
-        Some((name, old)) => Err(format!("{name} still has version {old}")),
-        None if is_confirmed || update.component.is_none() && before.iter().any(has_changed) => {
-            Ok(())
-        }
-        None => Err(format!(
-            "nothing shows that {} is installed",
-            file_name(update)
-        )),
-    }
 }

@@ -35,10 +35,7 @@ impl Step for FixedJobs {
     }
 
     fn on_response(&self, run: JobRun<'_>, read: ActionResponse<'_>) -> Result<Next, String> {
-        match read.response {
-            CallResponse::Task(task) => run.on_task(task),
-            _ => Ok(Next::Continue),
-        }
+        run.on_tasks(read)
     }
 
     fn finish(&self, run: JobRun<'_>, last: Option<CallResponse>) -> StepResult {

@@ -48,7 +48,6 @@ impl Step for ConfigureRaid {
     fn on_response(&self, mut run: JobRun<'_>, read: ActionResponse<'_>) -> Result<Next, String> {
         let node = run.view.node;
         match (read.response, run.current_job()) {
-            (CallResponse::Task(task), _) => run.on_task(task),
             (CallResponse::Storage(found), None) => {
                 check_disks_are_listed(found)?;
                 let mut changes = vec![run.power_change(PowerState::On)];
@@ -59,12 +58,14 @@ impl Step for ConfigureRaid {
                 Ok(jobs.map_or_else(Next::Fail, |jobs| run.plan_jobs(jobs, changes)))
             }
             (CallResponse::Storage(found), Some(job)) => {
-                let root = volumes::check_result(&job, &run.progress.volumes, found);
-                let root = root.map_err(|reason| run.not_verified(reason))?;
+                let root = match volumes::check_result(&job, &run.progress.volumes, found) {
+                    Ok(root) => root,
+                    Err(reason) => return run.not_verified(reason),
+                };
                 run.progress.volumes = volumes::paths(found);
                 Ok(run.complete_job(volumes::record(node, found, root)))
             }
-            _ => Ok(Next::Continue),
+            _ => run.on_tasks(read),
         }
     }
 

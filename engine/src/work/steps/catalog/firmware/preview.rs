@@ -11,7 +11,9 @@ pub(super) fn update(step: &Value, machine: &mut Machine<'_>) -> PreviewResult {
     let CallResponse::Firmware(found) = machine.read(Call::ReadFirmware)? else {
         return Err(NoPreview::unexpected_response());
     };
-    let installed = machine.versions.get_or_insert_with(|| versions(found));
+    let installed = machine
+        .versions
+        .get_or_insert_with(|| versions(found.firmware.as_ref()));
     let (mut changes, mut restart) = (Vec::new(), Restart::No);
     for update in parse_args(step).map_err(NoPreview::Fails)? {
         if let Some(reason) = unknown_card(&update, installed) {

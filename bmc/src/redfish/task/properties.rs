@@ -6,8 +6,10 @@ use super::*;
 use crate::redfish::strategies::damaged;
 use proptest::collection::vec;
 use proptest::prelude::*;
+use serde_json::json;
 
-const FAILED: [&str; 5] = [
+const FAILED: [&str; 6] = [
+    "Interrupted",
     "CompletedWithErrors",
     "Exception",
     "Killed",
@@ -33,11 +35,12 @@ proptest! {
 
     #[test]
     fn a_task_ends_only_as_its_state_says(resource in prop_oneof![any_task(), damaged(any_task())]) {
-        let word = resource["TaskState"].as_str().or(resource["JobState"].as_str());
+        let word = resource["JobState"].as_str().or(resource["TaskState"].as_str());
         let state = task(&resource).map(|task| task.state);
         prop_assert_eq!(state.is_some(), word.is_some());
         let is_completed = word == Some("Completed");
-        let is_critical = resource["TaskStatus"] == "Critical";
+        let is_critical = resource["TaskStatus"] == "Critical"
+            || messages(&resource).iter().any(|one| message_id(one) == Some("TransferFailed"));
         let has_failed = word.is_some_and(|word| FAILED.contains(&word)) || is_completed && is_critical;
         prop_assert_eq!(state == Some(TaskState::Done), is_completed && !is_critical);
         prop_assert_eq!(matches!(state, Some(TaskState::Failed | TaskState::NotReceived)), has_failed);
@@ -48,6 +51,7 @@ proptest! {
     #[test]
     fn a_file_was_not_received_only_if_the_task_failed_to_fetch_it(mut resource in any_task()) {
         resource["TaskState"] = "Exception".into();
+        resource["JobState"] = Value::Null;
         let is_about_the_file = resource["Messages"].as_array().unwrap().iter().any(|message| {
             let (id, text) = (message["MessageId"].as_str().unwrap(), message["Message"].as_str().unwrap());
             id.ends_with("RED006") || id.ends_with("Connection") && text.contains("firmware")

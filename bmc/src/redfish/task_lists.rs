@@ -1,0 +1,187 @@
+//! Reads the lists in which a BMC shows its operations: the TaskService, the JobService, a vendor's
+//! own job queue, and the state of the UpdateService.
+//!
+//! A list is read completely or not at all, because a skipped task could be writing firmware.
+
+use super::conversation::Conversation;
+use super::decode;
+use super::task::{details, messages, task};
+use crate::vendor::Extensions;
+use baton_model::machine::{BmcError, ListedTask, Task, TaskState};
+use hyper::Uri;
+use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+use std::collections::BTreeSet;
+
+/// Maximum number of entries in one list: twice the 256 jobs that an iDRAC keeps. OpenBMC keeps 100
+/// tasks, and a Supermicro with GPUs has 106 parts with firmware.
+const ENTRIES_MAX: usize = 512;
+/// Maximum number of pages of one list. An iDRAC has 50 entries on a page.
+const PAGES_MAX: usize = 32;
+/// Maximum size of a page: 4 KiB for each entry.
+const PAGE_BYTES_MAX: usize = ENTRIES_MAX * 4096;
+
+fn last_segment(path: &Uri) -> &str {
+    let path = path.path().trim_end_matches('/');
+    path.rsplit('/').next().unwrap_or_default()
+}
+
+fn listed(path: &Uri, start_time: &Value, task: Task) -> ListedTask {
+    // Only ids that are numbers get reused. Dell's are not, and its `StartTime` changes.
+    let is_reused = last_segment(path).bytes().all(|byte| byte.is_ascii_digit());
+    let start_time = start_time.as_str().filter(|_| is_reused);
+    let hash = Sha256::digest(format!("{path} {}", start_time.unwrap_or_default()));
+    ListedTask {
+        fingerprint: u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]),
+        path: path.path().into(),
+        task,
+    }
+}
+
+/// Whether a task is known to write neither firmware nor disks. Many BMCs do not say what a task
+/// does, so all others count.
+fn is_harmless(resource: &Value) -> bool {
+    let names = [
+        &resource["Name"],
+        &details(resource)["JobType"],
+        &resource["Payload"]["TargetUri"],
+    ];
+    let ids = messages(resource).iter().map(|one| &one["MessageId"]);
+    let texts = names.into_iter().chain(ids).filter_map(Value::as_str);
+    let text = texts.collect::<Vec<_>>().join(" ").to_ascii_lowercase();
+    let writes = ["update", "firmware", "raid", "volume"]
+        .iter()
+        .any(|word| text.contains(word));
+    // Lenovo's timers for power actions are jobs with a `Schedule`, and never end.
+    let is_timer = resource["Schedule"].is_object() && resource["JobState"] != "Running";
+    !writes
+        && (is_timer
+            || Extensions::all(|oem| &oem.jobs.harmless_tasks).any(|word| text.contains(word)))
+}
+
+/// Converts the state of an UpdateService into a task; `None` if it is idle.
+fn update_state(word: &str) -> Option<Task> {
+    let state = match word.to_ascii_lowercase().as_str() {
+        "" | "idle" => return None,
+        "complete" => TaskState::Done,
+        "error" => TaskState::Failed,
+        _ => TaskState::Running,
+    };
+    Some(Task::new(
+        state,
+        format!("the update service reports {word}"),
+    ))
+}
+
+impl Conversation<'_> {
+    /// Reads the tasks that may write firmware or change disks; `None` if the BMC keeps no list.
+    pub(super) async fn read_tasks(&mut self) -> Result<Option<Vec<ListedTask>>, BmcError> {
+        let system = self.read_system().await?;
+        let root = self.required(&self.root_path()?).await?;
+        self.learn_root(&root);
+        let manager = match self.managers(&system).await?.first() {
+            Some(path) => self.resource(path).await?.unwrap_or_default(),
+            None => Value::Null,
+        };
+        let queues = Extensions::all(|oem| &oem.jobs.queues);
+        let queues = queues.filter_map(|pointer| decode::link_at(&manager, pointer));
+        let mut lists: Vec<(Uri, bool)> = queues.map(|path| (path, true)).collect();
+        for (service, list) in [("/Tasks", "/Tasks"), ("/JobService", "/Jobs")] {
+            let service = self.linked(&root, service).await?.unwrap_or_default();
+            lists.extend(decode::link_at(&service, list).map(|path| (path, false)));
+        }
+        // A job in the vendor's queue appears in the other lists too, under the same id.
+        let (mut found, mut queued) = (None, BTreeSet::new());
+        for (list, is_queue) in lists {
+            let Some(entries) = self.entries(&root, &list).await? else {
+                continue;
+            };
+            let found: &mut Vec<_> = found.get_or_insert_default();
+            for (path, entry) in entries {
+                let id = last_segment(&path).to_owned();
+                if queued.contains(&id) {
+                    continue;
+                }
+                // A task can be deleted while the list is read.
+                let Some(resource) = self.expanded(&path, entry).await? else {
+                    continue;
+                };
+                queued.extend(is_queue.then_some(id));
+                let task = task(&resource).filter(|task| task.state != TaskState::Gone);
+                if let Some(task) = task.filter(|_| !is_harmless(&resource)) {
+                    found.push(listed(
+                        &path,
+                        &resource["StartTime"],
+                        self.for_this_bmc(task),
+                    ));
+                }
+            }
+        }
+        if let Some(path) = decode::link_at(&root, "/UpdateService") {
+            let service = self.resource(&path).await?.unwrap_or_default();
+            let mut states = Extensions::all(|oem| &oem.jobs.update_states);
+            if let Some(word) = states.find_map(|pointer| service.pointer(pointer)?.as_str()) {
+                let task = update_state(word).map(|task| self.for_this_bmc(task));
+                let task = task.map(|task| listed(&path, &Value::Null, task));
+                found.get_or_insert_default().extend(task);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Reads the entries on all pages of a collection; `None` if it is absent. An entry is the
+    /// member itself if the BMC can expand lists, and otherwise its link.
+    pub(super) async fn entries(
+        &mut self,
+        root: &Value,
+        list: &Uri,
+    ) -> Result<Option<Vec<(Uri, Value)>>, BmcError> {
+        self.body_max = PAGE_BYTES_MAX;
+        let can_expand = root["ProtocolFeaturesSupported"]["ExpandQuery"]["NoLinks"] == true;
+        let mut page = None;
+        if can_expand && let Some(path) = decode::link(&format!("{}?$expand=.", list.path())) {
+            page = self.resource(&path).await.ok().flatten();
+        }
+        if page.is_none() {
+            page = self.resource(list).await?;
+        }
+        let Some(mut page) = page else {
+            return Ok(None);
+        };
+        let mut entries = Vec::new();
+        for _ in 0..PAGES_MAX {
+            if entries.len() + decode::items(&page["Members"]).count() > ENTRIES_MAX {
+                break;
+            }
+            let members = decode::items(&page["Members"]);
+            entries
+                .extend(members.filter_map(|one| Some((decode::link_at(one, "")?, one.clone()))));
+            match page["Members@odata.nextLink"]
+                .as_str()
+                .and_then(decode::link)
+            {
+                Some(next) => page = self.required(&next).await?,
+                None => return Ok(Some(entries)),
+            }
+        }
+        Err(self.unsupported(&format!(
+            "{} has more than {ENTRIES_MAX} entries or {PAGES_MAX} pages; delete its old entries, or restart the BMC",
+            list.path()
+        )))
+    }
+
+    /// Returns the member for an entry of [`Self::entries`]; `None` if it is absent.
+    pub(super) async fn expanded(
+        &mut self,
+        path: &Uri,
+        entry: Value,
+    ) -> Result<Option<Value>, BmcError> {
+        if ["TaskState", "JobState", "Version"]
+            .iter()
+            .any(|key| entry.get(key).is_some())
+        {
+            return Ok(Some(entry));
+        }
+        self.resource(path).await
+    }
+}

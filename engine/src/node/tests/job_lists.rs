@@ -1,0 +1,226 @@
+//! Tests of what a firmware update concludes from the BMC's lists of tasks and from the versions.
+
+use super::deployment::object;
+use super::jobs::{machine, update};
+use super::*;
+use baton_model::machine::TaskState;
+use serde_json::{Value, json};
+
+const MINUTE: Duration = Duration::from_secs(60);
+const FLASH: &str = "update firmware";
+const WITH_RESTART: [&str; 3] = [FLASH, "power off", "power on"];
+
+impl World {
+    /// Sets the BMC's list: the fingerprint and the state of each task.
+    fn lists(&mut self, tasks: &[(u32, TaskState)]) {
+        let tasks = tasks.iter().map(|&(fingerprint, state)| ListedTask {
+            fingerprint,
+            path: format!("/Tasks/{fingerprint}").into(),
+            task: Task::new(state, "its words"),
+        });
+        self.listed_tasks = Some(tasks.collect());
+    }
+
+    /// Begins the step, and lets the conductor send its job.
+    fn begins(&mut self, step: &Value) {
+        self.verb(Verb::Clean, json!({"clean_steps": [step]}))
+            .expect("accepted");
+        self.advance(Duration::from_secs(5));
+    }
+}
+
+fn update_with(file: &Value) -> Value {
+    let mut step = update();
+    let settings = step["args"]["settings"][0].as_object_mut().expect("a file");
+    settings.extend(file.as_object().expect("keys").clone());
+    step
+}
+
+#[test]
+fn the_update_of_somebody_else_delays_the_job_the_restart_and_the_end() {
+    let mut world = machine();
+    world.task_is(TaskState::Running, false);
+    world.lists(&[(1, TaskState::Running)]);
+    world.cleans_by(&update());
+    assert!(world.operations().is_empty());
+    world.lists(&[(1, TaskState::Done)]);
+    world.advance(MINUTE);
+    world.lists(&[(2, TaskState::Running)]);
+    world.task_is(TaskState::Done, false);
+    world.advance(MINUTE * 30);
+    assert_eq!(world.operations(), [FLASH]);
+    world.lists(&[]);
+    world.advance(MINUTE);
+    assert_eq!(world.operations(), WITH_RESTART);
+    world.lists(&[(3, TaskState::Running)]);
+    world.has_bios("2");
+    world.advance(MINUTE * 30);
+    assert_eq!(world.state(), ProvisionState::Cleaning);
+    world.lists(&[]);
+    world.advance(MINUTE);
+    assert_eq!(world.state(), ProvisionState::Manageable);
+}
+
+#[test]
+fn a_task_that_never_ends_is_named_and_nothing_is_sent() {
+    let mut world = machine();
+    world.lists(&[(1, TaskState::Running)]);
+    world.cleans_by(&update());
+    world.advance(MINUTE * 30);
+    assert_eq!(world.state(), ProvisionState::CleanFailed);
+    assert!(
+        world
+            .last_error()
+            .contains("not finished: /Tasks/1: its words")
+    );
+    assert!(world.operations().is_empty());
+}
+
+#[test]
+fn a_job_that_has_not_arrived_ends_the_lock_within_a_minute() {
+    let mut world = machine();
+    world.store(Stored::Level(3));
+    world.lists(&[(1, TaskState::Done)]);
+    world.command_results.push_back(dead().map(drop));
+    world.cleans_by(&update());
+    assert_eq!(world.state(), ProvisionState::CleanFailed);
+    assert!(world.last_error().contains("probably not arrived"));
+    assert!(world.record().unfinished.job, "the power stays protected");
+    assert_eq!(world.operations(), [FLASH]);
+}
+
+#[test]
+fn a_bmc_that_has_restarted_proves_nothing_by_its_empty_list() {
+    let mut world = machine();
+    world.lists(&[(1, TaskState::Done)]);
+    world.command_results.push_back(dead().map(drop));
+    world.begins(&update());
+    world.lists(&[]);
+    world.advance(MINUTE * 60);
+    assert_eq!(world.state(), ProvisionState::Cleaning);
+    assert_eq!(world.operations(), [FLASH]);
+}
+
+#[test]
+fn the_outcome_of_an_earlier_update_is_not_taken_for_this_one() {
+    for stale in [TaskState::Done, TaskState::Failed] {
+        let mut world = machine();
+        world.lists(&[(1, stale)]);
+        world.cleans_by(&update());
+        world.advance(MINUTE * 2);
+        assert_eq!(
+            (world.state(), world.operations()),
+            (ProvisionState::Cleaning, vec![FLASH])
+        );
+        for state in [TaskState::Running, TaskState::Done] {
+            world.lists(&[(1, state)]);
+            world.advance(MINUTE);
+        }
+        assert_eq!(world.operations(), WITH_RESTART);
+    }
+}
+
+#[test]
+fn an_installed_version_is_not_written_again() {
+    let mut world = machine();
+    world.cleans_by(&update_with(&json!({"version": "1"})));
+    assert_eq!(world.state(), ProvisionState::Manageable);
+    assert!(world.operations().is_empty());
+}
+
+#[test]
+fn an_unchanged_version_is_a_success_only_with_evidence() {
+    use ProvisionState::{CleanFailed, Manageable};
+    use TaskState::{Done, Skipped};
+    for (state, file, expected) in [
+        (Skipped, json!({}), Manageable),
+        (Skipped, json!({"version": "2.0"}), CleanFailed),
+        (
+            Done,
+            json!({"url": "http://files.example/BIOS_1.4.exe"}),
+            Manageable,
+        ),
+        (
+            Done,
+            json!({"url": "http://files.example/BIOS_1.4.1.exe"}),
+            CleanFailed,
+        ),
+        (Done, json!({}), CleanFailed),
+    ] {
+        let mut world = machine();
+        world.has_bios("1.4");
+        world.task_is(state, false);
+        world.cleans_by(&update_with(&file));
+        world.advance(MINUTE * 35);
+        assert_eq!(world.state(), expected, "{state:?} {file}");
+    }
+}
+
+#[test]
+fn a_component_without_a_version_is_verified_by_the_inventory() {
+    for (version, expected) in [
+        ("2", ProvisionState::Manageable),
+        ("1", ProvisionState::CleanFailed),
+    ] {
+        let mut world = machine();
+        world.findings.firmware = None;
+        world.firmware_inventory.parts = [("UEFI".into(), "1".into())].into();
+        world.task_is(TaskState::Done, false);
+        world.cleans_by(&update());
+        world.firmware_inventory.parts = [("UEFI".into(), version.into())].into();
+        world.advance(MINUTE * 35);
+        assert_eq!(world.state(), expected);
+    }
+}
+
+#[test]
+fn a_bmc_that_does_not_restart_by_itself_is_restarted_at_most_twice() {
+    for (wants_restart, after_a_minute) in [(true, 2), (false, 1)] {
+        let mut world = machine();
+        world.findings.firmware = Some(object(json!({"bmc": {"current_version": "1"}})));
+        world.task_is(TaskState::Done, wants_restart);
+        world.cleans_by(&update_with(&json!({"component": "bmc"})));
+        assert_eq!(world.operations().len(), after_a_minute);
+        world.advance(MINUTE * 60);
+        assert_eq!(world.operations(), [FLASH, "restart BMC", "restart BMC"]);
+        assert!(world.last_error().contains("bmc still has version 1"));
+    }
+}
+
+#[test]
+fn a_bios_with_its_own_target_is_written_while_the_machine_is_off() {
+    let mut world = machine();
+    world.firmware_inventory.bios_target = Some("/bios_active".into());
+    world.task_is(TaskState::Skipped, false);
+    world.cleans_by(&update());
+    assert_eq!(world.operations(), ["power off", FLASH, "power on"]);
+    assert!(format!("{:?}", world.commands).contains("/bios_active"));
+}
+
+#[test]
+fn a_login_that_is_refused_during_an_update_is_retried_after_a_pause() {
+    let mut world = machine();
+    world.store(Stored::Level(3));
+    world.task_is(TaskState::Running, false);
+    world.begins(&update());
+    let last = BmcError::Refused {
+        bmc: "bmc".into(),
+        username: "admin".into(),
+        reason: "starting".into(),
+    };
+    world.read_error = Some(CallError::Bmc(last.clone()));
+    world.advance(Duration::from_secs(1));
+    world.read_error = Some(CallError::BreakerOpen {
+        last,
+        message: "refused".into(),
+    });
+    world.advance(MINUTE);
+    assert_eq!(world.breaker_resets, 0);
+    world.advance(MINUTE / 2);
+    assert!(world.breaker_resets > 0);
+    world.read_error = None;
+    world.task_is(TaskState::Done, false);
+    world.advance(MINUTE);
+    assert_eq!(world.operations(), WITH_RESTART);
+    assert!(world.record().login_refused.is_none());
+}
