@@ -213,8 +213,8 @@ impl Conversation<'_> {
 
     /// Returns the managers that a system links to in `Links.ManagedBy`. Huawei's 1288H lists them
     /// in `Links.Managers` instead (sushy release note `retry-on-missing-managedby`). If the system
-    /// lists none, returns the only member of the BMC's `Managers` collection, or the first one that
-    /// names the system in `Links.ManagerForServers`, as on an HPE Cray EX.
+    /// lists none, returns the only member of the BMC's `Managers` collection, or the first one
+    /// that names the system in `Links.ManagerForServers`, as on an HPE Cray EX.
     pub(super) async fn managers(&mut self, system: &Value) -> Result<Vec<Uri>, BmcError> {
         for pointer in ["/Links/ManagedBy", "/Links/Managers"] {
             let found = links(system, pointer);

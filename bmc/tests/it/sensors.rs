@@ -210,9 +210,11 @@ async fn the_client_reads_from_ipmi_sim_what_ipmitool_reads() {
 #[tokio::test]
 async fn discrete_states_have_the_meaning_that_ipmitool_gives_them() {
     use Health::{Critical, Ok as Fine, Warning};
-    // The sensor type and the reading type, and ipmitool's words for each state.
+    /// ipmitool's words for each state of a sensor, and the health in that state.
+    type States<'a> = &'a [(&'a str, Health)];
+    // Each row begins with the sensor type and the reading type.
     #[rustfmt::skip]
-    let kinds: [([u8; 2], &[(&str, Health)]); 7] = [
+    let kinds: [([u8; 2], States<'_>); 7] = [
         ([0x0D, 0x04], &[("Predictive Failure Deasserted", Fine), ("Predictive Failure Asserted", Warning)]),
         ([0x01, 0x05], &[("Limit Not Exceeded", Fine), ("Limit Exceeded", Warning)]),
         ([0x15, 0x07], &[("to OK", Fine), ("to Non-critical from OK", Warning), ("to Critical from less", Critical),
