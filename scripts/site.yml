@@ -123,3 +123,4 @@ nav:
           - adr/0041-keep-the-previous-bmc-password.md
           - adr/0042-one-budget-of-refused-logins-per-bmc.md
           - adr/0043-an-engine-crate-and-one-trait-for-steps.md
+          - adr/0044-store-rollouts-in-the-log.md

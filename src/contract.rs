@@ -44,7 +44,12 @@ fn spellings(arg: &Arg) -> Vec<String> {
         values.push(default.unwrap_or_else(|| name.to_uppercase()));
     }
     if arg.is_positional() {
-        return values;
+        let is_number = arg.get_value_parser().type_id() == std::any::TypeId::of::<u32>();
+        return if is_number {
+            vec!["1".to_owned()]
+        } else {
+            values
+        };
     }
     let pairs = names
         .iter()

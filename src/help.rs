@@ -12,7 +12,14 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ),
     (
         "Change machines",
-        &["power", "corrections", "baseline", "lock", "import"],
+        &[
+            "power",
+            "corrections",
+            "baseline",
+            "rollout",
+            "lock",
+            "import",
+        ],
     ),
     (
         "Run conductors",

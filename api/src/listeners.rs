@@ -207,7 +207,7 @@ pub struct Listeners {
 }
 
 impl Listeners {
-    /// Opens the listeners on the current runtime.
+    /// Opens the listeners on the current runtime, and starts the driver of rollouts.
     ///
     /// # Errors
     /// [`ListenError`]
@@ -253,6 +253,7 @@ impl Listeners {
             let token = AdminToken::of_conductor(config, &*ports.env.entropy);
             let operators = AdminApi::new(ports, token, Arc::new(Mutex::new(metrics)));
             let stop = watch::Sender::new(false);
+            let rollouts = operators.drive_rollouts(api.clone(), audit.clone());
             let shared_api = api.clone();
             let handler = audited(audit.clone(), move |request| {
                 let api = shared_api.clone();
@@ -289,6 +290,13 @@ impl Listeners {
                 let (_, server) = listen(address, "[deploy] listen", None, handler, &stop).await?;
                 servers.push(server);
             }
+            let mut stopping = stop.subscribe();
+            servers.push(tokio::spawn(async move {
+                tokio::select! {
+                    () = rollouts => {}
+                    _ = stopping.wait_for(|stop| *stop) => {}
+                }
+            }));
             Ok(Self {
                 api,
                 changes,

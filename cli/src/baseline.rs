@@ -1,24 +1,20 @@
-//! `baton baseline`: shows where machines differ from a baseline, and runs the baseline on the
-//! machines that differ.
+//! `baton baseline`: shows where machines differ from a baseline, and starts a rollout, in which
+//! the cluster runs the baseline on the machines that differ.
 //!
 //! A baseline is a runbook that is marked with `baseline=true` in its `extra`. Its steps give the
 //! wanted BIOS settings and firmware versions.
 
-use super::batch::BatchLimits;
+mod legacy;
+
 use super::nodes::Node;
 use super::power::question;
 use super::screen::confirm;
-use super::status::{columns, display_text, fields};
+use super::status::{columns, display_text};
 use super::{AdminClient, ClientError, list, render};
+use baton_model::rollout;
 use futures_util::{StreamExt as _, stream};
-
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-
-/// Timeout of one provision action. The timeout is long because erasing disks takes many hours. A
-/// long timeout does no harm, because the conductor itself ends an operation that hangs.
-const LIMIT: Duration = Duration::from_secs(24 * 3600);
 
 /// Number of BMCs that are read concurrently, the same as the default of `baton power --at-once`.
 const READS_AT_ONCE: usize = 50;
@@ -37,7 +33,8 @@ pub struct BaselineArgs {
     #[arg(long)]
     read: bool,
     /// Read the current values, show the differences, and run this runbook on the machines that
-    /// differ. These machines are rebooted.
+    /// differ. These machines are rebooted. The cluster goes on if this command ends; see
+    /// `baton rollout`.
     #[arg(long, value_name = "RUNBOOK", conflicts_with_all = ["runbook", "json", "output"])]
     apply: Option<String>,
     /// Include active machines that are selected by a pattern or filter.
@@ -52,6 +49,9 @@ pub struct BaselineArgs {
     /// Maximum number of machines that are changed concurrently.
     #[arg(long, value_name = "N", default_value_t = 5)]
     at_once: usize,
+    /// Maximum number of machines in one rack that are changed concurrently. Default: 5.
+    #[arg(long, value_name = "N")]
+    per_rack: Option<usize>,
     /// Number of failures to tolerate. After one more, no further machine is changed.
     #[arg(long, value_name = "N", default_value_t = 0)]
     failures: usize,
@@ -125,92 +125,9 @@ impl AdminClient {
         self.get(&format!("/admin/v1/baselines?{query}")).await
     }
 
-    async fn steps_of(&self, runbook: &str) -> Result<Value, ClientError> {
-        Ok(self.get(&format!("/v1/runbooks/{runbook}")).await?["steps"].take())
-    }
-
     async fn read_firmware(&self, node: &Node) -> Result<(), ClientError> {
         let path = format!("/admin/v1/nodes/{}/firmware/read", node.name);
         self.post(&path, json!({})).await.map(drop)
-    }
-
-    /// Requests a provision action and waits for it to finish. Fails unless the node is then in
-    /// state `end`.
-    async fn provision_until(
-        &self,
-        node: &Node,
-        body: Value,
-        end: &str,
-    ) -> Result<(), ClientError> {
-        let path = format!("/v1/nodes/{}", node.name);
-        self.put(&format!("{path}/states/provision"), body).await?;
-        // A node whose action has failed keeps its `target_provision_state`, so a failed state also
-        // counts as finished.
-        let is_finished = |now: &Value| {
-            now["reservation"].is_null()
-                && (now["target_provision_state"].is_null()
-                    || display_text(&now["provision_state"]).ends_with("failed"))
-        };
-        let now = self.poll_until(&path, LIMIT, is_finished).await?;
-        let [state, error] = fields(&now, ["provision_state", "last_error"]);
-        if state == end {
-            return Ok(());
-        }
-        Err(ClientError::new(format!("{state}: {error}")))
-    }
-
-    /// Runs the runbook on one machine, checks the result, and returns the node to its previous
-    /// provision state. `steps` are the runbook's steps that the user confirmed.
-    async fn conform(&self, node: &Node, runbook: &str, steps: &Value) -> Result<(), ClientError> {
-        // Hours may have passed since the confirmation, so check the node again.
-        let now = self.get(&format!("/v1/nodes/{}", node.name)).await?;
-        let is_available = node.state == "available";
-        if now["provision_state"] != node.state
-            || now["maintenance"] != node.is_in_maintenance
-            || now["protected"] != node.is_protected
-        {
-            return Err(ClientError::new(
-                "skipped: its state has changed since it was selected",
-            ));
-        }
-        if self.steps_of(runbook).await? != *steps {
-            return Err(ClientError::new(
-                "skipped: the runbook has changed since the confirmation",
-            ));
-        }
-        let matches = async || {
-            let uuid = display_text(&now["uuid"]);
-            let report = self.compare(Some(runbook), &uuid).await?;
-            Ok::<_, ClientError>(report["baselines"][0]["matching"]["count"] == 1)
-        };
-        if matches().await? {
-            return Ok(());
-        }
-        if is_available {
-            if !now["instance_uuid"].is_null() {
-                return Err(ClientError::new("skipped: it is reserved for an instance"));
-            }
-            self.provision_until(node, json!({"target": "manage"}), "manageable")
-                .await?;
-        }
-        let (verb, end) = if node.state == "active" {
-            ("service", "active")
-        } else {
-            ("clean", "manageable")
-        };
-        self.provision_until(node, json!({"target": verb, "runbook": runbook}), end)
-            .await?;
-        self.read_firmware(node).await?;
-        if !matches().await? {
-            return Err(ClientError::new(format!(
-                "the runbook has run, but the machine still differs; the node is {end}"
-            )));
-        }
-        if is_available {
-            self.provision_until(node, json!({"target": "provide"}), "available")
-                .await?;
-        }
-        Ok(())
     }
 
     /// Prints the differences and, with `--apply`, applies the baseline.
@@ -325,15 +242,29 @@ impl AdminClient {
             print("nothing was changed");
             return Ok(());
         }
-        let steps = self.steps_of(&runbook).await?;
+        let level = self.get("/admin/v1/members").await?["feature_level"].as_u64();
+        let mut legacy_steps = None;
+        if level < Some(rollout::LEVEL.into()) {
+            print(
+                "until all conductors are upgraded, this command changes the machines itself, regardless of their models: keep it running",
+            );
+            legacy_steps = Some(self.steps_of(&runbook).await?);
+        }
         if !args.yes && !confirm(&question(&format!("run {runbook} and restart"), &nodes)) {
             return Err(ClientError::new("nothing was changed"));
         }
-        let pace = BatchLimits {
-            at_once: args.at_once,
-            failures_max: args.failures,
-        };
-        let conform = async |node: &Node| Box::pin(self.conform(node, &runbook, &steps)).await;
-        pace.run(&nodes, conform, print).await
+        if let Some(steps) = legacy_steps {
+            let confirmed = (runbook.as_str(), &steps);
+            return self.apply_by_node(args, &nodes, confirmed, print).await;
+        }
+        let nodes = nodes.into_iter().map(|node| {
+            let seen = json!({"provision_state": node.state, "protected": node.is_protected});
+            (node.name, seen)
+        });
+        let request = json!({
+            "runbook": runbook, "runbook_revision": baseline["revision"], "nodes": Value::from_iter(nodes),
+            "at_once": args.at_once, "per_rack": args.per_rack, "failures": args.failures,
+        });
+        self.roll_out(request, print).await
     }
 }

@@ -8,6 +8,7 @@ use super::dry_run::DryRunArgs;
 use super::import::{IronicArgs, Move, secrets};
 use super::power::PowerArgs;
 use super::racks::RackCommand;
+use super::rollout::RolloutCommand;
 use super::screen::repeat;
 use super::{AdminClient, ClientError, doctor, support};
 use baton_model::port::BoxFuture;
@@ -131,6 +132,16 @@ pub enum FleetCommand {
         /// As text or JSON.
         #[command(flatten)]
         form: FormatArgs,
+    },
+    /// Show, pause, resume and cancel the rollouts of baselines.
+    #[command(args_conflicts_with_subcommands = true)]
+    Rollout {
+        /// The conductor and the output format.
+        #[command(flatten)]
+        report: ReportArgs,
+        /// What to do.
+        #[command(subcommand)]
+        command: Option<RolloutCommand>,
     },
     /// Show which RAID volumes and firmware a cleaning or service would change, and change nothing.
     /// Exits with 1 unless every selected machine has a valid plan.
@@ -288,6 +299,10 @@ impl FleetCommand {
                 Self::Baseline { admin, args, form } => {
                     let operator = admin.operator()?;
                     return operator.baseline(&args, form.is_json(), print, warn).await;
+                }
+                Self::Rollout { report, command } => {
+                    let command = command.unwrap_or(RolloutCommand::List(report));
+                    return command.run(print).await;
                 }
                 Self::DryRun { admin, args, form } => {
                     let operator = admin.operator()?;

@@ -15,6 +15,7 @@ mod nodes;
 mod power;
 mod racks;
 mod render;
+mod rollout;
 mod screen;
 mod sensors;
 mod status;

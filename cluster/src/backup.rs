@@ -265,6 +265,8 @@ fn read(mut from: impl Read, keys: &Keys, rules: &dyn WorkRules) -> Result<Conte
             leave_backup(Arc::make_mut(&mut node), rules);
             Some(Stored::Node(node))
         }
+        Stored::Rollout(rollout) => Some(Stored::Rollout(rollout.after_restore())),
+        Stored::RolloutMachine(machine) => Some(Stored::RolloutMachine(machine.after_restore())),
         other => Some(other),
     });
     Ok(Content {

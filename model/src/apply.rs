@@ -93,6 +93,7 @@ mod conductors;
 mod corrections;
 mod events;
 mod logins;
+mod rollouts;
 
 struct Entry<'a> {
     state: &'a mut ClusterState,
@@ -140,6 +141,7 @@ impl Entry<'_> {
             Command::NodeDiscover(found) => self.discover(*found),
             Command::NodeReport((node, collected)) => self.put_report(node, &collected),
             Command::Corrections(command) => Ok(self.decide_corrections(command)),
+            Command::Rollout(command) => self.change_rollouts(command),
             #[cfg(feature = "next-version")]
             Command::NextVersion(text) => {
                 self.state.set_next_version(text);
@@ -346,6 +348,7 @@ impl Entry<'_> {
             |change: &NodeChange| matches!(change, NodeChange::Correct(one) if one.limit.is_some());
         let is_counted = changes.iter().any(is_counted);
         let next_intent = record.next_intent;
+        let of_rollout = self.check_rollout_request(&record, &changes)?;
         for change in changes {
             match change {
                 NodeChange::Findings { kind, body } => findings.push((kind, body)),
@@ -363,6 +366,9 @@ impl Entry<'_> {
         record.updated_at = Some(self.at);
         if is_counted && record.queued.is_some() {
             self.count_correction(record.id);
+        }
+        if let Some((machine, stage)) = of_rollout {
+            self.advance(machine, stage, None);
         }
         for (kind, body) in findings {
             self.put_findings(record.id, kind, &body);

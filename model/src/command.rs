@@ -41,6 +41,7 @@ use crate::node::record::{Fault, NodeRecord, RefusedLogin};
 use crate::node::unfinished::{self, Unfinished};
 use crate::object::{Kind, ObjectCommand};
 use crate::outbox::Delivery;
+use crate::rollout::RolloutCommand;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use uuid::Uuid;
@@ -130,6 +131,9 @@ pub enum Command {
     /// machines.
     #[serde(serialize_with = "Since::<3>::variant")]
     Corrections(CorrectionsCommand),
+    /// Creates or changes a rollout, which runs a baseline on many machines.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Rollout(RolloutCommand),
     /// Simulates a command that a future version of baton adds, for upgrade tests.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
@@ -160,6 +164,7 @@ impl Command {
             Self::NodeDiscover(_) => "node-discover",
             Self::NodeReport(_) => "node-report",
             Self::Corrections(_) => "corrections",
+            Self::Rollout(_) => "rollout",
             #[cfg(feature = "next-version")]
             Self::NextVersion(_) => "next-version",
         }
@@ -343,7 +348,7 @@ pub enum NodeChange {
     /// BMC session has ended or can do no harm any more.
     Fenced,
     /// Record the API request that caused these changes, so that a retry of it is not executed
-    /// again.
+    /// again. If a rollout has sent the request, this also advances the rollout's machine.
     Asked {
         /// The request.
         id: RequestId,

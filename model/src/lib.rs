@@ -33,6 +33,7 @@ pub mod outbox;
 pub mod ownership;
 pub mod planted;
 pub mod port;
+pub mod rollout;
 pub mod secret;
 pub mod session;
 pub mod settings;

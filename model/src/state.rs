@@ -22,6 +22,7 @@ use crate::object::{Kind, Object, Objects};
 pub use crate::outbox::OutboxEvent;
 use crate::ownership::owner_of;
 pub use crate::ownership::{ConductorRecord, ConductorStatus, Conductors};
+use crate::rollout::{self, Rollout, Rollouts};
 use power_index::PowerIndex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,6 +69,10 @@ pub enum Change {
     /// An operator has suspended or resumed corrections, or the list of recent corrections has
     /// changed.
     Corrections,
+    /// The rollout with this id was created, changed or removed.
+    Rollout(u32),
+    /// The same for one machine of a rollout.
+    RolloutMachine(rollout::MachineId),
     /// Simulates a kind of record of the next version.
     #[cfg(feature = "next-version")]
     NextVersion,
@@ -93,6 +98,12 @@ pub enum Stored {
     /// The state of power corrections.
     #[serde(serialize_with = "Since::<3>::variant")]
     Corrections(Corrections),
+    /// A rollout, without its machines.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Rollout(Rollout),
+    /// One machine of a rollout.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    RolloutMachine(rollout::Machine),
     /// Simulates a kind of record of the next version.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
@@ -114,6 +125,8 @@ impl Stored {
             Self::Drained(_) => Change::Drained,
             Self::Level(_) => Change::Level,
             Self::Corrections(_) => Change::Corrections,
+            Self::Rollout(rollout) => Change::Rollout(rollout.id),
+            Self::RolloutMachine(machine) => Change::RolloutMachine(machine.id),
             #[cfg(feature = "next-version")]
             Self::NextVersion(_) => Change::NextVersion,
         }
@@ -131,6 +144,7 @@ pub struct ClusterState {
     drained: Drained,
     level: Option<u32>,
     corrections: Corrections,
+    rollouts: Rollouts,
     #[cfg(feature = "next-version")]
     next_version: Option<Box<str>>,
     // Derived from `nodes`; rebuilt on restore.
@@ -256,6 +270,16 @@ impl ClusterState {
 
     pub(crate) const fn corrections_mut(&mut self) -> &mut Corrections {
         &mut self.corrections
+    }
+
+    /// Returns all rollouts with their machines.
+    #[must_use]
+    pub const fn rollouts(&self) -> &Rollouts {
+        &self.rollouts
+    }
+
+    pub(crate) const fn rollouts_mut(&mut self) -> &mut Rollouts {
+        &mut self.rollouts
     }
 
     /// Returns all objects other than nodes.
@@ -403,6 +427,11 @@ impl ClusterState {
             Change::Level => self.level.map(Stored::Level),
             Change::Corrections => (self.corrections != Corrections::default())
                 .then(|| Stored::Corrections(self.corrections.clone())),
+            Change::Rollout(id) => self.rollouts.get(id).cloned().map(Stored::Rollout),
+            Change::RolloutMachine(id) => {
+                let machine = self.rollouts.machine(id);
+                machine.cloned().map(Stored::RolloutMachine)
+            }
             #[cfg(feature = "next-version")]
             Change::NextVersion => self.next_version.clone().map(Stored::NextVersion),
         }
@@ -418,6 +447,9 @@ impl ClusterState {
         let outbox = self.outbox.values().cloned().map(Stored::Outbox);
         let replies = self.replies.values().cloned().map(Stored::Reply);
         let objects = self.objects.iter().cloned().map(Stored::Object);
+        let rollouts = self.rollouts.iter().cloned().map(Stored::Rollout);
+        let machines = self.rollouts.iter();
+        let machines = machines.flat_map(|rollout| self.rollouts.machines(rollout.id));
         nodes
             .chain(conductors)
             .chain(outbox)
@@ -426,6 +458,8 @@ impl ClusterState {
             .chain(self.stored(Change::Drained))
             .chain(self.stored(Change::Level))
             .chain(self.stored(Change::Corrections))
+            .chain(rollouts)
+            .chain(machines.cloned().map(Stored::RolloutMachine))
             .chain({
                 #[cfg(feature = "next-version")]
                 let next = self.stored(Change::NextVersion);
@@ -449,6 +483,8 @@ impl ClusterState {
                 Stored::Drained(drained) => state.drained = drained,
                 Stored::Level(level) => state.level = Some(level),
                 Stored::Corrections(corrections) => state.corrections = corrections,
+                Stored::Rollout(rollout) => state.rollouts.put(rollout),
+                Stored::RolloutMachine(machine) => state.rollouts.put_machine(machine),
                 #[cfg(feature = "next-version")]
                 Stored::NextVersion(text) => state.next_version = Some(text),
             }

@@ -166,6 +166,8 @@ fn four_vendors_reach_a_baseline_although_their_conductor_dies() {
     let names: Vec<String> = dev.nodes(1).into_keys().collect();
     for name in &names {
         client.run(&["node", "add", "trait", name, "CUSTOM_WEB"]);
+        // Only machines of different models start together, and no vendor is recorded this early.
+        client.run(&["node", "set", name, "--resource-class", name]);
         dev.pin(name, 2);
     }
     let mut browser = Browser::start(dev.admin(1));

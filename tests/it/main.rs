@@ -44,6 +44,7 @@ mod real_machine;
 mod released;
 mod reload;
 mod rolling;
+mod rollouts;
 mod support;
 mod switches;
 mod walk;

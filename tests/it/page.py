@@ -26,6 +26,7 @@ VIEWS = {
     "#/fleet": "10 nodes",
     "#/fleet?select=maintenance%3Dyes": "1 of 10 nodes",
     "#/baselines": "setting BootRetryEnabled" + MARKUP,
+    "#/baselines/1": "skipped: its state has changed",
     "#/cluster": "conductor-2",
     "#/node/sim-00005": "Fan 20 RPMCritical",
     "#/node/sim-00003": MARKUP,
@@ -52,6 +53,8 @@ settings = [{"name": "BootRetry", "value": MARKUP}]
 step = {"interface": "bios", "step": "apply_configuration", "order": 1, "args": {"settings": settings}}
 ask("/v1/runbooks", "POST", {"name": "CUSTOM_WEB", "steps": [step], "extra": {"baseline": True}})
 ask("/v1/nodes/sim-00007/traits/CUSTOM_WEB", "PUT")
+# The node is not active, so the rollout fails without changing it.
+ask("/admin/v1/rollouts", "POST", {"runbook": "CUSTOM_WEB", "nodes": {"sim-00007": {"provision_state": "active"}}})
 
 # The answers are those that the admin API describes.
 ask("/admin/v1/nodes/sim-00009/pin", "PUT", {"conductor": "conductor-2"})
@@ -60,7 +63,7 @@ openapi_spec_validator.validate(described)
 for path, methods in described["paths"].items():
     answer = methods.get("get", {}).get("responses", {}).get("200", {}).get("content", {}).get("application/json")
     if answer:
-        asked = path.replace("{node}", "sim-00009").replace("{action}", "on?select=*")
+        asked = path.replace("{node}", "sim-00009").replace("{action}", "on?select=*").replace("{rollout}", "1")
         jsonschema.validate(json.loads(ask(asked)), answer["schema"])
 
 ask("/v1/nodes/sim-00003/maintenance", "PUT", {"reason": MARKUP})

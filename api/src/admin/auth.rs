@@ -6,8 +6,8 @@
 //! backup holds the passwords of all BMCs, so it always needs a token. Requests from web pages are
 //! rejected by their `Host` header.
 
-use super::bulk;
 use super::error::AdminError;
+use super::{bulk, rollouts};
 use crate::http::policy::Action;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
@@ -60,7 +60,9 @@ impl AdminToken {
     ) -> Option<Action> {
         let path = request.uri.path();
         let (is_read, is_bulk) = (request.method.is_safe(), bulk::is_authorized_by_api(path));
-        let needs_login = has_projects || is_bulk && !is_open;
+        // A rollout uses the API as an administrator, so it must not be a way around its login.
+        let uses_api = is_bulk || !is_read && path.starts_with(rollouts::PATH);
+        let needs_login = has_projects || uses_api && !is_open;
         // Monitoring scripts are allowed to read without a login. Raw Redfish resources are an
         // exception, because secrets in them are not masked.
         let is_public = is_read

@@ -15,8 +15,8 @@ pub(super) type AdminResult = Result<Reply, AdminError>;
 /// A refused or failed admin request.
 #[derive(Debug)]
 pub(crate) struct AdminError {
-    status: StatusCode,
-    text: String,
+    pub(super) status: StatusCode,
+    pub(super) text: String,
 }
 
 impl AdminError {

@@ -27,10 +27,10 @@ pub(super) struct SelectQuery {
 
 /// Interns strings that many nodes share, so that each is sent only once.
 #[derive(Default)]
-struct StringTable(BTreeMap<Box<str>, u32>);
+pub(super) struct StringTable(BTreeMap<Box<str>, u32>);
 
 impl StringTable {
-    fn index_of(&mut self, word: &str) -> u32 {
+    pub(super) fn index_of(&mut self, word: &str) -> u32 {
         if let Some(place) = self.0.get(word) {
             return *place;
         }

@@ -28,6 +28,7 @@ mod pins;
 pub(crate) mod power_metrics;
 mod racks;
 mod rebalance;
+mod rollouts;
 mod routes;
 mod scrape;
 mod select;
@@ -43,12 +44,13 @@ pub(crate) use bulk::Forwarder;
 
 use self::fleet::each_node;
 use self::select::Selector;
-use crate::audit::AuditedCall;
+use crate::audit::{AuditLog, AuditedCall};
 use crate::cluster::changes::Changes;
 use crate::http::ident::parse_uuid;
 use crate::http::identity::Identity;
 use crate::http::policy::{Action, Policy};
 use crate::http::request_id;
+use crate::http::service::PublicApi;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
@@ -78,7 +80,7 @@ use tokio::sync::Semaphore;
 use tower::ServiceExt;
 
 /// Maximum size of the body of an admin request. Bodies are small: for example, a request to break
-/// a lock has only an id and a reason.
+/// a lock has only an id and a reason. Only a new rollout, which lists its nodes, can be larger.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// The components that the HTTP listeners need from the rest of the process.
@@ -185,6 +187,7 @@ impl Admin {
 pub struct AdminApi {
     router: Router,
     gate: Arc<AdminToken>,
+    admin: Arc<Admin>,
 }
 
 impl AdminApi {
@@ -216,8 +219,22 @@ impl AdminApi {
                 let text = "This path does not support this method.";
                 AdminError::new(StatusCode::METHOD_NOT_ALLOWED, text)
             })
-            .with_state(admin);
-        Self { router, gate }
+            .with_state(Arc::clone(&admin));
+        Self {
+            router,
+            gate,
+            admin,
+        }
+    }
+
+    /// Returns the future that drives rollouts, with requests to `api`. It never ends.
+    pub(crate) fn drive_rollouts(
+        &self,
+        api: PublicApi,
+        audit: Option<Arc<AuditLog>>,
+    ) -> impl Future<Output = ()> + use<> {
+        let admin = Arc::clone(&self.admin);
+        rollouts::driver::Driver { admin, api, audit }.run()
     }
 
     /// Admits a request that arrived at the admin endpoint and is passed on to the Bare Metal API
@@ -252,7 +269,11 @@ impl AdminApi {
         if let Err(refused) = self.gate.check(&parts) {
             return refused.into_response();
         }
-        let Ok(body) = Box::pin(Limited::new(body, BODY_BYTES_MAX)).collect().await else {
+        let limit = match parts.uri.path() {
+            rollouts::PATH => rollouts::create::BODY_BYTES_MAX,
+            _ => BODY_BYTES_MAX,
+        };
+        let Ok(body) = Box::pin(Limited::new(body, limit)).collect().await else {
             let text = "The request body is too large.";
             return AdminError::new(StatusCode::PAYLOAD_TOO_LARGE, text).into_response();
         };

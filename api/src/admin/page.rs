@@ -13,7 +13,7 @@ macro_rules! files {
     };
 }
 
-static FILES: [(&str, &str, &str); 15] = files! {
+static FILES: [(&str, &str, &str); 16] = files! {
     "index.html": "text/html; charset=utf-8",
     "style.css": "text/css; charset=utf-8",
     "app.js": "text/javascript; charset=utf-8",
@@ -27,6 +27,7 @@ static FILES: [(&str, &str, &str); 15] = files! {
     "firmware.js": "text/javascript; charset=utf-8",
     "fleet.js": "text/javascript; charset=utf-8",
     "machine.js": "text/javascript; charset=utf-8",
+    "rollouts.js": "text/javascript; charset=utf-8",
     "sensors.js": "text/javascript; charset=utf-8",
     "terminal.js": "text/javascript; charset=utf-8",
 };

@@ -14,12 +14,13 @@
 use super::openapi::{document, operation};
 use super::{
     Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, corrections, dry_run,
-    fleet, locks, members, nodes, pins, racks, rebalance, sensors, staleness, watch,
+    fleet, locks, members, nodes, pins, racks, rebalance, rollouts, sensors, staleness, watch,
 };
 use crate::http::reply::Reply;
 use axum::Router;
 use axum::handler::Handler;
 use axum::routing::{MethodFilter, get, on};
+use baton_model::rollout::Order;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
@@ -81,6 +82,7 @@ impl Routes {
 /// Returns the router for all admin routes, including the route of their OpenAPI document.
 pub(super) fn router() -> Router<Arc<Admin>> {
     let routes = of_conductors(of_corrections(of_nodes(Routes::default())));
+    let routes = of_rollouts(routes);
     let document = document(routes.paths);
     let described = get(async move || Reply::of(&document));
     routes.router.route("/admin/v1/openapi.json", described)
@@ -152,7 +154,7 @@ fn of_nodes(routes: Routes) -> Routes {
             json!({
                 "total": "int",
                 "baselines": [{
-                    "runbook": "text", "problem": "text?", "steps": ["text"], "not_compared": ["text"],
+                    "runbook": "text", "revision": "int", "problem": "text?", "steps": ["text"], "not_compared": ["text"],
                     "matching": group, "differing": group, "unknown": group, "truncated": "flag",
                     "differences": [{"kind": "text", "name": "text", "wanted": "text", "found": "text?", "nodes": group}],
                 }],
@@ -274,6 +276,35 @@ fn of_corrections(routes: Routes) -> Routes {
             racks::list)
         .post("/admin/v1/racks/assign", "Sets the rack of the selected nodes",
             json!({"select": "text", "rack": "text?"}), json!({"rack": "text?", "nodes": "int"}), racks::assign)
+}
+
+fn of_rollouts(routes: Routes) -> Routes {
+    let rollout = json!({
+        "id": "int", "runbook": "text", "status": "text", "user": "text?", "at_once": "int", "per_rack": "int", "failures": "int",
+        "total": "int", "waiting": "int", "running": "int", "done": "int", "failed": "int",
+        "created_at": "text?", "updated_at": "text?",
+    });
+    let mut detail = rollout.clone();
+    detail["machines"] =
+        json!([{"name": "text", "stage": "text", "since": "text?", "error": "text?"}]);
+    let order = |order| move |admin, path| rollouts::order(admin, path, order);
+    routes
+        .get("/admin/v1/rollouts", "All rollouts, the newest first, and the conductor that drives them.",
+            json!({"conductor": "text?", "rollouts": [rollout]}), rollouts::list)
+        .post("/admin/v1/rollouts", "Starts a rollout, which runs a baseline on these nodes.",
+            json!({
+                "runbook": "text", "runbook_revision?": "int?", "nodes": {"*": {"provision_state": "text", "protected?": "flag"}},
+                "at_once?": "int?", "per_rack?": "int?", "failures?": "int",
+            }),
+            rollout.clone(), rollouts::create::run)
+        .get("/admin/v1/rollouts/{rollout}?machines", "A rollout with its machines that are in progress or have failed.",
+            detail, rollouts::show)
+        .post("/admin/v1/rollouts/{rollout}/pause", "Starts no further machine until the rollout is resumed.",
+            Value::Null, rollout.clone(), order(Order::Pause))
+        .post("/admin/v1/rollouts/{rollout}/resume", "Continues a rollout that is paused or stopped.",
+            Value::Null, rollout.clone(), order(Order::Run))
+        .post("/admin/v1/rollouts/{rollout}/cancel", "Never starts a further machine.",
+            Value::Null, rollout, order(Order::Cancel))
 }
 
 fn of_conductors(routes: Routes) -> Routes {

@@ -22,6 +22,7 @@ use axum::http::uri::PathAndQuery;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use baton_model::env::Entropy;
+use baton_model::ids::RequestId;
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use std::error::Error;
@@ -117,7 +118,10 @@ impl PublicApi {
         B::Error: Into<Box<dyn Error + Send + Sync>>,
     {
         let started = Instant::now();
-        let id = request_id::generate(&*self.0.entropy);
+        // Only code in this process can choose the id, because no header becomes an extension.
+        let chosen = request.extensions().get::<RequestId>();
+        let chosen = chosen.and_then(|id| HeaderValue::from_str(&id.0).ok());
+        let id = chosen.unwrap_or_else(|| request_id::generate(&*self.0.entropy));
         let (parts, body) = request.into_parts();
         let body = Unread(Body::new(body));
         // As in Ironic, the health check needs neither a login nor a version.

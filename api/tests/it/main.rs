@@ -26,6 +26,7 @@ mod patches;
 mod policies;
 mod records;
 mod resources;
+mod rollouts;
 mod tenants;
 mod versions;
 mod work;

@@ -207,6 +207,7 @@ fn bmc_response(call: &Call) -> machine::CallResponse {
             id: "u-1".into(),
             state: IndicatorState::Blinking,
         }]),
+        Call::ReadFirmware => machine::CallResponse::Firmware(machine::Findings::default()),
         Call::ReadSubscriptions => {
             let text = r#"{"by_id": {"1": {"Id": "1", "Destination": "https://a/b"}},
                 "collection": {"Members": [{"@odata.id": "/s/1"}], "Members@odata.count": 1}}"#;

@@ -93,6 +93,15 @@ pub fn record_key(change: Change) -> Vec<u8> {
         Change::Drained => key.push(6),
         Change::Level => key.push(7),
         Change::Corrections => key.push(8),
+        Change::Rollout(id) => {
+            key.push(10);
+            key.extend_from_slice(&id.to_be_bytes());
+        }
+        Change::RolloutMachine(id) => {
+            key.push(11);
+            key.extend_from_slice(&id.rollout.to_be_bytes());
+            key.extend_from_slice(&id.index.to_be_bytes());
+        }
         #[cfg(feature = "next-version")]
         Change::NextVersion => key.push(9),
         Change::Object(kind, id) => {

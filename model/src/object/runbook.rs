@@ -5,15 +5,20 @@ use super::Object;
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 
-/// Whether a runbook is allowed on a node: the node's traits contain the runbook's name or one of
-/// the runbook's traits.
+/// Returns the traits of the nodes on which a runbook is allowed: its own traits, and its name.
 #[must_use]
-pub fn suits(runbook: &Object, node: &NodeRecord) -> bool {
+pub fn traits(runbook: &Object) -> Vec<Box<str>> {
     let body = runbook.body.to_map();
     let traits = body.get("traits").and_then(Value::as_array);
     let traits = traits.into_iter().flatten().filter_map(Value::as_str);
-    let mut names = traits.chain(runbook.name.as_deref());
-    names.any(|name| node.traits.iter().any(|known| **known == *name))
+    let names = traits.chain(runbook.name.as_deref());
+    names.map(Box::from).collect()
+}
+
+/// Whether a runbook is allowed on a node: the node has one of its [`traits`].
+#[must_use]
+pub fn suits(runbook: &Object, node: &NodeRecord) -> bool {
+    traits(runbook).iter().any(|one| node.traits.contains(one))
 }
 
 /// Returns the steps of a runbook, in order.

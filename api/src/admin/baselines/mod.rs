@@ -6,14 +6,16 @@ pub(super) mod read;
 mod wanted;
 
 use self::wanted::BaselineValue;
-use super::AdminState;
 use super::error::{AdminError, AdminResult};
 use super::fleet::{each_node, name};
 use super::select::Selector;
+use super::{Admin, AdminState};
 use crate::http::reply::Reply;
 use axum::extract::{Query, State};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object, runbook};
+use baton_model::rollout::decide::Comparison;
+use baton_model::state::ClusterState;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
@@ -63,23 +65,69 @@ fn short(text: &str) -> String {
     text.chars().take(CHARS_MAX).collect()
 }
 
+fn machine(state: &ClusterState, node: Arc<NodeRecord>) -> Machine {
+    let table = |kind| state.objects().get(kind, node.id.0).cloned();
+    let tables = [Kind::Bios, Kind::Firmware].map(table);
+    (node, tables)
+}
+
+/// Returns the parsed body of a runbook that is a baseline. Only runbooks without an owning project
+/// count. A project can edit its own runbooks, and must not be able to choose what an operator runs
+/// on the machines of other projects.
+fn body_of_baseline(runbook: &Object) -> Option<Value> {
+    let body = Value::Object(runbook.body.to_map());
+    let is_marked = !matches!(body["extra"]["baseline"], Value::Null | Value::Bool(false));
+    (is_marked && body["owner"].is_null()).then_some(body)
+}
+
+/// Returns the baseline with this name.
+pub(super) fn named(admin: &Admin, name: &str) -> Result<Arc<Object>, AdminError> {
+    let found = {
+        let state = admin.ports.state.read();
+        state.objects().by_name(Kind::Runbook, name).cloned()
+    };
+    let found = found.filter(|runbook| body_of_baseline(runbook).is_some());
+    found.ok_or_else(|| {
+        AdminError::not_found(format!(
+            "There is no baseline {}. A baseline is a runbook with extra.baseline and without an owner.",
+            short(name)
+        ))
+    })
+}
+
+/// Compares the recorded values of one node with the baseline `name`.
+pub(super) async fn compare_node(
+    admin: &Admin,
+    name: &str,
+    node: Arc<NodeRecord>,
+) -> Result<Comparison, AdminError> {
+    let runbook = named(admin, name)?;
+    let machine = machine(&admin.ports.state.read(), node);
+    let body = Value::Object(runbook.body.to_map());
+    let report = compare(&runbook, &body, &[machine], 0).await;
+    Ok(if report["matching"]["count"] == 1 {
+        Comparison::Matching
+    } else if report["differing"]["count"] == 1 {
+        Comparison::Differing
+    } else {
+        Comparison::Unknown
+    })
+}
+
 /// Builds the report for one baseline. `body` is the parsed body of `runbook`.
 async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max: usize) -> Value {
     let steps = runbook::steps(runbook);
     let read = BaselineValue::all(&body["extra"]["baseline"], &steps);
     let problem = read.as_ref().err().copied();
     let (mut wanted, passwords) = read.unwrap_or_default();
-    // Same logic as `runbook::suits`, which would parse the runbook again for each node.
-    let traits = body["traits"].as_array().into_iter().flatten();
-    let traits = traits.filter_map(Value::as_str);
-    let traits: Vec<&str> = traits.chain(runbook.name.as_deref()).collect();
+    let traits = runbook::traits(runbook);
     let [mut matching, mut differing, mut unknown] = <[Group; 3]>::default();
     let mut values: Vec<BTreeMap<Option<String>, Group>> =
         wanted.iter().map(|_| BTreeMap::new()).collect();
     let mut truncated = false;
     for (node, [bios, firmware]) in machines {
         tokio::task::coop::consume_budget().await;
-        if problem.is_some() || !node.traits.iter().any(|one| traits.contains(&&**one)) {
+        if problem.is_some() || !node.traits.iter().any(|one| traits.contains(one)) {
             continue;
         }
         let table = |one: &BaselineValue| if one.is_firmware { firmware } else { bios };
@@ -125,7 +173,7 @@ async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max
             .join(".")
     });
     json!({
-        "runbook": runbook.name, "problem": problem, "steps": steps.collect::<Value>(), "not_compared": passwords,
+        "runbook": runbook.name, "revision": runbook.revision, "problem": problem, "steps": steps.collect::<Value>(), "not_compared": passwords,
         "matching": matching, "differing": differing, "unknown": unknown,
         "differences": rows.collect::<Value>(), "truncated": truncated,
     })
@@ -138,40 +186,23 @@ pub(super) async fn list(
 ) -> AdminResult {
     let selector = Selector::parse(&query.select).map_err(AdminError::of_select)?;
     let state = &admin.ports.state;
-    let runbooks: Vec<_> = state
-        .read()
-        .objects()
-        .after(Kind::Runbook, None)
-        .cloned()
+    let runbooks: Vec<_> = match &query.runbook {
+        Some(name) => vec![named(&admin, name)?],
+        None => {
+            let state = state.read();
+            let all = state.objects().after(Kind::Runbook, None);
+            all.cloned().collect()
+        }
+    };
+    let marked: Vec<_> = runbooks
+        .iter()
+        .filter_map(|runbook| Some((runbook, body_of_baseline(runbook)?)))
         .collect();
-    let mut marked = Vec::new();
-    for runbook in runbooks {
-        if query.runbook.is_some() && query.runbook.as_deref() != runbook.name.as_deref() {
-            continue;
-        }
-        let body = Value::Object(runbook.body.to_map());
-        // Only runbooks without an owning project count as baselines. A project can edit its own
-        // runbooks, and must not be able to choose what an operator runs on the machines of other
-        // projects.
-        if body["owner"].is_null()
-            && !matches!(body["extra"]["baseline"], Value::Null | Value::Bool(false))
-        {
-            marked.push((runbook, body));
-        }
-    }
-    if let Some(name) = query.runbook.as_deref().filter(|_| marked.is_empty()) {
-        let text = format!(
-            "There is no baseline {}. A baseline is a runbook with extra.baseline and without an owner.",
-            short(name)
-        );
-        return Err(AdminError::not_found(text));
-    }
     let now = admin.ports.env.clock.wall();
     let mut machines: Vec<Machine> = Vec::new();
     each_node(state, |state, node| {
         if !node.traits.is_empty() && selector.matches(state, node, now) {
-            let table = |kind| state.objects().get(kind, node.id.0).cloned();
-            machines.push((Arc::clone(node), [Kind::Bios, Kind::Firmware].map(table)));
+            machines.push(machine(state, Arc::clone(node)));
         }
     });
     machines.sort_by(|(one, _), (other, _)| one.name.cmp(&other.name));

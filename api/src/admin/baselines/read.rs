@@ -2,6 +2,7 @@
 //! detect changes made directly on the machine.
 
 use crate::admin::error::{AdminError, AdminResult};
+use crate::admin::fleet::name;
 use crate::admin::{Admin, AdminState};
 use crate::http::reply::Reply;
 use axum::extract::{Path, State};
@@ -46,16 +47,23 @@ fn is_recorded(admin: &Admin, node: &NodeRecord, found: &Findings) -> bool {
     })
 }
 
-/// Reads the values from the BMC. Responds after they are in this conductor's records, so that the
-/// next `GET /admin/v1/baselines` sees them.
+/// Handles `POST /admin/v1/nodes/{node}/firmware/read`.
 pub(in crate::admin) async fn now(
     State(admin): AdminState,
     Path(ident): Path<String>,
 ) -> AdminResult {
     let node = admin.node(&ident)?;
+    record(&admin, &node).await?;
+    Ok(Reply::accepted(None))
+}
+
+/// Reads the values from the BMC. Returns after they are in this conductor's records, so that the
+/// next comparison sees them.
+pub(in crate::admin) async fn record(admin: &Admin, node: &NodeRecord) -> Result<(), AdminError> {
     // Refuse while an operation holds the node's lock. The values would be recorded only after that
     // operation, which could meanwhile have changed them on the machine.
     if node.is_locked() {
+        let ident = name(node);
         let text = format!("Node {ident} is locked; try again when its operation has finished.");
         return Err(AdminError::conflict(text));
     }
@@ -63,14 +71,14 @@ pub(in crate::admin) async fn now(
     if let NodeResponse::Machine(response) = admin.request(node.id, request).await?
         && let CallResponse::Firmware(found) = *response
     {
-        let had_settings = recorded(&admin, &node, Kind::Bios).is_some();
+        let had_settings = recorded(admin, node, Kind::Bios).is_some();
         if had_settings && found.bios.is_none() && node.interfaces.bios == BiosInterface::Redfish {
             let text = "The BMC shows no BIOS settings now, so the recorded ones may be stale.";
             return Err(AdminError::new(StatusCode::BAD_GATEWAY, text));
         }
         for _ in 0..POLLS_MAX {
-            if is_recorded(&admin, &node, &found) {
-                return Ok(Reply::accepted(None));
+            if is_recorded(admin, node, &found) {
+                return Ok(());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

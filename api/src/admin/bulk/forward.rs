@@ -1,6 +1,7 @@
 //! A bulk action applies one action to many nodes. This module sends the request for each node to
 //! the Bare Metal API of this process, with the credentials of the caller. So the same policy,
-//! checks and audit logging apply as if the caller had sent each request directly.
+//! checks and audit logging apply as if the caller had sent each request directly. Rollouts send
+//! their requests the same way.
 
 use crate::audit::AuditLog;
 use crate::cluster::{Paced, node_tenancy};
@@ -12,7 +13,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, Request, StatusCode, header};
 use axum::response::Response;
 use baton_http::error_text;
-use baton_model::ids::NodeId;
+use baton_model::ids::{NodeId, RequestId};
 use baton_model::node::record::NodeRecord;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
@@ -20,9 +21,9 @@ use serde_json::Value;
 use std::sync::Arc;
 
 /// An error response of the Bare Metal API.
-pub(super) struct Refusal {
-    pub(super) status: StatusCode,
-    pub(super) text: String,
+pub(in crate::admin) struct Refusal {
+    pub(in crate::admin) status: StatusCode,
+    pub(in crate::admin) text: String,
 }
 
 /// Sends requests to the in-process Bare Metal API on behalf of the caller.
@@ -50,6 +51,23 @@ impl Forwarder {
             api: api.clone(),
             head: Arc::new(head),
         }
+    }
+
+    /// Creates a forwarder for the request of a rollout that has the id `request`. A rollout
+    /// outlasts the credentials of `user`, who was authorized for all nodes when starting it.
+    pub(in crate::admin) fn of_rollout(
+        api: &PublicApi,
+        user: Option<Box<str>>,
+        request: RequestId,
+        audit: Option<Arc<AuditLog>>,
+    ) -> Self {
+        let (mut head, ()) = Request::new(()).into_parts();
+        head.extensions.insert(Identity::Admin(user));
+        head.extensions.insert(request);
+        if let Some(audit) = audit {
+            head.extensions.insert(audit);
+        }
+        Self::new(api, &head)
     }
 
     async fn respond(&self, method: Method, path: &str, body: &Value) -> Response {
@@ -80,7 +98,7 @@ impl Forwarder {
     }
 
     /// Sends a request to `/v1/nodes/{node}/{path}`.
-    pub(super) async fn send(
+    pub(in crate::admin) async fn send(
         &self,
         method: Method,
         node: NodeId,

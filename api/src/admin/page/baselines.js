@@ -1,6 +1,7 @@
-// Where machines differ from the BIOS settings and firmware versions that they shall have.
+// Where machines differ from the BIOS settings and firmware versions that they shall have, and the rollouts that change them.
 
 import { ask, count, drawer, el, heading, node, section, table } from './draw.js';
+import { loadRollouts, rollouts } from './rollouts.js';
 
 /** A comparison looks at every node, and settings seldom change. */
 const EVERY_MS = 10000;
@@ -25,19 +26,19 @@ const baseline = (one) => {
     one.differing.count > 0 && note('To change the machines: ', el('code', {}, `baton baseline --apply ${one.runbook} '*'`)));
 };
 
-export const baselines = ({ root }) => {
-  const draw = drawer();
+export const baselines = ({ root, rest }) => {
+  const [drawRollouts, draw] = [drawer(), drawer()];
+  const parts = [el('div', { class: 'contents' }), el('div', { class: 'contents' })];
   let due = 0;
-  let isOpen = true;
-  root.replaceChildren(heading('Baselines'));
+  root.replaceChildren(heading('Baselines'), ...parts);
   return {
-    close() { isOpen = false; },
     async refresh() {
+      const loaded = await loadRollouts(rest);
+      drawRollouts(loaded, () => parts[0].replaceChildren(...rollouts(loaded)));
       if (Date.now() < due) return;
       const told = await ask('/admin/v1/baselines');
       due = Date.now() + EVERY_MS;
-      if (!isOpen) return;
-      draw(told, () => root.replaceChildren(heading('Baselines'), ...told.baselines.map(baseline), told.total === 0
+      draw(told, () => parts[1].replaceChildren(...told.baselines.map(baseline), told.total === 0
         ? el('p', {}, 'No runbook is a baseline. To compare machines with one: ', el('code', {}, 'baremetal runbook set RUNBOOK --extra baseline=true'))
         : el('p', {}, told.total > told.baselines.length && `${count(told.baselines.length)} of ${count(told.total)} baselines. `,
           'These are recorded values. ', el('code', {}, 'baton baseline --read'), ' gets the current ones from the BMCs.')));

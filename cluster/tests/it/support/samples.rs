@@ -384,6 +384,7 @@ pub(crate) fn proposals() -> Vec<(&'static str, Proposal)> {
             | Command::RaiseLevel(_)
             | Command::NodeReport(_)
             | Command::Corrections(_)
+            | Command::Rollout(_)
             | Command::NodeDiscover(_) => command.name(),
             #[cfg(feature = "next-version")]
             Command::NextVersion(_) => command.name(),
@@ -499,6 +500,8 @@ pub(crate) fn records() -> Vec<(&'static str, Stored)> {
             Stored::Object(_) => "object",
             Stored::Level(_) => "level",
             Stored::Corrections(_) => "corrections",
+            Stored::Rollout(_) => "rollout",
+            Stored::RolloutMachine(_) => "rollout-machine",
             #[cfg(feature = "next-version")]
             Stored::NextVersion(_) => "next-version",
         };

@@ -1,0 +1,379 @@
+//! Rollouts: the stored state of running a baseline (a runbook with wanted BIOS settings and
+//! firmware versions) on many machines. [`decide`] says what happens next, and one conductor, the
+//! *driver*, carries that out. ADR 44 has the reasons for the design.
+//!
+//! Each machine has a record of its own, so that a change writes only two small records.
+
+pub mod decide;
+#[cfg(test)]
+mod tests;
+
+use crate::ids::{NodeId, RequestId, Revision, WallMs};
+use crate::node::provision::ProvisionState;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// The feature level (version of the cluster's data format) that rollouts need.
+pub const LEVEL: u32 = 3;
+
+/// The most machines in one rollout. One proposal lists them all, with 37 bytes for each, and a
+/// proposal can have 1 MiB.
+pub const MACHINES_MAX: usize = 20_000;
+
+/// The most rollouts that are kept. It suffices for scripts that start one for each machine of a
+/// few racks.
+pub(crate) const KEPT_MAX: usize = 256;
+
+/// The most machines in all kept rollouts together: the size of the largest fleet.
+pub(crate) const KEPT_MACHINES_MAX: usize = 100_000;
+
+/// The start of the id of each provision request that a rollout sends.
+const REQUEST_PREFIX: &str = "req-rollout-";
+
+/// Identifies a machine in a rollout.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+pub struct MachineId {
+    /// The id of the rollout.
+    pub rollout: u32,
+    /// The position of the machine in the rollout.
+    pub index: u32,
+}
+
+impl MachineId {
+    /// Returns the id of the provision request that ends `stage`. Every driver calculates the same.
+    #[must_use]
+    pub fn request(self, stage: Stage) -> RequestId {
+        let (rollout, index, stage) = (self.rollout, self.index, stage.as_str());
+        RequestId(format!("{REQUEST_PREFIX}{rollout}-{index}-{stage}").into())
+    }
+
+    /// Returns the machine that a request is for; `None` unless a rollout has sent the request.
+    pub(crate) fn of_request(request: &RequestId) -> Option<Self> {
+        let mut parts = request.0.strip_prefix(REQUEST_PREFIX)?.split('-');
+        let mut number = || parts.next()?.parse().ok();
+        Some(Self {
+            rollout: number()?,
+            index: number()?,
+        })
+    }
+}
+
+/// What the operator has confirmed, apart from the machines.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Settings {
+    /// The name of the runbook.
+    pub runbook: Box<str>,
+    /// The UUID and the revision of the runbook. No other revision is run.
+    pub confirmed: (Uuid, Revision),
+    /// The most machines in progress at a time.
+    pub at_once: usize,
+    /// The same for one rack.
+    pub per_rack: usize,
+    /// The number of failures to tolerate.
+    pub failures: usize,
+    /// The user who has started the rollout, if known.
+    pub user: Option<Box<str>>,
+}
+
+/// A machine as it was when the operator confirmed the rollout.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Selected {
+    /// Its node.
+    pub node: NodeId,
+    /// `manageable`, `available` or `active`. The node returns to this state.
+    pub state: ProvisionState,
+    /// Whether the node was protected.
+    pub protected: bool,
+    /// A number that the machines of one rack share.
+    pub rack: u32,
+    /// A number that the machines of one model share.
+    pub model: u32,
+}
+
+/// How far a machine has got. A machine only moves down this list. Persisted: append variants only.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Stage {
+    /// Not started.
+    Waiting,
+    /// Its recorded values are compared with the baseline.
+    Comparing,
+    /// `manage` is requested, because the node is `available`.
+    Managing,
+    /// Cleaning or servicing with the runbook is requested.
+    Starting,
+    /// The runbook runs, or its result is verified.
+    Running,
+    /// `provide` is requested, because the node was `available`.
+    Returning,
+    /// Automated cleaning runs.
+    Providing,
+    /// It matched the baseline already, so nothing was run.
+    Unchanged,
+    /// The runbook has run, the machine matches, and the node is in its former state.
+    Succeeded,
+    /// See [`Machine::error`].
+    Failed,
+}
+
+impl Stage {
+    /// Returns the name in the admin API.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Waiting => "waiting",
+            Self::Comparing => "comparing",
+            Self::Managing => "managing",
+            Self::Starting => "starting",
+            Self::Running => "running",
+            Self::Returning => "returning",
+            Self::Providing => "providing",
+            Self::Unchanged => "unchanged",
+            Self::Succeeded => "succeeded",
+            Self::Failed => "failed",
+        }
+    }
+
+    /// Whether the machine has been started and has not finished.
+    #[must_use]
+    pub const fn is_in_progress(self) -> bool {
+        !matches!(
+            self,
+            Self::Waiting | Self::Unchanged | Self::Succeeded | Self::Failed
+        )
+    }
+}
+
+/// The record of one machine in a rollout.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Machine {
+    /// The key of this record.
+    pub id: MachineId,
+    /// What the operator has confirmed.
+    pub selected: Selected,
+    /// How far it has got.
+    pub stage: Stage,
+    /// When the stage began.
+    pub since: WallMs,
+    /// The first failure. A machine with an error can still be returning to `available`.
+    pub error: Option<Box<str>>,
+}
+
+impl Machine {
+    /// Prepares a record from a backup for use in a new cluster. What happened to a machine in
+    /// progress after the backup is unknown, so the machine fails.
+    #[must_use]
+    pub fn after_restore(mut self) -> Self {
+        if self.stage.is_in_progress() {
+            let error = "in progress when the backup was made that this cluster was restored from";
+            (self.stage, self.error) = (Stage::Failed, Some(error.into()));
+        }
+        self
+    }
+}
+
+/// An operator's order for a rollout. None affects the machines in progress.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Order {
+    /// Start machines.
+    Run,
+    /// Start no further machine until the order to run.
+    Pause,
+    /// Never start a further machine.
+    Cancel,
+}
+
+/// The record of a rollout, without its machines.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Rollout {
+    /// Counts the rollouts of the cluster, from 1.
+    pub id: u32,
+    /// Grows with every change of this record or of a machine.
+    pub revision: Revision,
+    /// What the operator has confirmed.
+    pub settings: Settings,
+    /// The last order.
+    pub order: Order,
+    /// The number of failures when an operator last resumed the stopped rollout.
+    pub accepted_failures: usize,
+    /// When it was created.
+    pub created_at: WallMs,
+    /// The time of the last change.
+    pub updated_at: WallMs,
+}
+
+impl Rollout {
+    /// Prepares a record from a backup for use in a new cluster. Machines that wait in the backup
+    /// may have been changed since, so the rollout is cancelled.
+    #[must_use]
+    pub const fn after_restore(mut self) -> Self {
+        self.order = Order::Cancel;
+        self
+    }
+}
+
+/// The status of a rollout, which follows from its order and its machines.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Status {
+    /// Machines are started.
+    Running,
+    /// An operator has paused it.
+    Paused,
+    /// More machines have failed than it tolerates.
+    Stopped,
+    /// An operator has cancelled it.
+    Cancelled,
+    /// Every machine has succeeded or failed.
+    Finished,
+}
+
+/// The number of machines of a rollout, by their progress.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Counts {
+    /// All machines.
+    pub total: usize,
+    /// Those that are not started.
+    pub waiting: usize,
+    /// Those in progress.
+    pub running: usize,
+    /// Those that have succeeded, or needed no change.
+    pub done: usize,
+    /// Those with an error, even if they are still in progress.
+    pub failed: usize,
+}
+
+impl Counts {
+    /// Returns the counts that include `machine`.
+    fn of(&mut self, machine: &Machine) -> impl Iterator<Item = &mut usize> {
+        let is_done = matches!(machine.stage, Stage::Succeeded | Stage::Unchanged);
+        let all = [
+            (&mut self.total, true),
+            (&mut self.waiting, machine.stage == Stage::Waiting),
+            (&mut self.running, machine.stage.is_in_progress()),
+            (&mut self.done, is_done),
+            (&mut self.failed, machine.error.is_some()),
+        ];
+        all.into_iter()
+            .filter_map(|(count, includes)| includes.then_some(count))
+    }
+}
+
+/// A change of rollouts. Persisted in the log: append variants only.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum RolloutCommand {
+    /// Creates a rollout, and removes old ones if there are too many. Refused if another rollout
+    /// has reserved one of the machines.
+    Create(Box<Settings>, Vec<Selected>),
+    /// Pauses, resumes or cancels the rollout with this id.
+    Order(u32, Order),
+    /// Starts waiting machines.
+    Start {
+        /// The id of the rollout.
+        rollout: u32,
+        /// The revision that the driver read. The command is refused if the rollout has changed.
+        expect: Revision,
+        /// The positions of the machines.
+        indexes: Vec<u32>,
+    },
+    /// Moves a machine to a later stage.
+    Advance {
+        /// The machine.
+        machine: MachineId,
+        /// The stage that the driver read. The command is refused if the machine has left it.
+        from: Stage,
+        /// The new stage.
+        to: Stage,
+        /// Why the machine has failed.
+        error: Option<Box<str>>,
+    },
+}
+
+/// All rollouts with their machines.
+#[derive(Clone, Default, Debug, PartialEq, Eq)]
+pub struct Rollouts {
+    all: BTreeMap<u32, Rollout>,
+    machines: BTreeMap<MachineId, Machine>,
+    /// Derived from `machines`.
+    counts: BTreeMap<u32, Counts>,
+}
+
+impl Rollouts {
+    /// Returns the rollout with this id.
+    #[must_use]
+    pub fn get(&self, id: u32) -> Option<&Rollout> {
+        self.all.get(&id)
+    }
+
+    /// Returns all rollouts, the oldest first.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Rollout> {
+        self.all.values()
+    }
+
+    /// Returns the machine with this id.
+    #[must_use]
+    pub fn machine(&self, id: MachineId) -> Option<&Machine> {
+        self.machines.get(&id)
+    }
+
+    /// Returns the machines of a rollout, in the order in which they are started.
+    pub fn machines(&self, rollout: u32) -> impl Iterator<Item = &Machine> {
+        let [first, last] = [0, u32::MAX].map(|index| MachineId { rollout, index });
+        self.machines.range(first..=last).map(|(_, one)| one)
+    }
+
+    /// Returns the number of machines of a rollout, by their progress.
+    #[must_use]
+    pub fn counts(&self, rollout: u32) -> Counts {
+        self.counts.get(&rollout).copied().unwrap_or_default()
+    }
+
+    /// Returns the status of a rollout.
+    #[must_use]
+    pub fn status(&self, rollout: &Rollout) -> Status {
+        let counts = self.counts(rollout.id);
+        let failed = counts.failed.saturating_sub(rollout.accepted_failures);
+        match rollout.order {
+            _ if counts.waiting + counts.running == 0 => Status::Finished,
+            Order::Cancel => Status::Cancelled,
+            _ if failed > rollout.settings.failures => Status::Stopped,
+            Order::Pause => Status::Paused,
+            Order::Run => Status::Running,
+        }
+    }
+
+    /// Returns the machines of a rollout that no other rollout may have. A stopped rollout gives up
+    /// its waiting machines, so that an operator can correct the runbook and start a new one.
+    pub(crate) fn reserved(&self, rollout: &Rollout) -> impl Iterator<Item = &Machine> {
+        let goes_on = matches!(self.status(rollout), Status::Running | Status::Paused);
+        // Most rollouts have ended, and their machines need not be visited.
+        let has_any = goes_on || self.counts(rollout.id).running > 0;
+        let machines = has_any.then(|| self.machines(rollout.id));
+        let machines = machines.into_iter().flatten();
+        machines
+            .filter(move |one| one.stage.is_in_progress() || goes_on && one.stage == Stage::Waiting)
+    }
+
+    pub(crate) fn put(&mut self, rollout: Rollout) {
+        self.all.insert(rollout.id, rollout);
+    }
+
+    pub(crate) fn put_machine(&mut self, machine: Machine) {
+        let counts = self.counts.entry(machine.id.rollout).or_default();
+        counts.of(&machine).for_each(|count| *count += 1);
+        if let Some(old) = self.machines.insert(machine.id, machine) {
+            counts.of(&old).for_each(|count| *count -= 1);
+        }
+    }
+
+    /// Removes a rollout, and returns the ids of its machines.
+    pub(crate) fn remove(&mut self, rollout: u32) -> Vec<MachineId> {
+        let ids: Vec<_> = self.machines(rollout).map(|one| one.id).collect();
+        for id in &ids {
+            self.machines.remove(id);
+        }
+        self.all.remove(&rollout);
+        self.counts.remove(&rollout);
+        ids
+    }
+}
