@@ -14,18 +14,19 @@ const EXTENT_BYTES: u64 = 64 << 20;
 /// the rest down to whole gigabytes.
 const RESERVED_BYTES: u64 = 1536 << 20;
 /// How many sets of disks each [`Pass`] tries. The number of combinations is exponential, and the
-/// search blocks a thread of the conductor; these take some milliseconds. A layout that fits needs
-/// a few tries for each volume.
+/// search blocks a thread of the conductor. A layout that fits needs a few tries for each volume.
 const TRIES_MAX: usize = 2000;
 
 /// A physical disk.
 struct Slot<'a> {
     controller: &'a Controller,
     drive: &'a Drive,
-    /// The types of the volumes that are on it, or may be.
     contents: Contents,
+    /// The new volumes on it, as indices into `Search::placed`.
+    users: Vec<usize>,
 }
 
+/// The kinds of existing volumes that are on a disk, or may be.
 #[derive(Default)]
 struct Contents {
     jbod: bool,
@@ -57,6 +58,7 @@ impl<'a> Slot<'a> {
             controller,
             drive,
             contents,
+            users: Vec::new(),
         }
     }
 
@@ -171,11 +173,16 @@ impl<'a> Search<'a> {
             }
             self.tries_left -= 1;
             if let Some(placement) = self.place(disk, &order[..count]) {
+                for at in &placement.slots {
+                    self.slots[*at].users.push(self.placed.len());
+                }
                 self.placed.push(placement);
                 if self.has_room_for_last() && self.place_all(rest, pass) {
                     return true;
                 }
-                self.placed.pop();
+                for at in self.placed.pop().into_iter().flat_map(|last| last.slots) {
+                    self.slots[at].users.pop();
+                }
             }
         }
         let depth = self.placed.len();
@@ -240,8 +247,7 @@ impl<'a> Search<'a> {
 
     /// Returns the new volumes on a disk.
     fn users(&self, at: usize) -> impl Iterator<Item = &Placement<'a>> {
-        let all = self.placed.iter();
-        all.filter(move |one| one.slots.binary_search(&at).is_ok())
+        self.slots[at].users.iter().map(|user| &self.placed[*user])
     }
 
     /// Returns the space that the new volumes with a size take on a disk.
@@ -297,15 +303,14 @@ impl<'a> Search<'a> {
         let controller = first.controller;
         let is_alike = |slot: &Slot<'_>| slot.is_on(controller) && slot.kind() == first.kind();
         // Controllers share whole groups of disks, between volumes of one level.
-        let can_coexist = |other: &Placement<'_>| {
-            (other.slots == slots
+        let can_share = |other: &Placement<'_>| {
+            other.slots == slots
                 && other.disk.raid_level == disk.raid_level
-                && disk.shares_with(other.disk))
-                || !other.slots.iter().any(|at| slots.binary_search(at).is_ok())
+                && disk.shares_with(other.disk)
         };
         if disk.refusal(controller).is_some()
             || !slots.iter().all(|at| is_alike(&self.slots[*at]))
-            || !self.placed.iter().all(can_coexist)
+            || !slots.iter().flat_map(|at| self.users(*at)).all(can_share)
         {
             return None;
         }
