@@ -53,7 +53,7 @@ fn layout<'a>(volumes: impl IntoIterator<Item = &'a Value>) -> Vec<Value> {
 #[test]
 fn the_real_steps_do_what_a_dry_run_has_shown() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(2, data.path(), &["--redfish=2", "--personality=ilo"]);
+    let dev = Dev::start_with(2, data.path(), &["--redfish=2", "--personality=xcc"]);
     let mirror = json!([{"raid_level": "1", "size_gb": 100, "is_root_volume": true}]);
     // The conductor that is asked manages only one of the machines.
     for (name, conductor) in NAMES.into_iter().zip(1..) {
