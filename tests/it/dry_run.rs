@@ -2,7 +2,7 @@
 
 use crate::deploy::reaches;
 use crate::firmware::update;
-use crate::support::{Dev, exchange, get};
+use crate::support::{Dev, eventually, exchange, get};
 use serde_json::{Value, json};
 
 const NAMES: [&str; 2] = ["sim-00000", "sim-00001"];
@@ -53,7 +53,7 @@ fn layout<'a>(volumes: impl IntoIterator<Item = &'a Value>) -> Vec<Value> {
 #[test]
 fn the_real_steps_do_what_a_dry_run_has_shown() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(2, data.path(), &["--redfish=2", "--personality=xcc"]);
+    let dev = Dev::start_with(2, data.path(), &["--redfish=2", "--personality=ilo"]);
     let mirror = json!([{"raid_level": "1", "size_gb": 100, "is_root_volume": true}]);
     // The conductor that is asked manages only one of the machines.
     for (name, conductor) in NAMES.into_iter().zip(1..) {
@@ -62,6 +62,18 @@ fn the_real_steps_do_what_a_dry_run_has_shown() {
         provision(&dev, name, &json!({"target": "manage"}));
         set_target(&dev, name, &mirror);
     }
+    // An iLO finds its controllers only while the machine is on.
+    let printed = dry_run(&dev, &["sim-*"], 1);
+    assert_eq!(
+        printed.matches("The machine is off").count(),
+        2,
+        "{printed}"
+    );
+    assert!(dev.baton(1, &["power", "on", "sim-*"]).status.success());
+    eventually("the controllers", || {
+        let output = dev.baton(1, &["dry-run", "sim-*"]);
+        output.status.success().then_some(())
+    });
     let expected = "\
 2 machines: sim-00000, sim-00001
   raid.create_configuration: restarts the machine if the BMC asks for it
@@ -125,5 +137,35 @@ fn the_real_steps_do_what_a_dry_run_has_shown() {
     let bios = bios.expect("a BIOS");
     assert_eq!(bios["initial_version"], changes(2)[0]["current_version"]);
     assert_eq!(bios["current_version"], "9.9");
+    dev.stop();
+}
+
+#[test]
+fn a_baseline_skips_the_files_that_its_dry_run_skips() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = Dev::start_with(2, data.path(), &["--redfish=2"]);
+    let mut step = update(&dev, &["bios"], "takes_ms=1");
+    step["order"] = 1.into();
+    let extra = json!({"baseline": {"bios": "9.9"}});
+    let runbook = json!({"name": "CUSTOM_NEW", "steps": [step], "extra": extra});
+    for name in NAMES {
+        reaches(&dev, 1, name, "available");
+        provision(&dev, name, &json!({"target": "manage"}));
+        let path = format!("/v1/nodes/{name}/traits");
+        send(&dev, "PUT", &path, &json!({"traits": ["CUSTOM_NEW"]}));
+    }
+    send(&dev, "POST", "/v1/runbooks", &runbook);
+    let clean = json!({"target": "clean", "runbook": "CUSTOM_NEW"});
+    provision(&dev, NAMES[0], &clean);
+    let printed = dry_run(&dev, &["sim-*", "--runbook=CUSTOM_NEW"], 0);
+    for part in [
+        "sim-00000\n  firmware.update: no restart\n    skip bios: it has 9.9 already",
+        "sim-00001\n  firmware.update: restarts the machine\n    update bios from 1.0.0 to 9.9",
+    ] {
+        assert!(printed.contains(part), "{printed}");
+    }
+    let before = history(&dev);
+    provision(&dev, NAMES[0], &clean);
+    assert_eq!(history(&dev), before);
     dev.stop();
 }

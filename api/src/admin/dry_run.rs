@@ -72,6 +72,7 @@ impl Provision {
             Some(id) => state.objects().get(Kind::Runbook, id).cloned(),
             None => state.objects().by_name(Kind::Runbook, ident).cloned(),
         };
+        let level = state.level();
         drop(state);
         let missing = || AdminError::not_found(format!("Runbook {ident:.255} could not be found."));
         let found = found.ok_or_else(missing)?;
@@ -85,7 +86,8 @@ impl Provision {
                  one of its traits as a trait."
             )
         });
-        Ok(Self::new(verb, runbook::steps(&found).into(), error))
+        let steps = runbook::steps_to_run(&found, level);
+        Ok(Self::new(verb, steps.into(), error))
     }
 
     /// Replaces the volumes by `target_raid_config`. Of the ways to create that configuration, this

@@ -57,7 +57,7 @@ async fn a_dry_run_makes_the_checks_of_a_real_request() {
 warning for 2 machines: n1, n2
   The request would be refused now: The requested action \"clean\" can not be performed on node while it is in state \"enroll\".
 
-2 of 2 machines have a valid plan; nothing was changed";
+2 of 2 machines have a valid plan, 2 of them with steps that have no preview; nothing was changed";
     let printed = baton(&world, &format!("dry-run n* --clean-steps {WAIT}")).await;
     assert_eq!(printed, expected);
     assert_eq!(*world.owner.requests.lock().expect("not poisoned"), []);

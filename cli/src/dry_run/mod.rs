@@ -82,10 +82,6 @@ impl AdminClient {
             print(&format!("{:#}", Value::Array(plans)));
         } else {
             print(&text::report(&plans));
-            let valid = all - invalid;
-            print(&format!(
-                "\n{valid} of {all} machines have a valid plan; nothing was changed"
-            ));
         }
         match invalid {
             0 => Ok(()),

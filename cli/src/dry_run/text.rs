@@ -31,7 +31,7 @@ impl Groups {
     }
 }
 
-/// Formats the plans, followed by their warnings.
+/// Formats the plans, followed by their warnings and a summary.
 pub(super) fn report(plans: &[Value]) -> String {
     let [mut equal, mut warnings] = <[Groups; 2]>::default();
     for plan in plans {
@@ -40,11 +40,25 @@ pub(super) fn report(plans: &[Value]) -> String {
             warnings.add(plan, &display_text(warning));
         }
     }
+    let summary = summary(plans);
     let plans = equal.sorted();
     let plans = plans.map(|(text, names)| format!("{names}\n{text}"));
     let warnings = warnings.sorted();
     let warnings = warnings.map(|(text, names)| format!("warning for {names}\n  {text}"));
-    Vec::from_iter(plans.chain(warnings)).join("\n\n")
+    Vec::from_iter(plans.chain(warnings).chain([summary])).join("\n\n")
+}
+
+fn summary(plans: &[Value]) -> String {
+    let valid = Vec::from_iter(plans.iter().filter(|plan| plan["valid"] == true));
+    let has_no_preview = |step: &Value| step["preview"].is_null();
+    let partial = valid.iter();
+    let partial = partial.filter(|plan| list(&plan["steps"]).iter().any(has_no_preview));
+    let partial = match partial.count() {
+        0 => String::new(),
+        count => format!(", {count} of them with steps that have no preview"),
+    };
+    let (valid, all) = (valid.len(), plans.len());
+    format!("{valid} of {all} machines have a valid plan{partial}; nothing was changed")
 }
 
 fn describe(plan: &Value) -> String {

@@ -197,3 +197,29 @@ fn a_firmware_plan_has_versions_and_restarts_but_no_credentials() {
     assert!(!plan.to_string().contains("hunter2"), "{plan}");
     assert_eq!(calls, [Call::ReadFirmware]);
 }
+
+#[test]
+fn a_file_is_skipped_if_the_machine_or_an_earlier_step_has_its_version() {
+    let bios = |version: &str| {
+        let mut file = file("bios");
+        file["version"] = version.into();
+        update(&[file])
+    };
+    let (plan, _) = Fixture::new().plan(Verb::Clean, &["1.0", "2.0", "2.0", "1.0"].map(bios));
+    let expected = [
+        ["skip_firmware", "1.0", "no"],
+        ["update_firmware", "1.0", "yes"],
+        ["skip_firmware", "2.0", "no"],
+        ["update_firmware", "2.0", "yes"],
+    ];
+    for (at, expected) in expected.into_iter().enumerate() {
+        let preview = &plan["steps"][at]["preview"];
+        let change = &preview["changes"][0];
+        let found = [
+            &change["action"],
+            &change["current_version"],
+            &preview["restart"],
+        ];
+        assert_eq!(json!(found), json!(expected), "{plan}");
+    }
+}

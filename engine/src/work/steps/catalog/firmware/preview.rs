@@ -1,6 +1,6 @@
 //! The dry run of a firmware update. It does not fetch the files.
 
-use super::{parse_args, unknown_card, versions};
+use super::{is_installed, parse_args, unknown_card, versions};
 use crate::work::steps::preview::{Machine, NoPreview, PreviewResult};
 use baton_model::machine::{Call, CallResponse};
 use baton_model::port::dry_run::{Change, PlannedFile, Preview, Restart};
@@ -25,10 +25,14 @@ pub(super) fn update(step: &Value, machine: &mut Machine<'_>) -> PreviewResult {
         let file = PlannedFile {
             component: update.component.clone(),
             current_version: current.map(|version| version.as_str().into()),
-            version: None,
+            version: update.version.clone(),
             url: Url::split(&update.source.url).to_string(),
         };
-        if component != Some("bmc") {
+        if is_installed(&update, installed) {
+            changes.push(Change::SkipFirmware(file));
+            continue;
+        }
+        if !update.is_for_bmc() {
             restart = Restart::Yes;
         }
         match component {

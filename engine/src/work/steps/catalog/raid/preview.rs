@@ -55,29 +55,29 @@ pub(in crate::work::steps::catalog) fn of_jobs(
 
 /// Returns the controllers as the BMC shows them. The real step switches the machine on first.
 fn read(machine: &mut Machine<'_>) -> Result<Vec<Controller>, NoPreview> {
-    let found = machine.read(Call::ReadStorage).and_then(|response| {
-        let CallResponse::Storage(found) = response else {
-            return Err(NoPreview::unexpected_response());
-        };
-        check_disks_are_listed(found).map_err(NoPreview::Unknown)?;
-        Ok(found.clone())
-    });
-    if machine.node.power_state != Some(PowerState::Off) {
-        return found;
-    }
-    match found {
-        Ok(found) => {
-            let warning = "The machine is off. A RAID step switches it on, and the BMC may then \
-                           show other controllers and volumes.";
-            machine.warnings.push(warning.to_owned());
-            Ok(found)
+    let is_off = machine.node.power_state == Some(PowerState::Off);
+    let unknown = |reason: String, if_off: &str| {
+        NoPreview::Unknown(if is_off { reason + if_off } else { reason })
+    };
+    let found = match machine.read(Call::ReadStorage) {
+        Ok(CallResponse::Storage(found)) => found,
+        Ok(_) => return Err(NoPreview::unexpected_response()),
+        // Some BMCs respond with an error while the machine is off.
+        Err(NoPreview::Unknown(error)) => {
+            let note = ". The machine is off, and a dry run does not switch it on.";
+            return Err(unknown(error, note));
         }
-        Err(NoPreview::Unknown(reason)) => Err(NoPreview::Unknown(format!(
-            "{reason}. The machine is off, and many BMCs see controllers only while it is on. A \
-             dry run does not change the power: switch the machine on, and try again."
-        ))),
-        Err(other) => Err(other),
+        Err(other) => return Err(other),
+    };
+    let advice = ". The machine is off, and many BMCs see controllers only while it is on. A dry \
+                  run does not change the power: switch the machine on, and try again.";
+    check_disks_are_listed(found).map_err(|reason| unknown(reason, advice))?;
+    if is_off {
+        let warning = "The machine is off. A RAID step switches it on, and the BMC may then show \
+                       other controllers and volumes.";
+        machine.warnings.push(warning.to_owned());
     }
+    Ok(found.clone())
 }
 
 /// Carries a job out on the copy of a controller; `None` if the job is not for this controller.
