@@ -66,6 +66,11 @@ pub enum Event {
         /// The job, as in `JobReceived`.
         job: String,
     },
+    /// The job begins at the next boot.
+    JobScheduled {
+        /// The job, as in `JobReceived`.
+        job: String,
+    },
     /// The BMC began to apply the job.
     JobRunning {
         /// The job, as in `JobReceived`.
@@ -73,6 +78,29 @@ pub enum Event {
         /// How long the job runs, unless the machine's power state changes meanwhile.
         for_ms: u64,
     },
+    /// A client did something that can damage a real machine.
+    Harm {
+        /// What the client did.
+        harm: Harm,
+        /// The job, as in `JobReceived`.
+        job: String,
+    },
+}
+
+/// What a client must never do to a BMC that has jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Harm {
+    /// It changed the power while the job ran.
+    PowerChanged,
+    /// It reset the BMC while the job ran.
+    BmcReset,
+    /// It sent the job while another one ran.
+    Overlapping,
+    /// It sent the job again, before the first one had taken effect.
+    Repeated,
+    /// It named another component in `Targets` than the file is for.
+    WrongTarget,
 }
 
 /// An event with its time.

@@ -9,7 +9,8 @@ use super::account::{Account, LoginGuard};
 use super::activity::Activity;
 use super::core::{Contacts, Core, Counters, Limits};
 use super::event_log::EventLog;
-use super::fault::{Fault, FaultKind, Faults, Repeated};
+use super::fault::{Fault, FaultKind, Faults, Repeated, UpdateFault};
+use super::firmware::Firmware;
 use super::ipmi::{Exchange, IpmiService};
 use super::journal::Origin;
 use super::machine::{Machine, Timing};
@@ -22,6 +23,7 @@ use super::redfish::recorded::Recorded;
 use super::redfish::tree::Tree;
 use baton_model::env::Mono;
 use baton_model::machine::PowerAction;
+use hyper::Method;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +31,9 @@ use std::time::Duration;
 /// A lost TCP segment is retransmitted after about this long (Linux: the minimum retransmission
 /// timeout).
 pub const TCP_RETRANSMIT: Duration = Duration::from_millis(200);
+
+/// The fewest entries of a journal. Jobs learn of boots from it, and a power cycle has three.
+const JOURNAL_MIN: u16 = 3;
 
 /// The settings from which a BMC is created.
 #[derive(Clone, Debug)]
@@ -92,7 +97,11 @@ impl Bmc {
         Self {
             core: Core {
                 number,
-                machine: Machine::new(blueprint.on, blueprint.timing, blueprint.journal_capacity),
+                machine: Machine::new(
+                    blueprint.on,
+                    blueprint.timing,
+                    blueprint.journal_capacity.max(JOURNAL_MIN),
+                ),
                 activity: Activity::new(blueprint.journal_capacity),
                 accounts: Arc::clone(&blueprint.accounts),
                 kg: blueprint.kg.clone(),
@@ -105,6 +114,7 @@ impl Bmc {
                 power_on_blocked_until: Mono(0),
                 ssh_port: None,
                 log: EventLog::default(),
+                firmware: Firmware::default(),
                 rng: SplitMix::new(blueprint.seed, u64::from(number)),
             },
             ipmi: IpmiService::default(),
@@ -177,6 +187,7 @@ impl Bmc {
 
     /// Handles an HTTP request.
     pub fn request(&mut self, now: Mono, request: &Request<'_>) -> Reaction<RedfishResponse> {
+        self.settle(now);
         let core = &mut self.core;
         core.counters.requests += 1;
         if core.faults.is_empty() {
@@ -190,6 +201,18 @@ impl Bmc {
                 Reaction::Hangup
             };
         }
+        if let Some(lost @ (UpdateFault::LostRequest | UpdateFault::LostResponse)) =
+            core.faults.update()
+            && request.method == Method::POST
+            && request.path.contains("/UpdateService/")
+        {
+            core.faults.clear(FaultKind::Update);
+            core.counters.swallowed += 1;
+            if lost == UpdateFault::LostResponse {
+                self.redfish.handle(core, now, request);
+            }
+            return Reaction::Hangup;
+        }
         let mut answer = self.redfish.handle(core, now, request);
         let mut delay = core.faults.delay(&mut core.rng);
         if fault_occurs(core, FaultKind::Loss) {
@@ -202,6 +225,21 @@ impl Bmc {
             return Reaction::Cut(answer, delay);
         }
         Reaction::Respond(answer, delay)
+    }
+
+    /// Advances the firmware and RAID jobs to `now`.
+    pub fn settle(&mut self, now: Mono) {
+        if self.redfish.jobs.settle(&mut self.core, now) {
+            self.end_sessions();
+        }
+    }
+
+    /// Handles the end of a firmware download. `file` is `None` if the download failed.
+    pub(crate) fn fetched(&mut self, now: Mono, address: &str, file: Option<&[u8]>) {
+        self.settle(now);
+        self.redfish
+            .jobs
+            .fetched(&mut self.core, now, address, file);
     }
 
     /// Returns the source of the current boot, or `None` for the disk. Consumes a one-time boot
@@ -251,6 +289,8 @@ impl Bmc {
 
     /// Injects a fault. A `Reboot` fault immediately ends all IPMI and Redfish sessions.
     pub fn inject(&mut self, now: Mono, fault: Fault) {
+        self.settle(now);
+        self.redfish.jobs.inject(&mut self.core, now, fault);
         if fault.kind() == FaultKind::Reboot {
             self.end_sessions();
         }

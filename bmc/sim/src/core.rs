@@ -2,9 +2,10 @@
 //! faults, limits and counters.
 
 use super::account::{Account, LoginGuard};
-use super::activity::Activity;
+use super::activity::{Activity, Event, Harm};
 use super::event_log::EventLog;
 use super::fault::{FaultKind, Faults};
+use super::firmware::{Component, Firmware};
 use super::journal::{Origin, Outcome};
 use super::machine::Machine;
 use super::random::SplitMix;
@@ -80,6 +81,8 @@ pub struct Counters {
     pub power_commands: u64,
     /// Restarts of the BMC itself.
     pub bmc_restarts: u64,
+    /// Entries of the kind [`Harm`] in the activity log.
+    pub harms: u64,
     /// Logins that succeeded.
     pub logins: u64,
     /// Logins refused for their name or password.
@@ -110,6 +113,7 @@ impl Counters {
         self.power_reads += other.power_reads;
         self.power_commands += other.power_commands;
         self.bmc_restarts += other.bmc_restarts;
+        self.harms += other.harms;
         self.logins += other.logins;
         self.logins_refused += other.logins_refused;
         self.logins_locked += other.logins_locked;
@@ -157,6 +161,7 @@ pub struct Core {
     /// The injected faults.
     pub faults: Faults,
     pub(crate) log: EventLog,
+    pub(crate) firmware: Firmware,
     /// Session limits.
     pub limits: Limits,
     /// Request and session statistics.
@@ -199,6 +204,19 @@ impl Core {
             self.power_on_blocked_until = now + self.faults.power_on_delay();
         }
         outcome
+    }
+
+    /// Returns the version of the firmware that a component runs.
+    pub(crate) fn version(&self, component: Component) -> &str {
+        self.firmware.active(component).unwrap_or(match component {
+            Component::Bios | Component::Bmc => self.personality.firmware,
+            Component::Nic => "1.0",
+        })
+    }
+
+    pub(crate) fn record_harm(&mut self, now: Mono, harm: Harm, job: String) {
+        self.counters.harms += 1;
+        self.activity.write(now, Event::Harm { harm, job });
     }
 
     /// Decides at random whether the next request fails with an injected internal error.

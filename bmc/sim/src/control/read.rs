@@ -35,6 +35,7 @@ pub(super) async fn journal(machine: Machine, RawQuery(query): RawQuery) -> Outc
 pub(super) async fn activity(machine: Machine, RawQuery(query): RawQuery) -> Outcome {
     let after = Query::parse(query.as_deref(), &["after"])?.number("after", 0)?;
     machine.respond(|bmc, now| {
+        bmc.settle(now);
         let activity = &bmc.core.activity;
         json!({
             "now_ms": now.0, "written": activity.written(),

@@ -3,6 +3,7 @@
 
 use crate::bmc::Bmc;
 use crate::farm::Shared;
+use crate::firmware::Component;
 use crate::journal::{Entry, JournalEvent};
 use baton_model::machine::PowerReading;
 use serde_json::{Value, json};
@@ -51,6 +52,9 @@ pub(super) fn details(farm: &Shared, machine: u32) -> Option<Value> {
         .iter()
         .map(|(id, user)| json!({"id": id, "user": user}))
         .collect();
+    bmc.settle(now);
+    let versions = Component::ALL.map(|one| (one.name(), bmc.core.version(one)));
+    view["firmware"] = versions.into_iter().collect();
     view["now_ms"] = now.0.into();
     view["sessions"] = json!({"ipmi": ipmi, "redfish": redfish});
     view["locked_until_ms"] = json!(bmc.core.guard.locked_until(now).map(|until| until.0));

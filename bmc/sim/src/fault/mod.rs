@@ -82,6 +82,30 @@ pub enum Part {
     Memory,
 }
 
+/// What goes wrong with firmware updates, or what only some versions of a BMC do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum UpdateFault {
+    /// Every file is for another model.
+    OtherModel,
+    /// Every file is incomplete.
+    TruncatedFile,
+    /// No running job ends.
+    EndlessTask,
+    /// The BMC neither names nor lists the task of an update.
+    NoTask,
+    /// The BMC deletes a task as soon as it has the file. Dell's job stays.
+    TaskVanishes,
+    /// A Dell writes the file at once, and then asks for a restart in the state `UserIntervention`.
+    UserIntervention,
+    /// The network adapters cannot be read while the machine is off, as on an iLO.
+    HiddenAdapters,
+    /// The BMC closes the connection of the next update, and does not start it.
+    LostRequest,
+    /// The BMC starts the next update, and closes the connection without a response.
+    LostResponse,
+}
+
 /// One injected misbehaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
@@ -195,6 +219,21 @@ pub enum Fault {
     /// The disks of the RAID controller have a foreign configuration (RAID metadata from another
     /// controller). The BMC shows and clears that configuration as a Dell BMC does.
     ForeignDisks,
+    /// Firmware updates take an unusual course.
+    Update {
+        /// Which one.
+        problem: UpdateFault,
+    },
+    /// The BMC lists completed tasks that were no updates. Clearing the fault leaves them.
+    OldTasks {
+        /// How many.
+        count: u16,
+    },
+    /// Somebody else begins a firmware update. Clearing the fault does not end it.
+    OtherUpdate {
+        /// How long the update runs.
+        for_ms: u64,
+    },
     /// A part of the machine has failed, and the sensors report it.
     Broken {
         /// The failed part.
@@ -236,6 +275,9 @@ pub enum FaultKind {
     OneRequest,
     NoSerial,
     ForeignDisks,
+    Update,
+    OldTasks,
+    OtherUpdate,
     Broken,
 }
 
@@ -299,6 +341,9 @@ impl Fault {
             Self::OneRequest => FaultKind::OneRequest,
             Self::NoSerial => FaultKind::NoSerial,
             Self::ForeignDisks => FaultKind::ForeignDisks,
+            Self::Update { .. } => FaultKind::Update,
+            Self::OldTasks { .. } => FaultKind::OldTasks,
+            Self::OtherUpdate { .. } => FaultKind::OtherUpdate,
             Self::Broken { .. } => FaultKind::Broken,
         }
     }
@@ -347,6 +392,7 @@ impl Fault {
             Self::ResetMidBody { fraction: p } => fraction("reset-mid-body", p),
             Self::InternalError { fraction: p } => fraction("internal-error", p),
             Self::SlowMedia { for_ms } => length("slow-media", "for_ms", for_ms),
+            Self::OtherUpdate { for_ms } => length("other-update", "for_ms", for_ms),
             Self::Silent
             | Self::WrongState { .. }
             | Self::IgnoresCommands
@@ -355,6 +401,8 @@ impl Fault {
             | Self::ChangedCertificate
             | Self::OldTls
             | Self::ForeignDisks
+            | Self::Update { .. }
+            | Self::OldTasks { .. }
             | Self::OneRequest
             | Self::Broken { .. }
             | Self::NoSerial => Ok(()),

@@ -1,6 +1,6 @@
 //! The faults injected into one BMC, and their effects on its responses.
 
-use super::{FAULT_MS_MAX, Fault, FaultKind, Part, Repeated, Spread};
+use super::{FAULT_MS_MAX, Fault, FaultKind, Part, Repeated, Spread, UpdateFault};
 use crate::account::Lockout;
 use crate::random::SplitMix;
 use baton_model::env::Mono;
@@ -175,6 +175,15 @@ impl Faults {
     pub fn broken(&self) -> Option<Part> {
         self.find(|fault| match fault {
             Fault::Broken { part } => Some(part),
+            _ => None,
+        })
+    }
+
+    /// What goes wrong with firmware updates.
+    #[must_use]
+    pub fn update(&self) -> Option<UpdateFault> {
+        self.find(|fault| match fault {
+            Fault::Update { problem } => Some(problem),
             _ => None,
         })
     }

@@ -1,9 +1,10 @@
 //! The BIOS of a simulated machine: its settings, changes that are pending until the next boot, and
 //! the reset to factory defaults.
 
-use super::ROOT;
 use super::message::{RedfishResponse, Request, only_get};
+use super::{ROOT, inventory};
 use crate::core::Core;
+use crate::firmware::Component;
 use hyper::Method;
 use serde_json::{Map, Value, json};
 
@@ -90,7 +91,7 @@ impl Bios {
     fn show(&self, core: &Core, prefix: &str, mode: &str) -> Value {
         let path = format!("{prefix}{ROOT}/Systems/{}/Bios", core.personality.system);
         let resets = matches!(self.pending.as_deref(), Some((Pending::Reset, _)));
-        json!({
+        let mut shown = json!({
             "@odata.id": path,
             "@odata.type": "#Bios.v1_2_0.Bios",
             "Id": "Bios", "Name": "BIOS Settings", "AttributeRegistry": super::registry::NAME,
@@ -102,7 +103,9 @@ impl Bios {
                 "SettingsObject": {"@odata.id": format!("{path}/Settings")},
                 "SupportedApplyTimes": ["OnReset"],
             },
-        })
+        });
+        inventory::link_image(core, prefix, Component::Bios, &mut shown);
+        shown
     }
 
     fn pending_settings(

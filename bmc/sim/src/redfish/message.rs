@@ -2,6 +2,7 @@
 //! share.
 
 use super::quirks::VendorErrorResponse;
+use baton_model::env::Mono;
 use hyper::Method;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -16,6 +17,8 @@ pub struct Request<'a> {
     pub prefix: &'a str,
     /// The path after the prefix, without a query.
     pub path: &'a str,
+    /// The query, without the question mark.
+    pub query: &'a str,
     /// `X-Auth-Token`.
     pub token: Option<&'a str>,
     /// `Authorization`.
@@ -31,6 +34,12 @@ pub struct Request<'a> {
 }
 
 impl Request<'_> {
+    /// Returns the value of a query parameter.
+    pub(super) fn parameter(&self, name: &str) -> Option<&str> {
+        let mut all = self.query.split('&');
+        all.find_map(|one| one.strip_prefix(name)?.strip_prefix('='))
+    }
+
     /// Returns the body, or null if it is not JSON.
     pub(super) fn json(&self) -> Value {
         serde_json::from_slice(self.body).unwrap_or_default()
@@ -167,6 +176,13 @@ impl RedfishResponse {
     pub(super) fn vendor(error: VendorErrorResponse) -> Self {
         Self::error(error.status, error.id, error.text)
     }
+}
+
+/// Returns the BMC's date and time at `at`. Its clock begins on 1 January 2024.
+pub(super) fn date(at: Mono) -> String {
+    let seconds = i64::try_from(at.0 / 1000).unwrap_or_default();
+    let date = jiff::Timestamp::from_second(1_704_067_200 + seconds);
+    date.unwrap_or_default().to_string()
 }
 
 pub(super) fn only_get(request: &Request<'_>, body: impl FnOnce() -> Value) -> RedfishResponse {

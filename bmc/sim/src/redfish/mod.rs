@@ -10,7 +10,7 @@ mod attributes;
 mod bios;
 pub mod boot;
 mod event_log;
-pub(crate) mod firmware;
+mod inventory;
 mod jobs;
 pub mod media;
 pub mod message;
@@ -143,6 +143,9 @@ impl RedfishService {
             }
             None => rest == SESSIONS,
         };
+        if now < self.jobs.unauthorized_until {
+            return unauthorized(WRONG_LOGIN);
+        }
         if opens_sessions && request.method == Method::POST {
             return self.login(core, now, request);
         }
@@ -157,7 +160,6 @@ impl RedfishService {
             (Some(_), Some(id)) if id.len() > 1 => self.session(core, request, &id[1..]),
             (Some(recorded), _) => recorded.handle(core, now, request, caller),
             (None, _) => {
-                self.jobs.settle(core, now);
                 let response = self.jobs.handle(core, now, request, rest);
                 response.unwrap_or_else(|| self.resource(core, now, request, rest, caller))
             }
@@ -241,9 +243,9 @@ impl RedfishService {
             (
                 ("Systems", _, Some("SecureBoot")),
                 (Some("Actions"), Some("SecureBoot.ResetKeys")),
-            ) if is_system => self.reset_part(core, request, "ResetKeysType"),
+            ) if is_system => self.reset_part(core, now, request, "ResetKeysType"),
             (("Managers", _, Some("Actions")), (Some("Manager.Reset"), None)) if is_manager => {
-                self.reset_part(core, request, "ResetType")
+                self.reset_part(core, now, request, "ResetType")
             }
             (("Systems", None, None), _) => only_get(request, || {
                 collection(prefix, "ComputerSystem", "Systems", personality.system)
@@ -258,7 +260,7 @@ impl RedfishService {
                 collection(prefix, "Chassis", "Chassis", personality.chassis)
             }),
             (("Managers", _, None), (None, None)) if is_manager => {
-                only_get(request, || manager(core, prefix, self.jobs.bmc.as_deref()))
+                only_get(request, || manager(core, prefix))
             }
             (("Chassis", _, None), (None, None)) if is_chassis => self.chassis(core, now, request),
             (("Chassis", _, Some(name @ ("Thermal" | "Power"))), (None, None)) if is_chassis => {

@@ -12,7 +12,7 @@ pub(super) use raid::RaidModel;
 
 pub use models::{AMI, CISCO, HUAWEI, IDRAC9_5, IDRAC10, ILO6, SUPERMICRO_UNLICENSED};
 
-use super::quirks::{MediaBoot, RedfishQuirks, STANDARD, VendorErrorResponse};
+use super::quirks::{MediaBoot, RedfishQuirks, STANDARD, UpdateStyle, VendorErrorResponse};
 
 /// The properties and behaviour of one vendor's firmware.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,6 +148,7 @@ pub const IDRAC: Personality = Personality {
     // release note fix-extended-info-error-handling.
     quirks: RedfishQuirks {
         one_message: true,
+        updates: UpdateStyle::Dell,
         ..STANDARD
     },
 };
@@ -195,7 +196,10 @@ pub const ILO: Personality = Personality {
         id: "iLO.2.14.ServiceTemporarilyUnavailable",
         text: "The service is temporarily unavailable.",
     },
-    quirks: STANDARD,
+    quirks: RedfishQuirks {
+        updates: UpdateStyle::Hpe,
+        ..STANDARD
+    },
 };
 
 /// Supermicro X11 and later. The BMC accepts a request for the power state that the machine already
@@ -223,6 +227,7 @@ pub const SUPERMICRO: Personality = Personality {
         boot_targets: &["None", "Pxe", "Hdd", "Cd", "UsbCd", "BiosSetup", "UefiHttp"],
         media_boot: MediaBoot::Target("UsbCd"),
         mode_default: Some("Legacy"),
+        updates: UpdateStyle::Supermicro,
         ..STANDARD
     },
     ..GENERIC
@@ -237,6 +242,10 @@ pub const XCC: Personality = Personality {
     firmware: "8.88",
     iana: 19_046,
     product: 0x0100,
+    quirks: RedfishQuirks {
+        updates: UpdateStyle::Lenovo,
+        ..STANDARD
+    },
     ..GENERIC
 };
 
@@ -263,6 +272,10 @@ pub const OPENBMC: Personality = Personality {
         "On",
         "PowerCycle",
     ],
+    quirks: RedfishQuirks {
+        updates: UpdateStyle::OpenBmc,
+        ..STANDARD
+    },
     ..GENERIC
 };
 

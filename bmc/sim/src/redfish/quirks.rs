@@ -26,6 +26,60 @@ pub struct RedfishQuirks {
     pub slashes: bool,
     /// Whether `@Message.ExtendedInfo` of an error is a single object instead of a list.
     pub one_message: bool,
+    /// How the BMC updates firmware and shows its jobs.
+    pub updates: UpdateStyle,
+}
+
+/// How a vendor's BMC updates firmware and shows its jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UpdateStyle {
+    /// A task for each update, with the messages of the DMTF's registry `Update`.
+    Standard,
+    /// Each task is also a job in `JobService` and in Dell's queue, and the job outlives the task.
+    /// The BIOS and the NIC are written during the next boot. Sources:
+    /// dell/iDRAC-Redfish-Scripting, bmc-toolbox/bmclib `providers/dell`.
+    Dell,
+    /// The update service shows the progress in `Oem.Hpe.State`. Source: HPE's ilorest,
+    /// `FirmwareUpdateCommand.py`.
+    Hpe,
+    /// The task completes when the file has arrived, and names the job that writes it. The BMC does
+    /// not restart by itself. Sources: lenovo/python-redfish-lenovo `update_firmware.py`, the XCC's
+    /// REST API guide.
+    Lenovo,
+    /// Only the name of a task says what it does. Source: bmclib `providers/supermicro`.
+    Supermicro,
+    /// Takes only uploads, and checks them before it responds. A task pauses until the machine
+    /// boots, and ids begin at 0 after each restart. Source: bmcweb `update_service.hpp`,
+    /// `task.hpp`.
+    OpenBmc,
+}
+
+impl UpdateStyle {
+    /// The path of `SimpleUpdate` below the service root.
+    pub(super) const fn download_path(self) -> Option<&'static str> {
+        match self {
+            Self::OpenBmc => None,
+            _ => Some("/UpdateService/Actions/UpdateService.SimpleUpdate"),
+        }
+    }
+
+    /// `MultipartHttpPushUri` below the service root.
+    pub(super) const fn upload_path(self) -> Option<&'static str> {
+        match self {
+            Self::OpenBmc => Some("/UpdateService/update"),
+            Self::Supermicro => Some("/UpdateService/upload"),
+            _ => None,
+        }
+    }
+
+    /// Whether the BMC supports `$expand`.
+    pub(super) const fn expands(self) -> bool {
+        !matches!(self, Self::Standard | Self::OpenBmc)
+    }
+
+    pub(super) const fn has_job_service(self) -> bool {
+        matches!(self, Self::Dell | Self::Lenovo)
+    }
 }
 
 /// The Redfish resource that holds the settings for the next boot.
@@ -83,6 +137,7 @@ pub const STANDARD: RedfishQuirks = RedfishQuirks {
     managers: "ManagedBy",
     slashes: false,
     one_message: false,
+    updates: UpdateStyle::Standard,
 };
 
 /// An error response with a vendor's status, id and message.

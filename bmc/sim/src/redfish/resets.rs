@@ -3,7 +3,9 @@
 use super::RedfishService;
 use super::message::{RedfishResponse, Request};
 use super::session::Sessions;
+use crate::activity::Harm;
 use crate::core::Core;
+use baton_model::env::Mono;
 use hyper::Method;
 
 impl RedfishService {
@@ -12,6 +14,7 @@ impl RedfishService {
     pub(super) fn reset_part(
         &mut self,
         core: &mut Core,
+        now: Mono,
         request: &Request<'_>,
         parameter: &str,
     ) -> RedfishResponse {
@@ -22,6 +25,7 @@ impl RedfishService {
         match (parameter, body[parameter].as_str()) {
             ("ResetType", Some("GracefulRestart")) => {
                 core.counters.bmc_restarts += 1;
+                self.jobs.restart_bmc(core, now, Some(Harm::BmcReset));
                 self.sessions = Sessions::default();
             }
             ("ResetKeysType", Some("DeleteAllKeys")) => self.has_no_keys = true,

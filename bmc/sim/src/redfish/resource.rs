@@ -1,10 +1,11 @@
 //! The small resources of a simulated Redfish service: versions, service root, collections,
 //! manager, chassis, sessions.
 
-use super::message::{RedfishResponse, Request, only_get};
-use super::quirks::MediaBoot;
-use super::{ROOT, attributes, parts};
+use super::message::{RedfishResponse, Request, date, only_get};
+use super::quirks::{MediaBoot, UpdateStyle};
+use super::{ROOT, attributes, inventory, parts};
 use crate::core::Core;
+use crate::firmware::Component;
 use baton_model::machine::PowerReading;
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -18,7 +19,7 @@ pub(super) fn versions(request: &Request<'_>) -> RedfishResponse {
 
 pub(super) fn service_root(core: &Core, prefix: &str) -> Value {
     let at = |tail: &str| json!({"@odata.id": format!("{prefix}{ROOT}{tail}")});
-    json!({
+    let mut root = json!({
         "@odata.id": format!("{prefix}{ROOT}/"),
         "@odata.type": "#ServiceRoot.v1_9_0.ServiceRoot",
         "Id": "RootService", "Name": "Root Service", "RedfishVersion": "1.15.0",
@@ -28,7 +29,15 @@ pub(super) fn service_root(core: &Core, prefix: &str) -> Value {
         "SessionService": at("/SessionService"), "EventService": at("/EventService"),
         "UpdateService": at("/UpdateService"), "Tasks": at("/TaskService"), "Registries": at("/Registries"),
         "Links": {"Sessions": at("/SessionService/Sessions")},
-    })
+    });
+    if core.personality.quirks.updates.has_job_service() {
+        root["JobService"] = at("/JobService");
+    }
+    if core.personality.quirks.updates.expands() {
+        root["ProtocolFeaturesSupported"] =
+            json!({"ExpandQuery": {"NoLinks": true, "Levels": true, "MaxLevels": 1}});
+    }
+    root
 }
 
 pub(super) fn collection(prefix: &str, kind: &str, place: &str, id: &str) -> Value {
@@ -44,13 +53,13 @@ pub(super) fn protocols(core: &Core, prefix: &str) -> Value {
     })
 }
 
-pub(super) fn manager(core: &Core, prefix: &str, updated: Option<&str>) -> Value {
+pub(super) fn manager(core: &Core, prefix: &str) -> Value {
     let p = core.personality;
     let mut shown = json!({
         "@odata.id": format!("{prefix}{ROOT}/Managers/{}", p.manager),
         "@odata.type": "#Manager.v1_11_0.Manager",
         "Id": p.manager, "Name": "Manager", "ManagerType": "BMC",
-        "Manufacturer": p.vendor, "Model": p.model, "FirmwareVersion": updated.unwrap_or(p.firmware),
+        "Manufacturer": p.vendor, "Model": p.model, "FirmwareVersion": core.version(Component::Bmc),
         "Actions": {"#Manager.Reset": {"target": format!("{prefix}{ROOT}/Managers/{}/Actions/Manager.Reset", p.manager)}},
         "PowerState": "On", "Status": {"State": "Enabled", "Health": "OK"},
         "NetworkProtocol": {"@odata.id": format!("{prefix}{ROOT}/Managers/{}/NetworkProtocol", p.manager)},
@@ -66,6 +75,17 @@ pub(super) fn manager(core: &Core, prefix: &str, updated: Option<&str>) -> Value
         let set = json!({"@odata.id": attributes::path(core, prefix)});
         shown["Links"]["Oem"] = json!({"Dell": {"DellAttributes": [set]}});
     }
+    match p.quirks.updates {
+        UpdateStyle::Dell => {
+            let queue = format!("{prefix}{ROOT}/Managers/{}/Oem/Dell/Jobs", p.manager);
+            shown["Links"]["Oem"]["Dell"]["Jobs"] = json!({"@odata.id": queue});
+        }
+        UpdateStyle::OpenBmc | UpdateStyle::Supermicro => {
+            shown["LastResetTime"] = date(core.firmware.bmc_started).into();
+        }
+        _ => {}
+    }
+    inventory::link_image(core, prefix, Component::Bmc, &mut shown);
     shown
 }
 

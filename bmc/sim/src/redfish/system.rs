@@ -8,6 +8,7 @@ use super::resource::chassis;
 use super::{Caller, ROOT, RedfishService, parts};
 use crate::core::Core;
 use crate::fault::{FaultKind, Part};
+use crate::firmware::Component;
 use crate::journal::Outcome;
 use crate::sensors::health_of;
 use baton_model::env::Mono;
@@ -169,15 +170,7 @@ impl RedfishService {
             return RedfishResponse::empty(304).with_etag(etag);
         }
         let mut out = String::with_capacity(SYSTEM_BYTES);
-        let written = write_system(
-            &mut out,
-            core,
-            request.prefix,
-            power,
-            &self.boot,
-            &etag,
-            self.jobs.bios.as_deref(),
-        );
+        let written = write_system(&mut out, core, request.prefix, power, &self.boot, &etag);
         debug_assert!(written.is_ok(), "writing to a String cannot fail");
         let mut body = out.into_bytes();
         if core.faults.has(FaultKind::NoSerial) {
@@ -209,7 +202,6 @@ fn write_system(
     power: PowerReading,
     boot: &Boot,
     etag: &str,
-    updated: Option<&str>,
 ) -> std::fmt::Result {
     let p = core.personality;
     let number = core.number;
@@ -275,7 +267,7 @@ fn write_system(
     write!(
         out,
         r#","SecureBoot":{{"@odata.id":"{path}/SecureBoot"}},"Bios":{{"@odata.id":"{path}/Bios"}},"BiosVersion":"{}""#,
-        updated.unwrap_or(p.firmware)
+        core.version(Component::Bios)
     )?;
     for place in parts::COLLECTIONS {
         write!(out, r#","{place}":{{"@odata.id":"{path}/{place}"}}"#)?;

@@ -5,6 +5,8 @@ use super::jobs::start;
 use super::server::{Server, http_response};
 use super::world::{Machine, World};
 use super::{Calls as _, client, target};
+use baton_bmc_sim::activity::Event;
+use baton_bmc_sim::bmc::Bmc;
 use baton_bmc_sim::redfish::personality::OPENBMC;
 use baton_model::machine::{Call, CallResponse, Job, TaskState};
 use bytes::Bytes;
@@ -24,7 +26,7 @@ async fn uploading(third: u8, count: usize, file: Bytes) -> World {
             .call(
                 machine,
                 start(Job::Flash {
-                    address: "/bios-2.bin".into(),
+                    address: "/bmc-2.bin".into(),
                     targets: None,
                 }),
             )
@@ -45,7 +47,7 @@ async fn settled_state(world: &World, machine: &Machine) -> TaskState {
 
 #[tokio::test]
 async fn uploads_take_turns_block_no_read_and_have_no_effect_before_their_end() {
-    let world = uploading(71, 17, "abc".into()).await;
+    let world = uploading(71, 17, "takes_ms=123".into()).await;
     let (last, others) = world.machines.split_last().expect("machines");
     for machine in others {
         assert_eq!(settled_state(&world, machine).await, TaskState::Uploaded);
@@ -53,7 +55,7 @@ async fn uploads_take_turns_block_no_read_and_have_no_effect_before_their_end() 
     }
     assert_eq!(settled_state(&world, last).await, TaskState::Waiting);
     let task = async || {
-        let read = Call::ReadResource("/redfish/v1/TaskService/Tasks/1".into());
+        let read = Call::ReadResource("/redfish/v1/TaskService/Tasks/0".into());
         match world.call(&others[0], read).await {
             CallResponse::Resource(task) => task,
             other => panic!("{other:?}"),
@@ -66,7 +68,19 @@ async fn uploads_take_turns_block_no_read_and_have_no_effect_before_their_end() 
     world
         .call(&others[0], start(Job::FinishUpload("upload:1".into())))
         .await;
-    assert!(task().await.as_str().contains(r"\r\n\r\nabc\r\n--"));
+    assert!(!task().await.is_empty());
+    let last_event = |bmc: &mut Bmc, _| {
+        bmc.core
+            .activity
+            .after(0)
+            .last()
+            .map(|one| one.event.clone())
+    };
+    let (job, for_ms) = ("bmc-2".to_owned(), 123);
+    assert_eq!(
+        world.farm.with(others[0].number, last_event).flatten(),
+        Some(Event::JobRunning { job, for_ms })
+    );
     assert_eq!(settled_state(&world, last).await, TaskState::Uploaded);
 }
 

@@ -140,6 +140,7 @@ impl ClientConnection {
             method: &head.method,
             prefix,
             path,
+            query: head.uri.query().unwrap_or_default(),
             token: text(&X_AUTH_TOKEN),
             authorization: text(&header::AUTHORIZATION),
             if_match: text(&header::IF_MATCH),

@@ -2,7 +2,7 @@
 //! are kept.
 
 use super::super::Shared;
-use crate::redfish::firmware::duration;
+use crate::firmware::duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Empty};
 use hyper::body::Incoming;
@@ -48,9 +48,6 @@ async fn get(address: &str) -> Option<Bytes> {
 pub(super) async fn download(shared: Arc<Shared>, machine: u32, address: String) {
     let file = get(&address).await;
     if let Some(mut bmc) = shared.bmc(machine) {
-        let bmc = &mut *bmc;
-        bmc.redfish
-            .jobs
-            .fetched(&mut bmc.core, shared.now(), &address, file.as_deref());
+        bmc.fetched(shared.now(), &address, file.as_deref());
     }
 }
