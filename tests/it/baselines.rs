@@ -189,7 +189,7 @@ fn four_vendors_reach_a_baseline_although_their_conductor_dies() {
         )?;
         let mut nodes = nodes["nodes"].as_array()?.iter();
         nodes
-            .all(|node| node["conductor"] == "conductor-2" && node.to_string().contains("/Tasks/1"))
+            .all(|node| node["conductor"] == "conductor-2" && crate::firmware::has_task(node))
             .then_some(())
     });
     dev.kill(2);

@@ -3,6 +3,7 @@
 
 mod flows;
 mod transfers;
+mod vendors;
 
 use crate::browser::Browser;
 use crate::deploy::reaches;
@@ -46,6 +47,19 @@ pub(crate) fn update(dev: &Dev, components: &[&str], content: &str) -> Value {
     };
     let settings: Vec<Value> = components.iter().map(setting).collect();
     json!({"interface": "firmware", "step": "update", "args": {"settings": settings}})
+}
+
+/// Whether a node's record refers to a Redfish task or job.
+pub(crate) fn has_task(node: &Value) -> bool {
+    let info = node["driver_internal_info"].to_string();
+    info.contains("/Tasks/") || info.contains("/Jobs/")
+}
+
+/// How many firmware and RAID jobs the simulated BMC with this number has received.
+fn jobs_received(dev: &Dev, number: usize) -> usize {
+    let activity = get(dev.control(), &format!("/v1/machines/{number}/activity"));
+    let activity = activity.expect("the simulator responds").to_string();
+    activity.matches("job-received").count()
 }
 
 /// A node in the state `manageable`, and a client that is connected to a conductor other than the
@@ -106,15 +120,14 @@ impl Machine {
         serde_json::from_str(&body).expect("JSON")
     }
 
-    /// Waits until the node's `driver_internal_info` refers to the Redfish task with this number.
-    fn has_task(&self, dev: &Dev, number: u8) {
+    /// Waits until the BMC has received this many jobs, and the node's `driver_internal_info`
+    /// refers to a Redfish task or job.
+    fn has_task(&self, dev: &Dev, number: usize) {
         eventually("the task", || {
+            (jobs_received(dev, 0) >= number).then_some(())?;
             let node = get(dev.api(self.other), &format!("/v1/nodes/{}", self.name))?;
             assert_eq!(node["last_error"], Value::Null);
-            node["driver_internal_info"]
-                .to_string()
-                .contains(&format!("/Tasks/{number}"))
-                .then_some(())
+            has_task(&node).then_some(())
         });
     }
 
@@ -223,7 +236,7 @@ fn a_wrong_or_forbidden_file_never_reaches_the_bmc_and_media_are_listed() {
 
 /// Runs all firmware and RAID steps on one machine. The node's conductor is killed while the BMC
 /// runs the Redfish task with the number `task`.
-fn walk(vendor: &str, task: u8) {
+fn walk(vendor: &str, task: usize) {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--redfish", "1", "--personality", vendor]);
     let mut machine = Machine::new(&dev);
@@ -264,11 +277,7 @@ fn walk(vendor: &str, task: u8) {
     drop(browser);
     let node = machine.reaches(&dev, "manageable");
     assert_eq!(machine.updated(), 3);
-    assert_eq!(
-        machine.bmc("TaskService/Tasks/5")["TaskState"],
-        "Completed",
-        "it is the last one"
-    );
+    assert_eq!(jobs_received(&dev, 0), 5);
     let disks = &node["raid_config"]["logical_disks"];
     assert_eq!(disks[0]["is_root_volume"], true, "{disks}");
     assert_eq!(disks[1]["size_gb"], 1920, "{disks}");

@@ -298,14 +298,17 @@ impl Dev {
             .collect()
     }
 
-    /// Asserts that every power command that a machine got was caused by a user or by power sync.
-    /// Then sends SIGINT to `baton dev`, and waits until everything has stopped.
+    /// Asserts that every power command that a machine got was caused by a user or by power sync,
+    /// and that no BMC has recorded harm to its jobs. Then sends SIGINT to `baton dev`, and waits
+    /// until everything has stopped.
     pub(crate) fn stop(mut self) {
         let unexpected = asked_for::unrequested(&self);
         assert!(
             unexpected.is_empty(),
             "nobody asked for this: {unexpected:#?}"
         );
+        let counters = get(self.control(), "/v1/counters").expect("the simulator responds");
+        assert_eq!(counters["counters"]["harms"], 0, "{counters}");
         Command::new("kill")
             .args(["-INT", &self.child.id().to_string()])
             .status()

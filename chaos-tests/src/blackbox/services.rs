@@ -49,6 +49,7 @@ pub(super) struct Services {
 #[derive(Clone, Debug)]
 pub(super) struct Machine {
     pub(super) number: usize,
+    pub(super) personality: String,
     pub(super) driver: &'static str,
     pub(super) driver_info: Value,
 }
@@ -132,6 +133,7 @@ fn machine((number, shown): (usize, &Value)) -> Machine {
         });
         return Machine {
             number,
+            personality: shown["personality"].as_str().unwrap_or_default().to_owned(),
             driver: "redfish",
             driver_info: info,
         };
@@ -142,6 +144,7 @@ fn machine((number, shown): (usize, &Value)) -> Machine {
     });
     Machine {
         number,
+        personality: shown["personality"].as_str().unwrap_or_default().to_owned(),
         driver: "ipmi",
         driver_info: info,
     }

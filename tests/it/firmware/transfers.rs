@@ -1,27 +1,24 @@
 //! Conductors that die while the firmware file is being transferred to the BMC.
 
-use super::{Machine, update};
+use super::{Machine, jobs_received, update};
 use crate::support::Dev;
 
 /// Starts a firmware update, and kills the node's conductor when the node's timeline (its recent
 /// events in the admin API) contains `trigger`. Asserts that the update succeeds, and that the
-/// BMC's Redfish task with the number `tasks` completes.
-fn survives(vendor: &str, trigger: &str, tasks: u8) {
+/// BMC has received this many `jobs`.
+fn survives(vendor: &str, trigger: &str, jobs: usize) {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--redfish", "1", "--personality", vendor]);
     let mut machine = Machine::new(&dev);
     // The file is larger than the TCP buffers, so the transfer is still incomplete while the
     // simulated BMC pauses.
     let content = "pause_ms=3000 takes_ms=1".to_owned() + &" ".repeat(24 << 20);
-    machine.clean(&[update(&dev, &["nic:1"], &content)]);
+    machine.clean(&[update(&dev, &["bios"], &content)]);
     machine.sees(&dev, trigger);
     dev.kill(machine.owner);
     machine.reaches(&dev, "manageable");
     assert_eq!(machine.updated(), 1);
-    assert_eq!(
-        machine.bmc(&format!("TaskService/Tasks/{tasks}"))["TaskState"],
-        "Completed"
-    );
+    assert_eq!(jobs_received(&dev, 0), jobs);
     dev.stop();
 }
 

@@ -108,9 +108,10 @@ impl Work {
         let updated = reaches(dev, 1, &self.updated, "manageable");
         assert_eq!(updated["last_error"], Value::Null);
         assert_eq!(updated["maintenance"], false);
-        // The simulated BMC keeps only its latest task. If that is task 1, the firmware file was
-        // sent only once. The simulator fails a task if the machine is powered on, powered off or
-        // reset meanwhile, so `Completed` shows that none of these happened.
+        // The simulated BMC fails a task if the machine is powered on, powered off or reset
+        // meanwhile, so `Completed` shows that none of these happened.
+        let tasks = redfish(&updated, "TaskService/Tasks");
+        assert_eq!(tasks["Members@odata.count"], 1, "{tasks}");
         let task = redfish(&updated, "TaskService/Tasks/1");
         assert_eq!(task["TaskState"], "Completed", "{task}");
         let firmware = node(dev, 1, &format!("{}/firmware", self.updated));

@@ -1,5 +1,5 @@
-//! Checks that a firmware or RAID job is sent to the BMC at most once, and that no conductor
-//! changes the power while a job runs.
+//! Checks that a firmware or RAID job is sent to the BMC at most once, that no conductor
+//! changes the power while a job runs, and that the simulated BMC has recorded no other harm.
 //!
 //! No provisioning operation (`Flow`) of the test asks for the same job twice, so a repeated job is
 //! a violation. As an exception, baton is allowed to resend a job whose file the BMC could not
@@ -11,7 +11,20 @@ use baton_bmc_sim::activity::Event;
 use std::collections::BTreeSet;
 
 pub(super) fn check(flow: &Flow) -> Option<String> {
-    sent_twice(flow).or_else(|| switched(flow))
+    sent_twice(flow)
+        .or_else(|| switched(flow))
+        .or_else(|| harmed(flow))
+}
+
+fn harmed(flow: &Flow) -> Option<String> {
+    flow.journal
+        .events(flow.since)
+        .find_map(|(_, event)| match event {
+            Event::Harm { harm, job } => {
+                Some(format!("the BMC recorded {harm:?} for the job `{job}`"))
+            }
+            _ => None,
+        })
 }
 
 fn sent_twice(flow: &Flow) -> Option<String> {

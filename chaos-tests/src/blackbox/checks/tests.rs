@@ -5,7 +5,7 @@ use super::{active, at_rest, cleaned, jobs, networks, stays_on};
 use crate::blackbox::flows::{Flow, Interruption, Journal, Kind, NetworkChange};
 use crate::blackbox::services::{Entry, PowerActivity};
 use crate::blackbox::world::Records;
-use baton_bmc_sim::activity::{self, Device, Event};
+use baton_bmc_sim::activity::{self, Device, Event, Harm};
 use serde_json::json;
 
 /// A flow with one event each second.
@@ -119,6 +119,14 @@ fn a_job_is_sent_again_only_if_its_file_never_came_and_is_not_cut_off() {
     finds(jobs::check(&updated), "3000 ms into the job");
     updated.journal.activity.remove(1);
     finds(jobs::check(&updated), "twice");
+    let harm = Event::Harm {
+        harm: Harm::BmcReset,
+        job: job(),
+    };
+    finds(
+        jobs::check(&flow(Kind::Firmware, "manageable", vec![harm])),
+        "BmcReset",
+    );
 }
 
 #[test]

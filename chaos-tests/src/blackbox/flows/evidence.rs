@@ -101,7 +101,7 @@ impl Journal {
     pub(super) fn has_job(&self) -> bool {
         let is_busy = self.events(0).filter_map(|(at, event)| match event {
             Event::JobReceived { accepted: true, .. } => Some(true),
-            Event::JobNotFetched { .. } => Some(false),
+            Event::JobNotFetched { .. } | Event::JobScheduled { .. } => Some(false),
             Event::JobRunning { for_ms, .. } => Some(self.now < at + for_ms),
             _ => None,
         });

@@ -21,6 +21,10 @@ pub(in crate::blackbox) const TENANT: &str = "tenant";
 /// during a step.
 const STEP_MS: Ms = 500;
 
+/// The personalities of the machines, in turns. In the default fleet, the Redfish machines that run
+/// jobs are a Dell, a Lenovo, an HPE and an OpenBMC.
+const VENDORS: &str = "ilo,supermicro,openbmc,idrac,xcc";
+
 /// Whether the node of this name runs flows.
 pub(in crate::blackbox) fn is_flow_node(name: &str) -> bool {
     name.starts_with('f')
@@ -82,7 +86,7 @@ impl Fleet {
         };
         let scripts: Vec<String> = (1..=plan.members).map(script).collect();
         let options = format!(
-            "--ipmi {ipmi} --redfish {} --ipmi-port {} --redfish-port {} --personality ilo \
+            "--ipmi {ipmi} --redfish {} --ipmi-port {} --redfish-port {} --personality {VENDORS} \
              --power on --journal {} --agents {HUB} --step-ms {STEP_MS} {}",
             plan.flow_machines - ipmi,
             BMC_PORT + 50,
@@ -157,6 +161,11 @@ impl Fleet {
 impl Node {
     pub(super) fn is_redfish(&self) -> bool {
         self.machine.driver == "redfish"
+    }
+
+    /// A simulated OpenBMC has no RAID controller, and updates only the BIOS and itself.
+    pub(super) fn is_openbmc(&self) -> bool {
+        self.machine.personality == "openbmc"
     }
 
     /// Whether the node has `disable_power_off`. One node in four has it. In the default fleet of

@@ -140,6 +140,7 @@ impl Operator<'_> {
         let kinds = Kind::from_state(state).iter().copied();
         let kinds: Vec<Kind> = kinds
             .filter(|kind| self.node.is_redfish() || !kind.needs_redfish())
+            .filter(|kind| *kind != Kind::Raid || !self.node.is_openbmc())
             // A firmware or RAID job might have to power the machine off, so baton refuses such
             // jobs for a node with `disable_power_off`.
             .filter(|kind| !self.node.stays_on() || !kind.has_jobs())

@@ -80,11 +80,14 @@ impl Operator<'_> {
             drop(self.send("DELETE", "/maintenance", &Value::Null).await);
         }
         if flow.kind.has_jobs() {
-            let has_job = self.journal().await?.has_job();
-            if !has_job && self.has_lost_job(plan).await && self.break_lock().await.is_some() {
+            let journal = self.journal().await?;
+            if !journal.has_job()
+                && self.has_lost_job(plan).await
+                && self.break_lock().await.is_some()
+            {
                 flow.interruption = Some(Interruption::LostJob);
             }
-            if !has_job {
+            if !journal.jobs().any(|(_, runs)| runs.contains(&journal.now)) {
                 return Ok(());
             }
         }

@@ -66,7 +66,8 @@ impl Operator<'_> {
     /// distinguishable.
     fn firmware_step(&mut self) -> anyhow::Result<Value> {
         let parts = [("bios", "bios"), ("bmc", "bmc"), ("nic:1", "nic")];
-        let (component, part) = self.rng.pick(&parts).copied().unwrap_or(parts[0]);
+        let parts = &parts[..if self.node.is_openbmc() { 2 } else { 3 }];
+        let (component, part) = self.rng.pick(parts).copied().unwrap_or(parts[0]);
         let file = format!("{part}-9.{}.{}.bin", self.node.machine.number, self.count);
         let fleet = &self.world.fleet;
         std::fs::write(fleet.files.join(&file), format!("takes_ms={FLASH_MS}"))?;
