@@ -133,17 +133,29 @@ impl Conversation<'_> {
             .any(|(_, controller, _)| controller["SupportedRAIDTypes"].is_array());
         let mut found = Vec::new();
         for (storage, controller, collection) in candidates {
-            let types = if lists_types {
+            let types = if lists_types || limits::has_no_raid(&storage, &controller) {
                 limits::words(&controller["SupportedRAIDTypes"])
             } else {
                 limits::COMMON_TYPES.map(Into::into).into()
             };
-            if types.iter().any(|one| &**one != Volume::JBOD) {
+            if types.iter().any(|one| &**one != Volume::JBOD)
+                || self.has_raid_volume(&storage).await?
+            {
                 let read = self.read_controller(&storage, &controller, collection, types);
                 found.push(read.await?);
             }
         }
         Ok(found)
+    }
+
+    /// Whether a controller that can create no RAID volume still has one, which may hold data.
+    async fn has_raid_volume(&mut self, storage: &Value) -> Result<bool, BmcError> {
+        match self.every_member(storage, "/Volumes").await {
+            Ok(volumes) => Ok(volumes.iter().map(volume).any(|one| one.is_raid())),
+            // BMCs link to volumes that plain disk controllers do not serve.
+            Err(BmcError::Declined { .. } | BmcError::Unsupported { .. }) => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     async fn read_controller(

@@ -100,11 +100,7 @@ pub(super) fn of(
     collection: &Member,
     capabilities: &Capabilities,
 ) -> VolumeLimits {
-    let names = [&controller["Model"], &controller["Name"], &storage["Name"]];
-    let is_model = |part: &str| {
-        let mut names = names.iter().filter_map(|name| name.as_str());
-        names.any(|name| name.contains(part))
-    };
+    let is_model = |part| is_named(storage, controller, part);
     let is_preconfigured = Extensions::all(|oem| &oem.raid_preconfigured).any(is_model);
     let refusal = if is_preconfigured {
         Some("is a boot device with a fixed volume".into())
@@ -127,4 +123,22 @@ pub(super) fn of(
         volumes_max: volumes_max.and_then(|max| max.try_into().ok()),
         name_chars_max: capabilities.name_chars_max(),
     }
+}
+
+fn is_named(storage: &Value, controller: &Value, part: &str) -> bool {
+    let names = [
+        &controller["Model"],
+        &controller["Name"],
+        &storage["Name"],
+        &storage["Id"],
+    ];
+    names
+        .iter()
+        .filter_map(|name| name.as_str())
+        .any(|name| name.contains(part))
+}
+
+/// Whether the name shows a plain disk controller. Its disks are in no volume, but may hold data.
+pub(super) fn has_no_raid(storage: &Value, controller: &Value) -> bool {
+    Extensions::all(|oem| &oem.without_raid).any(|part| is_named(storage, controller, part))
 }

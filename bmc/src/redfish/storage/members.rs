@@ -75,7 +75,8 @@ fn raid_type(volume: &Value) -> Box<str> {
     ) {
         (Some("RawDevice"), _) => Volume::JBOD.into(),
         (_, Some(raid_type)) => raid_type,
-        // `NonRedundant` can be a plain disk as well as RAID 0.
+        // On one disk, `NonRedundant` can be a plain disk as well as RAID 0.
+        (Some("NonRedundant"), None) if links(volume, "/Links/Drives").len() > 1 => "RAID0".into(),
         (
             Some(
                 kind @ ("Mirrored"

@@ -77,6 +77,10 @@ fn a_volume_is_raid_only_if_its_type_says_so() {
         (json!({"VolumeType": "Mirrored"}), true),
         (json!({"VolumeType": "NonRedundant"}), false),
         (
+            json!({"VolumeType": "NonRedundant", "Links": {"Drives": [{"@odata.id": "/0"}, {"@odata.id": "/1"}]}}),
+            true,
+        ),
+        (
             json!({"VolumeType": "RawDevice", "RAIDType": "RAID0"}),
             false,
         ),

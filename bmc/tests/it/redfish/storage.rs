@@ -225,6 +225,18 @@ async fn a_controller_without_raid_types_counts_only_if_no_other_has_them() {
 }
 
 #[tokio::test]
+async fn a_raid_volume_is_shown_on_any_controller_and_a_plain_controller_gets_none() {
+    let plain = |id: &str| json!({"Id": id, "StorageControllers": [{}], "Volumes": link("/used")});
+    let used = |volume| json!({"/a": plain("a"), "/used": {"Members": [link("/volume")]}, "/volume": volume});
+    let found = read_fake(used(json!({"RAIDType": "RAID1"}))).await.unwrap();
+    assert_eq!((found[0].volumes.len(), found[0].types.len()), (1, 0));
+    let found = read_fake(json!({"/a": plain("AHCI.Embedded.1-1"), "/b": plain("b"), "/used": {}}))
+        .await
+        .unwrap();
+    assert_eq!((found.len(), &*found[0].id), (1, "b"));
+}
+
+#[tokio::test]
 async fn a_controller_is_taken_at_its_word() {
     let first = async |changes| read_fake(changes).await.unwrap().remove(0);
     let found = first(json!({"/volumes": {"Allow": "GET, HEAD"}})).await;

@@ -33,6 +33,8 @@ struct Contents {
     raid: bool,
     permanent: bool,
     unknown: bool,
+    /// A RAID volume of the controller does not say which disks it is on.
+    unplaced: bool,
 }
 
 /// Whether `volume` is on the disk, or could be because it lists none of the controller's disks.
@@ -52,6 +54,7 @@ impl<'a> Slot<'a> {
             contents.jbod |= volume.is_jbod();
             contents.raid |= volume.is_raid();
             contents.permanent |= volume.is_raid() && volume.is_permanent;
+            contents.unplaced |= volume.is_raid() && !volume.drives.contains(&drive.path);
             contents.unknown |= volume.raid_type.is_empty();
         }
         Self {
@@ -207,7 +210,12 @@ impl<'a> Search<'a> {
         };
         let mut lists = Vec::new();
         if disk.physical_disks.is_empty() {
-            for group in &self.groups {
+            let mut groups = Vec::from_iter(&self.groups);
+            if pass == Pass::Any {
+                // Leave the large disks for the volumes that need them.
+                groups.sort_by_key(|group| self.slots[group[0]].drive.bytes);
+            }
+            for group in groups {
                 if pass == Pass::Any {
                     let mut usable: Vec<usize> = group.iter().copied().filter(usable).collect();
                     let arrays = self.placed.iter().map(|one| &one.slots);
@@ -278,6 +286,9 @@ impl<'a> Search<'a> {
             Some("is in a volume without a RAID level")
         } else if contents.permanent {
             Some("is in a volume that cannot be deleted")
+        } else if contents.unplaced && !disk.physical_disks.is_empty() && !disk.is_skipped {
+            // Only the volumes on the named disks may be deleted.
+            Some("may be in a volume that lists no disks")
         } else if contents.raid && !self.deletes && !disk.is_skipped {
             // For a skipped logical disk, the volume can be the one that an earlier step made.
             Some("is in a volume")

@@ -222,3 +222,26 @@ fn a_search_with_too_many_combinations_ends() {
     let error = replace(&disks, &[hardware(0, &[400; 240], 1)]);
     assert!(error.contains("to leave fewer combinations"), "{error}");
 }
+
+#[test]
+fn a_volume_that_may_be_on_other_disks_than_the_named_ones_stays() {
+    let mut found = hardware(0, &[400; 4], 1);
+    found.volumes[0].drives.clear();
+    let named = json!({"controller": "c0", "physical_disks": ["d2", "d3"]});
+    let result = replace(&[mirror(100, named)], &[found]);
+    assert!(
+        result.contains("may be in a volume that lists no disks"),
+        "{result}"
+    );
+}
+
+#[test]
+fn the_only_large_disks_are_kept_for_the_last_of_many_volumes() {
+    let mut sizes = vec![3576; 2];
+    sizes.extend([447; 22]);
+    let mut disks = vec![mirror(100, json!({}))];
+    disks.extend(vec![json!({"raid_level": "0", "size_gb": 100}); 8]);
+    disks.push(mirror(3000, json!({})));
+    let result = replace(&disks, &[hardware(0, &sizes, 0)]);
+    assert!(result.contains("/c0/d0/c0/d1=3000"), "{result}");
+}
