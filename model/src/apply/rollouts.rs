@@ -91,7 +91,10 @@ impl Entry<'_> {
         self.state.rollouts_mut().put_machine(Machine {
             stage,
             since: self.at,
-            error: machine.error.or(error),
+            error: match (machine.error, error) {
+                (Some(first), Some(second)) => Some(format!("{first}; then: {second:.200}").into()),
+                (first, second) => first.or(second),
+            },
             ..machine
         });
         self.touch(Change::RolloutMachine(id));

@@ -20,6 +20,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// node ends an operation that hangs, so only a `hold` step that nobody ends reaches this limit.
 pub(super) const STAGE_HOURS_MAX: u64 = 24;
 
+/// How long a request for the runbook takes, unless it is blocked, for example by the limit on
+/// concurrent cleanings. A blocked machine must not begin after its rollout has stopped.
+pub(super) const START_MS_MAX: u64 = 10_000;
+
 /// The length of a stored error. With it, the errors of the largest rollout fit into a response of
 /// 16 MiB. The node's `last_error` has the whole text.
 const ERROR_CHARS_MAX: usize = 600;
@@ -129,6 +133,7 @@ fn act(
     check(state, rollout, machine, node)?;
     let request = |body| Ok(Action::Request(machine.id.request(machine.stage), body));
     let found = node.provision_state;
+    let is_blocked = now.0.saturating_sub(machine.since.0) > START_MS_MAX;
     let wait = || {
         if now.0.saturating_sub(machine.since.0) > STAGE_HOURS_MAX * 3_600_000 {
             return Err(format!("timed out after {STAGE_HOURS_MAX} hours: {found}"));
@@ -142,6 +147,9 @@ fn act(
     match machine.stage {
         Stage::Comparing => Ok(Action::Compare { read: false }),
         Stage::Managing => request(json!({"target": "manage"})),
+        Stage::Starting if is_blocked && state.rollouts().status(rollout) != Status::Running => {
+            Err("skipped: the rollout was halted before the runbook could begin".to_owned())
+        }
         Stage::Starting => {
             let verb = if found == Active { "service" } else { "clean" };
             request(json!({"target": verb, "runbook": rollout.settings.runbook}))
@@ -180,11 +188,17 @@ pub(crate) fn check(
     let expected = match machine.stage {
         Stage::Comparing | Stage::Managing => machine.selected.state,
         Stage::Starting => around_runbook(machine),
+        Stage::Returning if node.provision_state != Manageable || node.maintenance => {
+            return Err("it was not provided again, because somebody else has changed its state");
+        }
         _ => return Ok(()),
     };
     let (id, revision) = rollout.settings.confirmed;
     let runbook = state.objects().get(Kind::Runbook, id);
+    // An active node may have been deployed again, for another user.
+    let has_moved = node.provision_updated_at > Some(rollout.created_at);
     if node.provision_state != expected
+        || expected == Active && has_moved
         || node.maintenance
         || node.protected && !machine.selected.protected
     {

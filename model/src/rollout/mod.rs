@@ -155,7 +155,7 @@ pub struct Machine {
     pub stage: Stage,
     /// When the stage began.
     pub since: WallMs,
-    /// The first failure. A machine with an error can still be returning to `available`.
+    /// The failure. A machine with an error can still be returning to `available`.
     pub error: Option<Box<str>>,
 }
 

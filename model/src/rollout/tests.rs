@@ -1,7 +1,7 @@
 //! Runs rollouts with the real `apply` and a fake conductor of the nodes, and interrupts the driver
 //! at each of its effects.
 
-use super::decide::{self, Action, Comparison, STAGE_HOURS_MAX};
+use super::decide::{self, Action, Comparison, STAGE_HOURS_MAX, START_MS_MAX};
 use super::*;
 use crate::apply::apply;
 use crate::command::{
@@ -485,4 +485,43 @@ fn old_rollouts_are_removed_and_running_ones_are_not() {
         assert_eq!(rollouts.machines.len(), size * count);
     }
     assert!(world.create(&[template; 2], 1, 0).contains("listed twice"));
+}
+
+#[test]
+fn a_blocked_machine_does_not_begin_after_a_pause_and_stays_with_its_technician() {
+    let mut world = World::new(1, &[(Available, Hardware::Good); 2]);
+    world.create_for_all(1, 9);
+    while world.machines()[0].stage != Stage::Starting {
+        world.deliver(world.effects().remove(0));
+    }
+    world.order(Order::Pause);
+    world.index += START_MS_MAX + 1;
+    world.deliver(world.effects().remove(0));
+    let node = world.selected[0].node;
+    let edits = vec![NodeEdit::Maintenance {
+        on: true,
+        reason: None,
+    }];
+    world.run(Command::NodeEdit(EditNode {
+        node,
+        expect: None,
+        edits,
+    }));
+    world.drive(None);
+    let error = world.machines().remove(0).error.unwrap();
+    assert!(
+        error.contains("halted") && error.contains("not provided again"),
+        "{error}"
+    );
+    assert_eq!((world.state_of(node), world.runs.len()), (Manageable, 0));
+}
+
+#[test]
+fn a_node_that_was_deployed_again_is_not_serviced() {
+    let mut world = World::new(1, &[(Active, Hardware::Good)]);
+    world.create_for_all(1, 0);
+    let node = world.selected[0].node;
+    assert!(world.act(node, vec![by(Verb::Rebuild), by(Verb::Done)]));
+    world.drive(None);
+    assert_eq!((world.state_of(node), world.runs.len()), (Active, 0));
 }

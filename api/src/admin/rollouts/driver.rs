@@ -12,9 +12,10 @@ use baton_model::ids::ConductorId;
 use baton_model::node::edit::Refused;
 use baton_model::port::node::NodeError;
 use baton_model::rollout::decide::{self, Action};
-use baton_model::rollout::{Machine, MachineId, RolloutCommand};
+use baton_model::rollout::{Machine, MachineId, RolloutCommand, Stage};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
@@ -66,22 +67,36 @@ impl Driver {
     pub(in crate::admin) async fn run(self) {
         let me = self.admin.ports.cluster.report().me;
         let mut tasks = JoinSet::new();
-        let mut followed = BTreeMap::<MachineId, AbortHandle>::new();
+        // Each machine's task, and its flag that says whether the machine's BMC is failing.
+        let mut followed = BTreeMap::<MachineId, (AbortHandle, Arc<AtomicBool>)>::new();
         loop {
             while tasks.try_join_next().is_some() {}
             // A task that has panicked is started again too.
-            followed.retain(|_, task| !task.is_finished());
+            followed.retain(|_, (task, _)| !task.is_finished());
             let Some((starts, in_progress)) = self.pending(me) else {
                 tasks.abort_all();
                 sleep(POLL_INTERVAL).await;
                 continue;
             };
             for id in in_progress {
-                let follow = || tasks.spawn(self.clone().follow(id));
-                followed.entry(id).or_insert_with(follow);
+                followed.entry(id).or_insert_with(|| {
+                    let is_failing = Arc::<AtomicBool>::default();
+                    (
+                        tasks.spawn(self.clone().follow(id, Arc::clone(&is_failing))),
+                        is_failing,
+                    )
+                });
             }
+            // If the runbook has broken a BMC, no other machine may get it while that is retried.
+            let failing = followed
+                .iter()
+                .filter(|(_, (_, is_failing))| is_failing.load(Relaxed));
+            let failing: Vec<u32> = failing.map(|(id, _)| id.rollout).collect();
             for command in starts {
-                self.propose(command).await;
+                if !matches!(&command, RolloutCommand::Start { rollout, .. } if failing.contains(rollout))
+                {
+                    self.propose(command).await;
+                }
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -112,13 +127,15 @@ impl Driver {
     }
 
     /// Acts for one machine until it has finished.
-    async fn follow(self, id: MachineId) {
+    async fn follow(self, id: MachineId, is_failing: Arc<AtomicBool>) {
         let ports = &self.admin.ports;
         let next = || decide::next(&ports.state.read(), id, ports.env.clock.wall());
         let mut retries = Retries::default();
         while let Some((machine, action)) = next() {
             let began = Instant::now();
-            let command = match Box::pin(self.perform(&machine, action)).await {
+            let result = Box::pin(self.perform(&machine, action)).await;
+            is_failing.store(result.is_err() && machine.stage == Stage::Running, Relaxed);
+            let command = match result {
                 Ok(command) => command,
                 Err(error) if retries.allow(error.status, began.elapsed()) => {
                     sleep(RETRY_INTERVAL).await;
