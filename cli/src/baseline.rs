@@ -19,6 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Number of BMCs that are read concurrently, the same as the default of `baton power --at-once`.
 const READS_AT_ONCE: usize = 50;
 
+/// Timeout for reading one BMC, for which its conductor allows two minutes.
+const READ_LIMIT: std::time::Duration = std::time::Duration::from_secs(150);
+
 /// Arguments of `baton baseline`.
 #[derive(Debug, clap::Args)]
 pub struct BaselineArgs {
@@ -127,7 +130,11 @@ impl AdminClient {
 
     async fn read_firmware(&self, node: &Node) -> Result<(), ClientError> {
         let path = format!("/admin/v1/nodes/{}/firmware/read", node.name);
-        self.post(&path, json!({})).await.map(drop)
+        let (status, body) = self
+            .client
+            .post_within(READ_LIMIT, &path, &json!({}))
+            .await?;
+        self.checked(status, body).map(drop)
     }
 
     /// Prints the differences and, with `--apply`, applies the baseline.

@@ -25,8 +25,8 @@ pub struct DryRunArgs {
     /// Node names or patterns, such as `rack1-*`, and filters, such as `state=manageable`.
     #[arg(value_name = "SELECTOR", required = true, add = ArgValueCompleter::new(names))]
     select: Vec<String>,
-    /// The steps, as for `baremetal node clean`: JSON text, a JSON file, or `-` for standard input.
-    /// Default: `raid.create_configuration` with `delete_existing`, for each node's
+    /// The steps, as for `baremetal node clean`: JSON text, a JSON or YAML file, or `-` for
+    /// standard input. Default: `raid.create_configuration` with `delete_existing`, for each node's
     /// `target_raid_config`.
     #[arg(long, value_name = "STEPS", conflicts_with_all = ["service_steps", "runbook"])]
     clean_steps: Option<String>,

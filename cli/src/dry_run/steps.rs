@@ -32,8 +32,20 @@ fn read(input: impl Read, source: &str) -> Result<Value, ClientError> {
         return Err(ClientError::new(format!("{source} is larger than 1 MiB")));
     }
     let text = decode(&bytes).ok_or_else(|| ClientError::new(format!("{source} is not text")))?;
-    let steps = serde_json::from_str(text.trim_start_matches('\u{feff}'));
-    match steps.map_err(ClientError::because(format!("{source} is not JSON")))? {
+    let text = text.trim_start_matches('\u{feff}');
+    let steps = if text.trim_start().starts_with(['[', '{']) {
+        serde_json::from_str(text).map_err(ClientError::because(format!("{source} is not JSON")))?
+    } else {
+        // The parser's message quotes the input, which can contain a password.
+        serde_saphyr::from_str(text).map_err(|error| {
+            let line = error.location().map(|at| format!(" at line {}", at.line()));
+            ClientError::new(format!(
+                "{source} is neither JSON nor YAML{}",
+                line.unwrap_or_default()
+            ))
+        })?
+    };
+    match steps {
         steps @ Value::Array(_) => Ok(steps),
         _ => Err(ClientError::new(format!(
             "{source} is not a JSON list; put the steps between [ and ]"
@@ -82,12 +94,15 @@ mod tests {
             }
         }
         assert_eq!(load(&format!(" {plain}")).unwrap(), steps);
+        let yaml = "- step: wait\r\n  args:\r\n    note: größer\r\n";
+        assert_eq!(load_file(yaml.as_bytes()), Ok(steps));
     }
 
     #[test]
     fn wrong_input_is_refused_with_its_cause() {
         for (bytes, cause) in [
-            (b"- step: wait".to_vec(), "is not JSON"),
+            (b"[step: wait".to_vec(), "is not JSON"),
+            (b"- a: b\nc: d".to_vec(), "neither JSON nor YAML at line 2"),
             (br#"{"step": "wait"}"#.to_vec(), "is not a JSON list"),
             (vec![0x80], "is not text"),
             (vec![b' '; 2 << 20], "larger than 1 MiB"),
