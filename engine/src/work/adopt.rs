@@ -1,9 +1,10 @@
 //! Adoption, which takes a node from `adopting` to `active`. It changes neither the power state nor
 //! the disks of the machine.
 
-use super::{LockEntry, Next, NodeView, WorkKind, agent, by};
+use super::{LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
 use baton_model::hardware::{DeployInterface, Slot, Validation, fake, validate};
 use baton_model::machine::{CallResponse, Network};
+use baton_model::node::edit::Refused;
 use baton_model::node::power::PowerCause;
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk;
@@ -13,6 +14,10 @@ use baton_model::node::record::NodeRecord;
 pub(super) struct Adopt;
 
 impl WorkKind for Adopt {
+    fn check(&self, _: &NodeRecord, _: Rules) -> Result<(), Refused> {
+        Ok(())
+    }
+
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
         LockEntry::provision(agent::revoke(view))
     }

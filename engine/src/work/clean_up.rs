@@ -7,10 +7,11 @@
 //! and volumes is retried until it succeeds.
 
 use super::early_end::POWER_UNKNOWN;
-use super::{Action, LockEntry, Next, NodeView, WorkKind, agent, by};
+use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
 use baton_model::command::NodeChange;
 use baton_model::machine::{Call, CallResponse};
 use baton_model::node::cleanup;
+use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
@@ -55,6 +56,10 @@ fn machine_actions(view: NodeView<'_>) -> Vec<Action> {
 }
 
 impl WorkKind for CleanUp {
+    fn check(&self, _: &NodeRecord, _: Rules) -> Result<(), Refused> {
+        Ok(())
+    }
+
     fn lock_entry(&self, _: NodeView<'_>) -> LockEntry {
         LockEntry::new(LIMIT, Vec::new())
     }

@@ -66,9 +66,7 @@ const BMC_OUTAGE_MAX: Duration = Duration::from_secs(600);
 pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     /// Checks whether the node can do this work, and returns Ironic's error if not. Called when a
     /// request arrives, and again just before the work takes the lock.
-    fn check(&self, _: &NodeRecord, _: Rules) -> Result<(), Refused> {
-        Ok(())
-    }
+    fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused>;
 
     /// Returns the contents of the Raft entry that takes the lock.
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry;

@@ -1,8 +1,9 @@
 //! Verification, which takes a node from `enroll` to `manageable`. It checks that the BMC responds.
 
-use super::{Action, ActionResponse, LockEntry, Next, NodeView, WorkKind, by};
+use super::{Action, ActionResponse, LockEntry, Next, NodeView, Rules, WorkKind, by};
 use baton_model::hardware::{PowerDriver, Slot, fake};
 use baton_model::machine::{Call, CallResponse, PowerReading};
+use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
@@ -19,6 +20,10 @@ fn done(view: NodeView<'_>, state: Option<PowerState>) -> Next {
 }
 
 impl WorkKind for Verify {
+    fn check(&self, _: &NodeRecord, _: Rules) -> Result<(), Refused> {
+        Ok(())
+    }
+
     fn lock_entry(&self, _: NodeView<'_>) -> LockEntry {
         LockEntry::provision(Vec::new())
     }
