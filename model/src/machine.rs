@@ -34,14 +34,13 @@ pub use error::{BmcError, ErrorClass};
 pub use event_log::{LOG_ENTRIES_MAX, LogAlarm, LogEntry, LogPart, LogReport, LogSource};
 pub use health::Health;
 pub use indicator::{Component, Indicator, IndicatorState};
-pub use job::{
-    Controller, Drive, FirmwareFile, FirmwareInventory, FirmwareSource, Job, NewVolume, Receipt,
-    Volume,
-};
+pub use job::{Controller, Drive, FirmwareFile, FirmwareSource, Job, NewVolume, Receipt, Volume};
 pub use job::{SizeRule, VolumeLimits};
 pub use power::{PowerAction, PowerReading};
 pub use provision::{Network, ProvisionCall, ProvisionError, Tenant, WebCall};
-pub use response::{BmcIdentity, CallResponse, Findings, FoundPort, Inventory, PowerRead};
+pub use response::{
+    BmcIdentity, CallResponse, Findings, FirmwareInventory, FoundPort, Inventory, PowerRead,
+};
 pub use sensor::{
     Measure, Peaks, Sensor, SensorCounts, SensorDigest, SensorId, SensorKind, SensorPart,
     SensorReport, SensorSource, Unit,

@@ -8,10 +8,10 @@ use crate::vendor::Extensions;
 use baton_model::machine::{BmcError, FirmwareInventory};
 use hyper::Uri;
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Maximum length of the joined versions of the parts with one name. A GB200 gives all its 30 parts
-/// the same name, and their distinct versions take 300 bytes.
+/// the same name, and their versions take 600 bytes.
 const VERSIONS_BYTES_MAX: usize = 2048;
 /// Maximum number of part names, which are stored in the node record during an update. A
 /// Supermicro with eight GPUs has fewer than 100.
@@ -41,7 +41,7 @@ impl Conversation<'_> {
             None => Vec::new(),
         };
         // The parts are keyed by name, because the ids of Dell and OpenBMC change with the version.
-        let (mut parts, mut bios) = (BTreeMap::<String, BTreeSet<Box<str>>>::new(), None);
+        let (mut parts, mut bios) = (BTreeMap::<String, Vec<Box<str>>>::new(), None);
         for (path, entry) in entries.into_iter().filter(|(path, _)| !is_inactive(path)) {
             let part = match self.expanded(&path, entry).await {
                 // One broken part must not prevent the update of all others.
@@ -53,14 +53,18 @@ impl Conversation<'_> {
             }
             if let Some(version) = decode::text(&part, "Version") {
                 let name = decode::text(&part, "Name").unwrap_or_default();
-                parts.entry(name.into()).or_default().insert(version);
+                parts.entry(name.into()).or_default().push(version);
             }
         }
-        let parts = parts.into_iter().take(NAMES_MAX).map(|(name, versions)| {
-            let mut versions = Vec::from_iter(versions).join(", ");
-            versions.truncate(versions.floor_char_boundary(VERSIONS_BYTES_MAX));
-            (name, versions)
-        });
+        let parts = parts
+            .into_iter()
+            .take(NAMES_MAX)
+            .map(|(name, mut versions)| {
+                versions.sort();
+                let mut versions = versions.join(", ");
+                versions.truncate(versions.floor_char_boundary(VERSIONS_BYTES_MAX));
+                (name, versions)
+            });
         let parts = parts.collect();
         let system = self.read_system().await?;
         let needs_target = !self.default_upload_targets(&system).await?.is_empty();

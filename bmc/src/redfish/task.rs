@@ -79,7 +79,10 @@ fn outcome(resource: &Value, is_completed: bool) -> (TaskState, Option<&Value>) 
     let is_critical = |one: &Value, keys: [&str; 2]| keys.iter().any(|key| one[key] == "Critical");
     let failure = find(messages, |oem| &oem.jobs.failed).or_else(|| {
         let mut all = messages.iter();
-        all.rfind(|one| is_critical(one, ["Severity", "MessageSeverity"]))
+        all.rfind(|one| {
+            is_critical(one, ["Severity", "MessageSeverity"])
+                && message_id(one) != Some("TaskAborted")
+        })
     });
     let has_succeeded =
         is_completed && failure.is_none() && !is_critical(resource, ["TaskStatus", "JobStatus"]);
@@ -92,9 +95,7 @@ fn outcome(resource: &Value, is_completed: bool) -> (TaskState, Option<&Value>) 
     let same = find(messages, |oem| &oem.jobs.same_version);
     match messages.iter().find(|one| is_not_fetched(one)) {
         // NVIDIA aborts the task if it has skipped all parts.
-        _ if same.is_some() && !has_written && find(messages, |oem| &oem.jobs.failed).is_none() => {
-            (TaskState::Skipped, same)
-        }
+        _ if same.is_some() && !has_written && failure.is_none() => (TaskState::Skipped, same),
         _ if has_succeeded => (TaskState::Done, None),
         Some(not_fetched) => (TaskState::NotReceived, Some(not_fetched)),
         None => (TaskState::Failed, failure),
@@ -121,6 +122,8 @@ pub(super) fn task(resource: &Value) -> Option<Task> {
         "New" | "Starting" | "Pending" | "Scheduled" | "UserIntervention" | "PendingActivation"
         | "RebootPending" => (TaskState::Waiting, None),
         "Stopping" | "Suspended" if wants_restart => (TaskState::Waiting, None),
+        // Lenovo's tools and bmclib take this as an end, although the standard lets a task resume.
+        "Suspended" => outcome(resource, false),
         _ => (TaskState::Running, None),
     };
     let messages = messages(resource);

@@ -28,12 +28,13 @@ fn last_segment(path: &Uri) -> &str {
 
 fn listed(path: &Uri, start_time: &Value, task: Task) -> ListedTask {
     // Only ids that are numbers get reused. Dell's are not, and its `StartTime` changes.
-    let is_reused = last_segment(path).bytes().all(|byte| byte.is_ascii_digit());
-    let start_time = start_time.as_str().filter(|_| is_reused);
+    let is_number = last_segment(path).bytes().all(|byte| byte.is_ascii_digit());
+    let start_time = start_time.as_str().filter(|_| is_number);
     let hash = Sha256::digest(format!("{path} {}", start_time.unwrap_or_default()));
     ListedTask {
         fingerprint: u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]),
         path: path.path().into(),
+        is_reused: false,
         task,
     }
 }
@@ -122,7 +123,10 @@ impl Conversation<'_> {
             let mut states = Extensions::all(|oem| &oem.jobs.update_states);
             if let Some(word) = states.find_map(|pointer| service.pointer(pointer)?.as_str()) {
                 let task = update_state(word).map(|task| self.for_this_bmc(task));
-                let task = task.map(|task| listed(&path, &Value::Null, task));
+                let task = task.map(|task| ListedTask {
+                    is_reused: true,
+                    ..listed(&path, &Value::Null, task)
+                });
                 found.get_or_insert_default().extend(task);
             }
         }

@@ -103,19 +103,6 @@ pub struct FirmwareFile {
     pub sha256: Box<str>,
 }
 
-/// What the BMC reports about the firmware that it can update.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct FirmwareInventory {
-    /// The same as the response to `ReadFirmware`.
-    pub findings: super::Findings,
-    /// The running versions in Redfish's `FirmwareInventory`, by the name of the part. The versions
-    /// of parts with the same name are joined.
-    pub parts: std::collections::BTreeMap<String, String>,
-    /// The path that `Targets` has to name for a BIOS, on a BMC that takes any other file as its
-    /// own firmware. Such a BMC needs the machine to be off while it writes the BIOS.
-    pub bios_target: Option<Box<str>>,
-}
-
 /// A RAID controller.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Controller {

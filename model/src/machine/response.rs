@@ -8,13 +8,14 @@ use super::call::BmcSession;
 use super::event_log::LogPart;
 use super::health::Health;
 use super::indicator::Indicator;
-use super::job::{Controller, FirmwareFile, FirmwareInventory, Receipt};
+use super::job::{Controller, FirmwareFile, Receipt};
 use super::power::PowerReading;
 use super::sensor::{SensorPart, SensorReport};
 use super::task::{ListedTask, Task};
 use crate::json::Json;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The successful result of a [`Call`](super::Call).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -144,6 +145,19 @@ pub struct Findings {
     pub reset_pending: bool,
     /// Firmware components; `None` if the BMC reports none.
     pub firmware: Option<Json>,
+}
+
+/// What the BMC reports about the firmware that it can update.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct FirmwareInventory {
+    /// The same as the response to `ReadFirmware`.
+    pub findings: Findings,
+    /// The running versions in Redfish's `FirmwareInventory`, by the name of the part. The versions
+    /// of parts with the same name are sorted, and joined with `, `.
+    pub parts: BTreeMap<String, String>,
+    /// The path that `Targets` has to name for a BIOS, on a BMC that takes any other file as its
+    /// own firmware. Such a BMC needs the machine to be off while it writes the BIOS.
+    pub bios_target: Option<Box<str>>,
 }
 
 /// A network port of a machine.

@@ -61,6 +61,8 @@ pub struct ListedTask {
     pub fingerprint: u32,
     /// The Redfish path.
     pub path: Box<str>,
+    /// Whether the BMC shows each update in this same entry, as HPE does in its update service.
+    pub is_reused: bool,
     /// The status.
     pub task: Task,
 }

@@ -111,6 +111,9 @@ pub struct CurrentJob {
     /// may belong to the job.
     #[serde(default)]
     pub earlier_tasks: Option<Vec<u32>>,
+    /// How often `receipt` was changed to a job to which a task has handed its work.
+    #[serde(default)]
+    pub handovers: u8,
     /// Whether the task in `receipt` no longer exists.
     #[serde(default)]
     pub is_task_gone: bool,

@@ -75,7 +75,8 @@ impl Files {
             .map_err(|why| ProvisionError::permanent(format!("url of the firmware: {why}")))?;
         let stored = self.boots.file(&file).await;
         stored.map_err(|error| match &error {
-            // A web server that restarts, or is overloaded by a rollout, must not fail each machine.
+            // A web server that restarts, or is overloaded by a rollout, must not fail each
+            // machine.
             BootError::Web(web)
                 if web.is_interrupted || matches!(web.status, Some(429 | 502..=504)) =>
             {

@@ -8,7 +8,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use serde_json::json;
 
-const FAILED: [&str; 6] = [
+const FAILED: [&str; 7] = [
+    "Suspended",
     "Interrupted",
     "CompletedWithErrors",
     "Exception",
@@ -41,7 +42,8 @@ proptest! {
         let is_completed = word == Some("Completed");
         let is_critical = resource["TaskStatus"] == "Critical"
             || messages(&resource).iter().any(|one| message_id(one) == Some("TransferFailed"));
-        let has_failed = word.is_some_and(|word| FAILED.contains(&word)) || is_completed && is_critical;
+        let is_paused = word == Some("Suspended") && wants_restart(&resource, "Suspended");
+        let has_failed = word.is_some_and(|word| FAILED.contains(&word)) && !is_paused || is_completed && is_critical;
         prop_assert_eq!(state == Some(TaskState::Done), is_completed && !is_critical);
         prop_assert_eq!(matches!(state, Some(TaskState::Failed | TaskState::NotReceived)), has_failed);
     }

@@ -88,6 +88,12 @@ async fn each_way_to_report_an_outcome_or_ask_for_a_restart_is_understood() {
             Failed,
             false,
         ),
+        (said("Suspended", "Base.1.0.GeneralError"), Failed, false),
+        (
+            json!({"TaskState": "Exception", "Messages": [{"MessageId": "ComponentUpdateSkipped"}, {"MessageId": "ResourceErrorsDetected"}]}),
+            Failed,
+            false,
+        ),
         (text("Reboot the server."), Waiting, true),
         (
             text("Do a virtual AC cycle; a reboot does not help."),

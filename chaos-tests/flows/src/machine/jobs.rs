@@ -2,8 +2,8 @@
 //!
 //! After the BMC has accepted a job, the job spends some time writing to the hardware. New BIOS
 //! firmware takes effect at the next boot. The RAID controller can be set to stage its jobs, as
-//! Dell's controllers do: RAID jobs then begin only at the next boot. [`Vendor`] selects how the BMC
-//! reports its jobs.
+//! Dell's controllers do: RAID jobs then begin only at the next boot. [`Vendor`] selects how the
+//! BMC reports its jobs.
 
 use super::Machine;
 use baton_model::env::Mono;
@@ -146,6 +146,7 @@ impl Jobs {
             let path = format!("job/{fingerprint}");
             ListedTask {
                 fingerprint,
+                is_reused: false,
                 task: self.task(&path),
                 path: path.into(),
             }

@@ -310,8 +310,8 @@ fn after_takeover(world: &World) -> Promise {
 }
 
 /// Returns the promise for a call whose response is lost. baton retries the call and the flow
-/// completes, with two exceptions: a BMC command that must not run twice and has no task, and the rescue command,
-/// after which the agent no longer responds.
+/// completes, with two exceptions: a BMC command that must not run twice and has no task, and the
+/// rescue command, after which the agent no longer responds.
 fn after_lost_response(call: &Call, has_arrived: bool) -> Promise {
     match call {
         Call::Send {

@@ -7,6 +7,8 @@ use baton_model::machine::TaskState;
 use serde_json::{Value, json};
 
 const MINUTE: Duration = Duration::from_secs(60);
+/// The fingerprint of the entry in which an HPE shows each update.
+const UPDATE_SERVICE: u32 = 99;
 const FLASH: &str = "update firmware";
 const WITH_RESTART: [&str; 3] = [FLASH, "power off", "power on"];
 
@@ -15,6 +17,7 @@ impl World {
     fn lists(&mut self, tasks: &[(u32, TaskState)]) {
         let tasks = tasks.iter().map(|&(fingerprint, state)| ListedTask {
             fingerprint,
+            is_reused: fingerprint == UPDATE_SERVICE,
             path: format!("/Tasks/{fingerprint}").into(),
             task: Task::new(state, "its words"),
         });
@@ -105,7 +108,7 @@ fn a_bmc_that_has_restarted_proves_nothing_by_its_empty_list() {
 fn the_outcome_of_an_earlier_update_is_not_taken_for_this_one() {
     for stale in [TaskState::Done, TaskState::Failed] {
         let mut world = machine();
-        world.lists(&[(1, stale)]);
+        world.lists(&[(UPDATE_SERVICE, stale)]);
         world.cleans_by(&update());
         world.advance(MINUTE * 2);
         assert_eq!(
@@ -113,7 +116,7 @@ fn the_outcome_of_an_earlier_update_is_not_taken_for_this_one() {
             (ProvisionState::Cleaning, vec![FLASH])
         );
         for state in [TaskState::Running, TaskState::Done] {
-            world.lists(&[(1, state)]);
+            world.lists(&[(UPDATE_SERVICE, state)]);
             world.advance(MINUTE);
         }
         assert_eq!(world.operations(), WITH_RESTART);
@@ -161,6 +164,8 @@ fn a_component_without_a_version_is_verified_by_the_inventory() {
     for (version, expected) in [
         ("2", ProvisionState::Manageable),
         ("1", ProvisionState::CleanFailed),
+        // A second part of this name has appeared.
+        ("1, 7", ProvisionState::CleanFailed),
     ] {
         let mut world = machine();
         world.findings.firmware = None;
@@ -223,4 +228,36 @@ fn a_login_that_is_refused_during_an_update_is_retried_after_a_pause() {
     world.advance(MINUTE);
     assert_eq!(world.operations(), WITH_RESTART);
     assert!(world.record().login_refused.is_none());
+}
+
+#[test]
+fn an_update_that_ends_between_two_polls_of_the_update_service_is_noticed() {
+    let mut world = machine();
+    world.lists(&[(UPDATE_SERVICE, TaskState::Done)]);
+    world.begins(&update());
+    world.lists(&[(UPDATE_SERVICE, TaskState::Failed)]);
+    world.advance(MINUTE * 5);
+    assert!(world.last_error().ends_with("failed: its words"));
+}
+
+#[test]
+fn a_task_that_hands_its_work_to_itself_is_not_followed_for_ever() {
+    let mut world = machine();
+    world.task = Some(Task {
+        handed_to: Some("/task".into()),
+        ..Task::new(TaskState::Done, "")
+    });
+    world.cleans_by(&update());
+    assert!(world.record().revision.0 < 30);
+    assert_eq!(world.operations(), [FLASH]);
+}
+
+#[test]
+fn staged_firmware_of_the_bmc_gets_a_restart_of_the_bmc() {
+    let mut world = machine();
+    world.findings.firmware = Some(object(json!({"bmc": {"current_version": "1"}})));
+    world.task_is(TaskState::Waiting, true);
+    world.cleans_by(&update_with(&json!({"component": "bmc"})));
+    world.advance(MINUTE * 25);
+    assert_eq!(world.operations(), [FLASH, "restart BMC"]);
 }

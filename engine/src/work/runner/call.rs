@@ -203,8 +203,12 @@ impl Work {
                     self.schedule_next_call(error.to_string().into(), ctx)
                 }
                 Err(error) => match (self.delay_if_transient(&error, ctx), &mut self.state) {
-                    (Some(pause), WorkState::Calling { poll, .. }) => {
-                        *poll = poll.restarted(now, pause);
+                    (Some(pause), WorkState::Calling { poll, reason, .. }) => {
+                        // If the call waits for something, errors must not extend that wait.
+                        if reason.is_empty() {
+                            *poll = poll.restarted(now, pause);
+                        }
+                        poll.next = PollNext::At(now + pause);
                         Transition::Wait
                     }
                     _ => self.fail(&error.to_string(), true, ctx),

@@ -249,7 +249,13 @@ impl JobRun<'_> {
         match (&current.receipt, &current.server_error, current.is_unlisted) {
             (Some(_), ..) => Err(reason),
             (None, Some(error), true) => {
-                Ok(Next::Fail(format!("the BMC has refused the job: {error}")))
+                let text = format!("the BMC has refused the job: {error}");
+                // Other errors can come from a proxy, or from a BMC that still takes the file.
+                Ok(if error.starts_with("HTTP 500") {
+                    Next::Fail(text)
+                } else {
+                    Next::FailInDoubt(text)
+                })
             }
             (None, Some(error), false) => Err(format!("{reason}; the BMC's response was {error}")),
             // A BMC can also work without a task, so this is not certain.

@@ -15,6 +15,8 @@ use std::time::Duration;
 /// node serves the file, so a restart of that conductor breaks the transfer. A rolling restart of
 /// three conductors can break three attempts, which leaves a fourth.
 const TRANSFERS_MAX: u8 = 4;
+/// How often a task is followed into a job. Once is enough, unless the job does not exist yet.
+const HANDOVERS_MAX: u8 = 4;
 /// How long a job whose response was lost may take to show in the BMC's lists. Together with a
 /// takeover and `SECOND_READ_WAIT`, the node's lock ends within a minute.
 const LOST_RESPONSE_WAIT: Duration = Duration::from_secs(20);
@@ -41,10 +43,11 @@ const fn rank(task: &Task) -> u8 {
         TaskState::Running | TaskState::Uploaded => 0,
         TaskState::Waiting if !task.wants_restart => 1,
         TaskState::Waiting => 2,
-        _ if task.handed_to.is_some() => 3,
-        TaskState::Done => 4,
-        TaskState::Failed | TaskState::Gone => 5,
-        TaskState::Skipped | TaskState::NotReceived => 6,
+        // Its job is in the lists too, unless the BMC keeps no list of jobs.
+        _ if task.handed_to.is_some() => 6,
+        TaskState::Done => 3,
+        TaskState::Failed | TaskState::Gone => 4,
+        TaskState::Skipped | TaskState::NotReceived => 5,
     }
 }
 
@@ -105,17 +108,15 @@ impl JobRun<'_> {
             earlier.retain(|one| *one != again.fingerprint);
             return Ok(self.save(Vec::new()));
         }
-        let gone = current
-            .receipt
-            .as_ref()
-            .and_then(|receipt| receipt.task.as_ref());
+        // After this time, a BMC that has accepted the job no longer shows the previous outcome.
+        let is_current = current.receipt.is_some() && waited >= NO_TASK_WAIT;
         let is_new = |one: &&ListedTask| match &current.earlier_tasks {
+            _ if one.is_reused && is_current => true,
             Some(earlier) => !earlier.contains(&one.fingerprint),
             // An earlier version of baton has sent the job.
             None => matches!(one.task.state, TaskState::Waiting | TaskState::Running),
         };
         let new = listed.iter().filter(is_new).map(|one| &one.task);
-        let new = new.filter(|task| task.handed_to.is_none() || task.handed_to.as_ref() != gone);
         match new.min_by_key(|task| rank(task)) {
             Some(_) if current.is_unlisted => {
                 current.is_unlisted = false;
@@ -158,6 +159,10 @@ impl JobRun<'_> {
             && !update.as_ref().is_some_and(|update| update.is_for_bmc());
         let (current, message) = (&mut self.progress.current, &task.message);
         if let Some(job) = &task.handed_to {
+            if current.handovers >= HANDOVERS_MAX {
+                return Ok(self.enter(Stage::Verify));
+            }
+            current.handovers += 1;
             current.receipt.get_or_insert_with(Receipt::default).task = Some(job.clone());
             current.is_task_gone = false;
             return Ok(self.save(Vec::new()));
@@ -166,10 +171,10 @@ impl JobRun<'_> {
             TaskState::Waiting if awaits_restart || may_restart && task.wants_restart => {
                 self.power_off(0).map(Next::Run)
             }
-            // OpenBMC can leave its task paused for hours after the restart.
-            TaskState::Waiting
-                if current.was_restarted && task.wants_restart && waited >= READY_LIMIT =>
-            {
+            // OpenBMC can leave its task paused for hours after the restart. And staged firmware of
+            // the BMC needs a restart of the BMC, which is part of the verification.
+            TaskState::Waiting if task.wants_restart && waited >= READY_LIMIT => {
+                current.is_confirmed = !current.was_restarted;
                 Ok(self.enter(Stage::Verify))
             }
             TaskState::Waiting | TaskState::Running => {

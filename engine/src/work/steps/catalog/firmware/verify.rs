@@ -23,6 +23,9 @@ const UNVERIFIED_WAIT: Duration = Duration::from_secs(300);
 /// that was lost.
 const BMC_RESTARTS_MAX: u64 = 2;
 
+/// Versions as short as `1.0` are too common to link a file to one of a machine's many parts.
+const COMMON_VERSION_LEN: usize = 3;
+
 /// Distinguishes the parts of `FirmwareInventory` from the components in [`CurrentJob::before`].
 const PART: &str = "part:";
 
@@ -123,8 +126,11 @@ pub(super) fn on_versions(
     let restarts = announced.unwrap_or_default();
     // Most BMCs restart by themselves, and must not be disturbed then. So unless the BMC asks for
     // the restart, wait until it is clear that none comes.
-    let is_due = current.awaits_activation && restarts == 0 || waited >= READY_LIMIT;
-    if update.is_for_bmc() && current.is_confirmed && is_due && restarts < BMC_RESTARTS_MAX {
+    let is_due =
+        update.is_for_bmc() && current.awaits_activation && restarts == 0 || waited >= READY_LIMIT;
+    let may_be_for_bmc =
+        update.is_for_bmc() || update.component.is_none() && current.awaits_activation;
+    if may_be_for_bmc && current.is_confirmed && is_due && restarts < BMC_RESTARTS_MAX {
         let restart = BmcCommand::Job(Box::new((current.id + restarts + 1, Job::RestartBmc)));
         return Ok(Next::Run(vec![await_idle(true), Action::Send(restart)]));
     }
@@ -138,7 +144,15 @@ fn check_installed(
     waited: Duration,
 ) -> Result<(), String> {
     let before = &current.before;
-    let has_changed = |(name, old): (&String, &String)| now.get(name).is_some_and(|new| new != old);
+    // A part that appears or disappears beside others of its name is no change of version.
+    let count = |name: &str, versions: &str| {
+        name.starts_with(PART)
+            .then(|| versions.matches(", ").count())
+    };
+    let has_changed = |(name, old): (&String, &String)| {
+        now.get(name)
+            .is_some_and(|new| new != old && count(name, new) == count(name, old))
+    };
     // Dell and others install the same version again without saying so. Only the file's name then
     // tells this from an update that has had no effect.
     let was_installed = |(_, old): (&String, &String)| {
@@ -156,9 +170,9 @@ fn check_installed(
         Some(previous) if was_installed(previous) => Ok(()),
         Some((name, old)) => Err(format!("{name} still has version {old}")),
         None if has_parts(before) => {
-            let is_installed = before
-                .iter()
-                .any(|one| has_changed(one) || was_installed(one));
+            let is_installed = before.iter().any(|one| {
+                has_changed(one) || one.1.len() > COMMON_VERSION_LEN && was_installed(one)
+            });
             let reason = || "no version in the BMC's firmware inventory has changed".to_owned();
             is_installed.then_some(()).ok_or_else(reason)
         }
