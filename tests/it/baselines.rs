@@ -3,7 +3,7 @@
 //! removes the differences.
 
 use crate::browser::Browser;
-use crate::support::{BATON, Client, Dev, eventually, get};
+use crate::support::{BATON, Client, Dev, eventually, exchange, get};
 use serde_json::json;
 use std::process::Command;
 
@@ -176,22 +176,27 @@ fn four_vendors_reach_a_baseline_although_their_conductor_dies() {
         "0 matching . 4 differing.*BootRetryEnabledDisabled",
     );
 
+    let fault =
+        json!({"machines": "all", "faults": [{"kind": "update", "problem": "no-response"}]});
+    exchange(dev.control(), "PUT", "/v1/faults", &fault.to_string()).expect("the fault is set");
     let mut apply = Command::new(BATON);
     apply.args(["baseline", "--apply=CUSTOM_WEB", "*", "--at-once=4"]);
     apply.arg(format!("--admin=127.0.0.1:{}", dev.admin(1)));
     let applying = std::thread::spawn(move || apply.output().expect("baton starts"));
-    // Wait until each node's record contains its Redfish task. If the conductor were killed
-    // earlier, the outcome of the command that created the task would remain unknown (ADR 33).
-    eventually("the tasks on conductor 2", || {
-        let nodes = get(
-            dev.api(1),
-            "/v1/nodes?fields=conductor,driver_internal_info",
-        )?;
-        let mut nodes = nodes["nodes"].as_array()?.iter();
-        nodes
-            .all(|node| node["conductor"] == "conductor-2" && crate::firmware::has_task(node))
+    // The conductor dies after it has sent each job, and before it knows the task of any.
+    let counter = |number: usize, key: &str| {
+        let machine = get(dev.control(), &format!("/v1/machines/{number}"));
+        machine.expect("the simulator responds")["counters"][key].clone()
+    };
+    eventually("the jobs at the BMCs", || {
+        (0..4)
+            .all(|number| counter(number, "swallowed") == 1)
             .then_some(())
     });
+    for node in dev.nodes(1).values() {
+        assert_eq!(node["conductor"], "conductor-2");
+        assert!(node.to_string().contains(r#""stage":"Send""#), "{node}");
+    }
     dev.kill(2);
     let applied = applying.join().expect("no panic");
     assert!(applied.status.success(), "{applied:?}");
@@ -200,6 +205,7 @@ fn four_vendors_reach_a_baseline_although_their_conductor_dies() {
         let setting = client.table(&["node", "bios", "setting", "show", name, "BootRetry"]);
         assert_eq!(setting["value"], "Disabled");
     }
+    assert!((0..4).all(|number| counter(number, "harms") == 0));
     browser.shows("baselines", "4 matching . 0 differing . 0 unknown");
     dev.stop();
 }

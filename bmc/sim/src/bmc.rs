@@ -201,17 +201,22 @@ impl Bmc {
                 Reaction::Hangup
             };
         }
-        if let Some(lost @ (UpdateFault::LostRequest | UpdateFault::LostResponse)) =
-            core.faults.update()
+        if let Some(
+            lost @ (UpdateFault::LostRequest | UpdateFault::LostResponse | UpdateFault::NoResponse),
+        ) = core.faults.update()
             && request.method == Method::POST
             && request.path.contains("/UpdateService/")
         {
             core.faults.clear(FaultKind::Update);
             core.counters.swallowed += 1;
-            if lost == UpdateFault::LostResponse {
+            if lost != UpdateFault::LostRequest {
                 self.redfish.handle(core, now, request);
             }
-            return Reaction::Hangup;
+            return if lost == UpdateFault::NoResponse {
+                Reaction::Silence
+            } else {
+                Reaction::Hangup
+            };
         }
         let mut answer = self.redfish.handle(core, now, request);
         let mut delay = core.faults.delay(&mut core.rng);

@@ -67,8 +67,6 @@ pub struct FlowMachine {
     pub(super) heartbeat: Option<Heartbeat>,
     /// The requests for flows that have not begun.
     pub(super) requested: BTreeMap<RequestId, Kind>,
-    /// The last time that the node record changed or a firmware or RAID job was running.
-    pub(super) changed_at: u64,
     /// A conductor was paused at a `Breakpoint` during a call for this machine. The pause lasts
     /// until this time.
     pub(super) held_until: u64,
@@ -133,7 +131,6 @@ impl FlowMachine {
             is_silent: false,
             heartbeat: None,
             requested: BTreeMap::new(),
-            changed_at: 0,
             held_until: 0,
             running: None,
             was_switched: false,
@@ -201,12 +198,9 @@ impl FlowMachine {
     /// the machine to `now`.
     pub(super) fn advance(&mut self, now: u64, oracle: &Oracle) {
         while let Some(record) = oracle.version(self.node.id, self.versions) {
-            (self.node, self.versions, self.changed_at) = (record, self.versions + 1, now);
+            (self.node, self.versions) = (record, self.versions + 1);
             self.observe();
             self.follow_flow();
-        }
-        if self.machine.is_writing() {
-            self.changed_at = now;
         }
         self.heartbeat = self.machine.advance(Mono(now), &self.node);
         if self.traced < self.machine.journal().len() {

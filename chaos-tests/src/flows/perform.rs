@@ -4,12 +4,8 @@
 use crate::world::process::Conductor;
 use baton_engine::work::early_end;
 use baton_model::command::{Command, Reply};
-use baton_model::ids::{NodeId, RequestId, Revision};
+use baton_model::ids::{NodeId, RequestId};
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
-
-/// The text that baton reports in `waiting_for` while it waits for a firmware or RAID job that
-/// might never have reached the BMC.
-const LOST_JOB: &str = "the response to the command was lost";
 
 /// An action of a user.
 #[derive(Clone, Debug)]
@@ -20,9 +16,6 @@ pub(super) enum Action {
     /// has read.
     Propose(Box<Command>),
     BreakLock,
-    /// Forcibly releases ("breaks") the node's lock, but only if the node still has this revision
-    /// and baton reports `LOST_JOB`.
-    BreakLostJob(Revision),
 }
 
 /// Why an action was not done.
@@ -41,17 +34,7 @@ pub(super) async fn perform(
     match action {
         Action::Request(request) => request_node(conductor, node, id, request).await.map(drop),
         Action::Propose(command) => propose(conductor, *command).await,
-        Action::BreakLock => break_lock(conductor, node, None).await,
-        Action::BreakLostJob(revision) => {
-            let waiting_for = match request_node(conductor, node, id, NodeRequest::Inspect).await? {
-                NodeResponse::Live(live) => live.waiting_for.unwrap_or_default(),
-                _ => Box::default(),
-            };
-            if !waiting_for.contains(LOST_JOB) {
-                return Err(Failure::Refused(format!("it waits for {waiting_for}")));
-            }
-            break_lock(conductor, node, Some(revision)).await
-        }
+        Action::BreakLock => break_lock(conductor, node).await,
     }
 }
 
@@ -81,15 +64,10 @@ async fn propose(conductor: &Conductor, command: Command) -> Result<(), Failure>
 
 /// Breaks a node's lock as the admin API does: the resulting state of the node is computed from
 /// this conductor's copy of the record.
-async fn break_lock(
-    conductor: &Conductor,
-    node: NodeId,
-    only: Option<Revision>,
-) -> Result<(), Failure> {
+async fn break_lock(conductor: &Conductor, node: NodeId) -> Result<(), Failure> {
     let command = {
         let state = conductor.state.read();
         let record = state.node(node);
-        let record = record.filter(|record| only.is_none_or(|only| record.revision == only));
         record.and_then(|record| early_end::break_lock(&state, record, "it hangs"))
     };
     let command = command.ok_or_else(|| Failure::Refused("that lock is gone".to_owned()))?;

@@ -44,11 +44,6 @@ const INTERRUPTS_PERCENT: u64 = 3;
 /// node's lock has sent can still reach the BMC.
 const MAINTENANCE_MS: u64 = 2_000;
 
-/// If no firmware or RAID job has been running and the node record has not changed for this long,
-/// the user suspects that a job never reached the BMC. The value is above 10 s because baton can
-/// take up to 10 s between two polls of a job.
-const LOST_JOB_MS: u64 = 12_000;
-
 /// A request that has not succeeded yet.
 struct Pending {
     name: &'static str,
@@ -234,10 +229,6 @@ impl User {
             }
         } else {
             self.maintenance_ends = None;
-        }
-        if state.is_working() && machine.changed_at + LOST_JOB_MS <= now {
-            machine.changed_at = now;
-            return Some(("lost job", Action::BreakLostJob(node.revision)));
         }
         if !works {
             return None;

@@ -104,6 +104,8 @@ pub enum UpdateFault {
     LostRequest,
     /// The BMC starts the next update, and closes the connection without a response.
     LostResponse,
+    /// The BMC starts the next update, and keeps the connection open without a response.
+    NoResponse,
 }
 
 /// One injected misbehaviour.

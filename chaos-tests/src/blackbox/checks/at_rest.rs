@@ -35,6 +35,7 @@ fn is_documented(records: &Records, flow: &Flow, error: &str) -> bool {
     }
     if contains("the conductor that served its file was replaced")
         || contains("did not reach the BMC")
+        || contains("has probably not arrived")
     {
         return had_fault(records, flow, flow.start, &[]);
     }
@@ -64,7 +65,6 @@ pub(super) fn check(records: &Records, flow: &Flow) -> Option<String> {
     }
     let is_explained = match &flow.interruption {
         Some(Interruption::Abort | Interruption::BrokenLock(_)) => true,
-        Some(Interruption::LostJob) => had_fault(records, flow, flow.start, &[]),
         Some(Interruption::Maintenance) | None => is_documented(records, flow, error),
     };
     if !is_explained {

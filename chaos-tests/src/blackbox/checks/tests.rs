@@ -179,7 +179,7 @@ fn a_flow_fails_only_for_a_reason() {
     };
     let mut failed = flow(Kind::Firmware, "clean failed", vec![running]);
     finds(check(&failed), "nothing explains");
-    failed.interruption = Some(Interruption::LostJob);
+    failed.node["last_error"] = "the job has probably not arrived".into();
     finds(check(&failed), "nothing explains");
     failed.interruption = Some(Interruption::BrokenLock(Some("cleaning".to_owned())));
     finds(check(&failed), "still in `cleaning`");

@@ -36,10 +36,6 @@ pub(super) enum Interruption {
     BrokenLock(Option<String>),
     /// Maintenance was set for some seconds.
     Maintenance,
-    /// baton reported that it did not know whether the BMC had received a firmware or RAID job.
-    /// baton would have kept the node's lock until the step timed out, so the operator broke the
-    /// lock.
-    LostJob,
 }
 
 /// One flow, from its request until its node reached a stable state.

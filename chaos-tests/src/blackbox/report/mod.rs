@@ -132,7 +132,6 @@ fn interruptions(records: &Records) -> BTreeMap<&'static str, u64> {
             Some(Interruption::Abort) => "abort",
             Some(Interruption::BrokenLock(_)) => "broken lock",
             Some(Interruption::Maintenance) => "maintenance",
-            Some(Interruption::LostJob) => "lost job",
         };
         *counts.entry(word).or_default() += 1;
     }

@@ -7,12 +7,6 @@ use crate::blackbox::history::Ms;
 use crate::blackbox::http::{HttpResult, NoResponse};
 use serde_json::{Value, json};
 
-/// The text that the admin API shows in `waiting_for` if baton has sent a firmware or RAID job but
-/// has not recorded the BMC's task for it. baton then does not know whether the BMC got the job.
-const LOST_JOB: &str = "the response to the command was lost";
-/// How long the operator waits while baton shows `LOST_JOB`, before breaking the lock. If the BMC
-/// did get a RAID job, the job's result appears within 2 s.
-const LOST_JOB_MS: Ms = 10_000;
 /// The reason that the operator gives when setting maintenance or breaking a lock.
 const REASON: &str = "chaos";
 
@@ -32,8 +26,6 @@ pub(super) struct Plan {
     at: Ms,
     /// When the maintenance is to end.
     maintenance_until: Ms,
-    /// Since when baton has reported [`LOST_JOB`].
-    lost_since: Option<Ms>,
 }
 
 /// Whether a request was refused or never sent, and so has no effect.
@@ -81,12 +73,6 @@ impl Operator<'_> {
         }
         if flow.kind.has_jobs() {
             let journal = self.journal().await?;
-            if !journal.has_job()
-                && self.has_lost_job(plan).await
-                && self.break_lock().await.is_some()
-            {
-                flow.interruption = Some(Interruption::LostJob);
-            }
             if !journal.jobs().any(|(_, runs)| runs.contains(&journal.now)) {
                 return Ok(());
             }
@@ -140,14 +126,5 @@ impl Operator<'_> {
         Some(Interruption::BrokenLock(
             after.map(|node| state(&node).to_owned()),
         ))
-    }
-
-    /// Whether baton has been waiting too long for a job that may never have reached the BMC.
-    async fn has_lost_job(&self, plan: &mut Plan) -> bool {
-        let path = format!("/admin/v1/nodes/{}", self.node.name);
-        let shown = self.member().admin(&path).await.unwrap_or_default();
-        let now = self.world.now();
-        let is_reported = shown["live"]["waiting_for"].to_string().contains(LOST_JOB);
-        is_reported && now - *plan.lost_since.get_or_insert(now) > LOST_JOB_MS
     }
 }
