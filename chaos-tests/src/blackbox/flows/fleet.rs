@@ -163,7 +163,7 @@ impl Node {
         self.machine.driver == "redfish"
     }
 
-    /// A simulated OpenBMC has no RAID controller, and updates only the BIOS and itself.
+    /// A simulated OpenBMC has no RAID controller.
     pub(super) fn is_openbmc(&self) -> bool {
         self.machine.personality == "openbmc"
     }

@@ -65,8 +65,14 @@ impl Operator<'_> {
     /// Returns a step with a firmware version that no other flow uses, so that each job is
     /// distinguishable.
     fn firmware_step(&mut self) -> anyhow::Result<Value> {
-        let parts = [("bios", "bios"), ("bmc", "bmc"), ("nic:1", "nic")];
-        let parts = &parts[..if self.node.is_openbmc() { 2 } else { 3 }];
+        let parts = [("bmc", "bmc"), ("bios", "bios"), ("nic:1", "nic")];
+        let parts = match self.node.machine.personality.as_str() {
+            "openbmc" => &parts[..2],
+            // A Dell refuses logins after its own update. If the lock is broken meanwhile, baton
+            // does not log in again for 15 minutes, which is longer than a round.
+            "idrac" => &parts[1..],
+            _ => &parts[..],
+        };
         let (component, part) = self.rng.pick(parts).copied().unwrap_or(parts[0]);
         let file = format!("{part}-9.{}.{}.bin", self.node.machine.number, self.count);
         let fleet = &self.world.fleet;
