@@ -69,6 +69,8 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
         };
         wait_for_voters(&all[0], votes, learns);
     }
+    // A conductor is a member before its admin endpoint listens.
+    eventually("the last conductor to respond", || status(&all[5]));
     let table = all[5].cluster_ok(&["status"]);
     assert!(
         table.contains("c1 (1)") && table.contains("learner"),
