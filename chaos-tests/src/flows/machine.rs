@@ -34,9 +34,10 @@ const DURATIONS: Durations = Durations {
 };
 
 /// Texts in `last_error` that give an acceptable reason for a flow to end early. The reason must be
-/// an action of the user, or a lost response to a call that must not be repeated. The manual
+/// an action of the user, or a call that must not be repeated and may have been lost. The manual
 /// promises that a flow survives all other failures.
-const REASONS: [&str; 4] = [
+const REASONS: [&str; 5] = [
+    "which has probably not arrived",
     "An administrator broke the lock",
     "aborted",
     "A power request has stopped the deploy agent",

@@ -115,11 +115,12 @@ impl Machine {
             }
             BmcCommand::ResetBios => self.next_bios = Some(Map::new()),
             BmcCommand::Job(job) => {
-                if self.is_writing() {
-                    self.record(Event::JobDuringJob);
-                }
+                let was_writing = self.is_writing();
                 let (description, receipt) = self.jobs.accept(&job.1, self.now);
                 self.record(Event::Job(description));
+                if was_writing {
+                    self.record(Event::JobDuringJob);
+                }
                 return Ok(CallResponse::Receipt(receipt));
             }
             _ => {}
