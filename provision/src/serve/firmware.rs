@@ -69,21 +69,25 @@ async fn checksum(stored: Arc<Stored>, digits: usize) -> Result<String, String> 
         .map_err(|error| error.to_string())
 }
 
+/// Says whether a failed download is retried. A web server that restarts, or is overloaded by a
+/// rollout, must not fail each machine.
+fn download_error(error: &BootError) -> ProvisionError {
+    match error {
+        BootError::Web(web)
+            if web.is_interrupted || matches!(web.status, Some(429 | 502..=504)) =>
+        {
+            ProvisionError::transient(error.to_string())
+        }
+        _ => ProvisionError::permanent(error.to_string()),
+    }
+}
+
 impl Files {
     async fn fetch_firmware(&self, url: &str) -> Result<Arc<Stored>, ProvisionError> {
         let file = BootFile::parse(url)
             .map_err(|why| ProvisionError::permanent(format!("url of the firmware: {why}")))?;
         let stored = self.boots.file(&file).await;
-        stored.map_err(|error| match &error {
-            // A web server that restarts, or is overloaded by a rollout, must not fail each
-            // machine.
-            BootError::Web(web)
-                if web.is_interrupted || matches!(web.status, Some(429 | 502..=504)) =>
-            {
-                ProvisionError::transient(error.to_string())
-            }
-            _ => ProvisionError::permanent(error.to_string()),
-        })
+        stored.map_err(|error| download_error(&error))
     }
 
     /// Fetches firmware and checks it.
@@ -148,5 +152,26 @@ impl Files {
             Err(error) => error.to_string(),
         };
         Err(Refusal(StatusCode::BAD_GATEWAY, why))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::web::WebError;
+
+    #[test]
+    fn a_busy_web_server_is_asked_again_and_a_missing_file_is_not() {
+        for (status, is_final) in [(503, false), (429, false), (404, true)] {
+            let error = BootError::Web(WebError {
+                address: "http://files.example/bios.exe".into(),
+                reason: "an error".into(),
+                is_interrupted: false,
+                status: Some(status),
+                challenge: None,
+                is_tls: false,
+            });
+            assert_eq!(download_error(&error).is_final, is_final, "{status}");
+        }
     }
 }
