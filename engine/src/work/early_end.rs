@@ -15,9 +15,10 @@ use crate::interface::Environment;
 use baton_model::command::{BreakLock, NodeChange, by};
 use baton_model::hardware::Provided;
 use baton_model::json::Json;
-use baton_model::machine::Flow;
+use baton_model::machine::{BmcCommand, Flow, PowerAction};
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::{IntentKind, Rewiring};
+use baton_model::node::jobs::{Jobs, Stage};
 use baton_model::node::power::PowerCause;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::ramdisk::{self, BootMethod};
@@ -139,11 +140,28 @@ fn left_to_do(node: &NodeRecord, cause: Cause, environment: Environment) -> Unfi
         suspended: None,
         power: (cause == Cause::Abort && has_ramdisk).then_some(power),
         eject: (has_ramdisk || has_live_medium) && BootMethod::of(node) == Some(BootMethod::Media),
-        ramdisk: has_ramdisk && is_service,
+        // This makes an abort, or the next service, start the instance.
+        ramdisk: is_service && (has_ramdisk || is_off_for_job(node)),
         job: node.unfinished.job || cause != Cause::Failure && jobs::may_be_running(node),
         late_requests: node.unfinished.late_requests
             || cause == Cause::BrokenLock && cleanup::is_needed(node, environment.provided),
     }
+}
+
+/// Whether a firmware or RAID step of a service may have switched the machine off, and not on
+/// again.
+fn is_off_for_job(node: &NodeRecord) -> bool {
+    let progress = Progress::of(node, Flow::Service);
+    let Some(Ok(Jobs { current, .. })) = progress.running().and_then(Jobs::of) else {
+        return false;
+    };
+    let write = node
+        .intent
+        .as_ref()
+        .and_then(|intent| intent.write.as_ref());
+    write.is_some_and(|write| write.command == BmcCommand::Power(PowerAction::Off))
+        || current.stage == Stage::Start
+        || current.bios_target.is_some() && !current.was_restarted
 }
 
 /// Returns the changes that put the node into maintenance if a step may be half done, or if the BMC

@@ -261,3 +261,28 @@ fn staged_firmware_of_the_bmc_gets_a_restart_of_the_bmc() {
     world.advance(MINUTE * 25);
     assert_eq!(world.operations(), [FLASH, "restart BMC"]);
 }
+
+#[test]
+fn an_instance_that_was_switched_off_for_a_failed_update_is_started_by_the_abort() {
+    let mut world = World::deployable(|node| {
+        node.provision_state = ProvisionState::Active;
+        node.interfaces.firmware = "redfish".into();
+    });
+    world.store(Stored::Level(3));
+    world.has_bios("1");
+    world.firmware_inventory.bios_target = Some("/bios_active".into());
+    world.task_is(TaskState::Failed, false);
+    world
+        .verb(Verb::Service, json!({"service_steps": [update()]}))
+        .expect("accepted");
+    world.advance(MINUTE);
+    assert_eq!(world.state(), ProvisionState::ServiceFailed);
+    let (on, reason) = (false, None);
+    world.act(vec![NodeChange::Edit(
+        baton_model::node::edit::NodeEdit::Maintenance { on, reason },
+    )]);
+    world.verb(Verb::Abort, json!({})).expect("accepted");
+    world.advance(MINUTE);
+    assert_eq!(world.state(), ProvisionState::Active);
+    assert_eq!(world.operations().last(), Some(&"power on"));
+}
