@@ -358,6 +358,7 @@ impl TestBmc {
             operation,
             within,
             attempts: 1,
+            is_first_ipmi_login: false,
         }
     }
 }

@@ -17,7 +17,7 @@ use baton_model::env::Mono;
 use baton_model::hardware::Provided;
 use baton_model::ids::{Epoch, RequestId, Revision, Ticket, WallMs};
 use baton_model::machine::{
-    BmcError, BmcSession, Call, CallResponse, ErrorClass, ProvisionError, SensorCounts,
+    BmcError, BmcSession, Call, CallResponse, ErrorClass, Flow, ProvisionError, SensorCounts,
 };
 use baton_model::node::held::HoldReason;
 use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
@@ -384,6 +384,11 @@ pub enum LogEvent {
         from: Option<PowerState>,
         to: Option<PowerState>,
         cause: PowerCause,
+    },
+    /// A clean, deploy or service step was stored as the running one.
+    StepStarted {
+        flow: Flow,
+        step: Box<str>,
     },
     WorkFailed {
         error: Box<str>,

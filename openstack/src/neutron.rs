@@ -294,7 +294,15 @@ impl Rewiring<'_> {
             self.client.change(&port, unbound).await?;
         }
         match self.client.change(&port, wanted).await {
-            Err(error) => Err(self.explain(error, &port, card).await),
+            Err(mut error) => {
+                if error.text.contains("mac address") {
+                    // Operators search the log for this message of Ironic.
+                    error.text =
+                        format!("Failed to update MAC address on Neutron port {id}: {error}")
+                            .into();
+                }
+                Err(self.explain(error, &port, card).await)
+            }
             bound => bound,
         }
     }

@@ -18,7 +18,7 @@ use baton_model::machine::{BmcError, Call, ProvisionCall, ProvisionError};
 use baton_model::node::bios::omit_known_registry;
 use baton_model::node::intent::{LOCK_LOG, STATE_LOG};
 use baton_model::node::power::show;
-use baton_model::node::provision::Verb;
+use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::planted::planted;
 use baton_model::port::lease::LeaseCheck as _;
 use baton_model::port::node::EndedWork;
@@ -409,6 +409,12 @@ impl NodeActor {
                     "power state changed"
                 );
             }
+            LogEvent::StepStarted { flow, step } => {
+                tracing::info!(
+                    event = "step_started", %node, flow = flow.as_str(), step = &**step,
+                    "executing a step"
+                );
+            }
             LogEvent::WorkFailed { error } => {
                 tracing::warn!(%node, error = &**error, "the work failed")
             }
@@ -418,6 +424,11 @@ impl NodeActor {
             LogEvent::Moved { from, event, to } => {
                 let event = event.map(Verb::as_str);
                 tracing::info!(target: STATE_LOG, %node, event, %from, provision_state = %to, "provision state changed");
+                if *to == ProvisionState::DeployFailed {
+                    // Operators search the log for this message of Ironic.
+                    let error = self.core.record().last_error.as_deref();
+                    tracing::warn!(%node, error, "Error in deploy of node {node}");
+                }
             }
             LogEvent::LockRequested { purpose } => {
                 tracing::debug!(target: LOCK_LOG, %node, purpose, "waiting for the lock of the node");

@@ -365,6 +365,7 @@ impl<'a> CallScope<'a> {
             operation: self.operation,
             within,
             attempts: self.attempts.load(Ordering::Relaxed),
+            is_first_ipmi_login: false,
         }
     }
 }

@@ -143,6 +143,7 @@ pub(crate) fn silent(address: &str, operation: &'static str, within: Duration) -
         operation,
         within,
         attempts: 1,
+        is_first_ipmi_login: false,
     }
 }
 

@@ -1,11 +1,13 @@
-//! Log events for changes of a node's lock, power state and provision state. Operators use them to
-//! find out why a node is stuck. The lock purposes have Ironic's wording.
+//! Log events for changes of a node's lock, power state, provision state and step. Operators use
+//! them to find out why a node is stuck. The lock purposes have Ironic's wording.
 
 use super::{NodeCore, Phase};
 use crate::interface::{Context, Effect, LogEvent};
 use crate::work;
+use baton_model::machine::Flow;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::{self, Progress};
 use baton_model::port::node::NodeRequest;
 use std::time::Duration;
 
@@ -63,6 +65,21 @@ impl NodeCore {
                 let (expected, reason) = (held.expected, held.reason);
                 out.push(Effect::Log(LogEvent::Held { expected, reason }));
             }
+        }
+    }
+
+    /// Logs the step that runs now, unless it was already running in the old record.
+    pub(super) fn log_step(&self, old: &NodeRecord, out: &mut Vec<Effect>) {
+        let running = |node: &NodeRecord| {
+            let flow = Flow::of(node.provision_state)?;
+            let progress = Progress::of(node, flow);
+            Some((flow, progress.index(), steps::name(progress.running()?)))
+        };
+        if let Some((flow, _, step)) =
+            running(&self.record).filter(|now| running(old).as_ref() != Some(now))
+        {
+            let step = step.into();
+            out.push(Effect::Log(LogEvent::StepStarted { flow, step }));
         }
     }
 

@@ -31,6 +31,7 @@ impl NodeCore {
             self.restart_clean_up(context.now, &old);
         }
         self.log_transitions(old.provision_state, out);
+        self.log_step(&old, out);
         self.log_power_change(&old, out);
         let reconfigured = old.driver_info != self.record.driver_info
             || old.interfaces.power != self.record.interfaces.power;

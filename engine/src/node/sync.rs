@@ -40,6 +40,8 @@ impl NodeCore {
         let watch = if needs_recovery(&self.record) {
             Watch::Recovery
         } else if self.record.wants_power_sync()
+            // Provision work can hold the lock for hours, and power sync reads no locked node.
+            && !self.record.has_provision_lock()
             && context.settings.sync_interval.is_some()
             && PowerDriver::of(&self.record) != PowerDriver::None
             && !context.is_only_observed(&self.record)

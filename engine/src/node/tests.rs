@@ -161,6 +161,7 @@ fn dead() -> Result<PowerReading, CallError> {
         operation: "power status",
         within: Duration::from_secs(2),
         attempts: 3,
+        is_first_ipmi_login: false,
     }))
 }
 

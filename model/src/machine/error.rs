@@ -13,12 +13,22 @@ pub enum ErrorClass {
     Declined,
 }
 
+/// The advice for an unresponsive BMC. It begins with the message of `ipmitool`, for which
+/// operators search.
+const fn silence_advice(is_first_ipmi_login: bool) -> &'static str {
+    if is_first_ipmi_login {
+        ". Unable to establish LAN session; check the address, and that IPMI over LAN is enabled in the BMC"
+    } else {
+        ""
+    }
+}
+
 /// Why a BMC call failed. The messages end up in the node's `last_error`, so they name the BMC, the
 /// attempted operation and any limit that was exceeded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BmcError {
     /// No response within the timeout.
-    #[error("BMC {bmc} did not respond to `{operation}` within {} ms ({attempts} attempts)", within.as_millis())]
+    #[error("BMC {bmc} did not respond to `{operation}` within {} ms ({attempts} attempts){}", within.as_millis(), silence_advice(*is_first_ipmi_login))]
     Silent {
         /// Address and port.
         bmc: Box<str>,
@@ -28,6 +38,8 @@ pub enum BmcError {
         within: Duration,
         /// Datagrams or connections tried.
         attempts: u32,
+        /// Whether the call was an IPMI login, and the client knows of no earlier session.
+        is_first_ipmi_login: bool,
     },
     /// The connection could not be made.
     #[error("BMC {bmc} is unreachable: {reason}")]

@@ -333,6 +333,8 @@ async fn an_address_that_another_port_needs_is_a_final_refusal_that_names_the_po
         let names_both =
             error.text.contains("mac address is in use") && error.text.contains(&other);
         assert!(error.is_final && names_both, "{error:?}");
+        let of_ironic = format!("Failed to update MAC address on Neutron port {user}");
+        assert_eq!(error.text.contains(&of_ironic), has_instance, "{error}");
         assert_eq!(
             of_machine(&simulator),
             [(owner.into(), racks.into(), host.into())]

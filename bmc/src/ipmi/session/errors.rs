@@ -47,12 +47,13 @@ impl<'a> ErrorBuilder<'a> {
         }
     }
 
-    pub(crate) fn silent(&self, within: Duration, attempts: u32) -> BmcError {
+    pub(crate) fn silent(&self, within: Duration, attempts: u32, is_first_login: bool) -> BmcError {
         BmcError::Silent {
             bmc: self.bmc(),
             operation: self.operation,
             within,
             attempts,
+            is_first_ipmi_login: is_first_login,
         }
     }
 

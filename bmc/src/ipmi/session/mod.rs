@@ -314,7 +314,8 @@ impl Conversation {
                 return self.finish(Err(error));
             }
             let within = running.deadline.since(running.started);
-            let error = ErrorBuilder::new(&self.target, running.job).silent(within, running.sends);
+            let errors = ErrorBuilder::new(&self.target, running.job);
+            let error = errors.silent(within, running.sends, self.learned.is_none());
             // A BMC that has not responded by the job's deadline has probably lost the session too.
             self.phase = Phase::Closed;
             return self.finish(Err(error));

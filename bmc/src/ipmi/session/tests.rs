@@ -598,6 +598,21 @@ fn a_silent_bmc_costs_the_budget_and_no_more() {
 }
 
 #[test]
+fn only_a_bmc_that_has_never_responded_may_have_ipmi_over_lan_disabled() {
+    for has_worked in [false, true] {
+        let mut world = World::new(target());
+        if has_worked {
+            assert_eq!(world.read(), ON);
+        }
+        world.lose = Box::new(|| true);
+        let error = world.read().unwrap_err().to_string();
+        for advice in ["Unable to establish LAN session", "IPMI over LAN"] {
+            assert_eq!(error.contains(advice), !has_worked, "{error}");
+        }
+    }
+}
+
+#[test]
 fn an_idle_session_is_not_trusted() {
     let mut world = World::new(target());
     assert_eq!(world.read(), ON);

@@ -243,6 +243,7 @@ impl Fault {
                 operation: call.operation(),
                 within: Duration::ZERO,
                 attempts: 1,
+                is_first_ipmi_login: false,
             }),
         };
         Input::Response {

@@ -3,6 +3,7 @@
 
 use super::*;
 use baton_model::apply::leave_backup;
+use baton_model::freshness::Watch;
 use baton_model::hardware::Slot;
 use baton_model::machine::Flow;
 use baton_model::node::edit::Refused;
@@ -85,6 +86,35 @@ fn manual_cleaning_runs_its_steps_in_order_and_returns_to_manageable() {
     assert_eq!(world.running(), "");
     assert!(world.record().driver_internal_info.is_empty());
     assert_eq!(world.last_error(), "");
+}
+
+#[test]
+fn each_step_is_logged_once() {
+    let mut world = World::new(fake);
+    let wait = json!({"step": "wait", "args": {"seconds": 7}});
+    let raid = json!({"interface": "raid", "step": "create_configuration"});
+    let steps = json!({"clean_steps": [wait, wait, raid]});
+    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeResponse::Accepted));
+    world.advance(Duration::from_secs(20));
+    assert_eq!(world.state(), ProvisionState::Manageable);
+    let logged = world.log_events.iter().filter_map(|event| match event {
+        LogEvent::StepStarted { step, .. } => Some(&**step),
+        _ => None,
+    });
+    assert_eq!(
+        Vec::from_iter(logged),
+        ["wait", "wait", "raid.create_configuration"]
+    );
+}
+
+#[test]
+fn a_node_does_not_become_stale_while_its_steps_run() {
+    let mut world = World::new(|node| node.provision_state = ProvisionState::Manageable);
+    let steps = json!({"clean_steps": [{"step": "wait", "args": {"seconds": 7}}]});
+    assert_eq!(world.verb(Verb::Clean, steps), Ok(NodeResponse::Accepted));
+    assert_eq!(world.core.freshness(world.context()).0, Watch::Nobody);
+    world.advance(Duration::from_secs(20));
+    assert_eq!(world.core.freshness(world.context()).0, Watch::Sync);
 }
 
 #[test]
