@@ -123,6 +123,7 @@ impl From<&Config> for ApiOptions {
             host_ip: _,
             port: _,
             key_file: _,
+            server_tls_minimum_version: _,
             // Used only when the configuration is validated, together with `host_ip`.
             authenticating_proxy: _,
             ramdisk_heartbeat_timeout,

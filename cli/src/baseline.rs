@@ -132,7 +132,7 @@ impl AdminClient {
         let path = format!("/admin/v1/nodes/{}/firmware/read", node.name);
         let (status, body) = self
             .client
-            .post_within(READ_LIMIT, &path, &json!({}))
+            .send_within(READ_LIMIT, hyper::Method::POST, &path, &json!({}))
             .await?;
         self.checked(status, body).map(drop)
     }

@@ -7,8 +7,8 @@ use baton_config::tls::{system_authorities, trusting};
 use baton_http::{HttpRequest, Transport, json_request};
 use http_body_util::BodyExt as _;
 use hyper::{Method, Request};
-use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 use std::error::Error;
 use std::path::Path;
@@ -82,7 +82,15 @@ impl Client {
         authorities: RootCertStore,
         name: Option<ServerName<'static>>,
     ) -> Self {
-        let tls = trusting(authorities).with_no_client_auth();
+        Self::with_tls(base, trusting(authorities).with_no_client_auth(), name)
+    }
+
+    /// Like `trusting`, with any TLS configuration.
+    pub(crate) fn with_tls(
+        base: String,
+        tls: ClientConfig,
+        name: Option<ServerName<'static>>,
+    ) -> Self {
         Self {
             http: Transport::new(tls, name, LIMIT, RESPONSE_BYTES_MAX),
             base,
@@ -138,20 +146,21 @@ impl Client {
         exchange.await.map_err(ClientError::because(what))
     }
 
-    /// Like `send`, for a `POST` that waits for a BMC and therefore has a timeout of its own.
-    pub(crate) async fn post_within(
+    /// Like `send`, for a request that waits for a BMC and therefore has a timeout of its own.
+    pub(crate) async fn send_within(
         &self,
         limit: Duration,
+        method: Method,
         path: &str,
         body: &Value,
     ) -> Result<(u16, Value), ClientError> {
-        let request = self.request(&Method::POST, path, body);
+        let request = self.request(&method, path, body);
         let exchange = async {
             let response = timeout(limit, self.http.start(request)).await??;
             let response = timeout(LIMIT, self.http.read(response)).await??;
             Ok::<_, Cause>((response.status, response.json()?))
         };
-        let what = format!("POST {}{path} got no response", self.base);
+        let what = format!("{method} {}{path} got no response", self.base);
         exchange.await.map_err(ClientError::because(what))
     }
 

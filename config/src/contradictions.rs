@@ -113,9 +113,22 @@ const RULES: &[Contradiction] = &[
             ("deploy", "configdrive_use_object_store"),
         ],
         find: |config| {
-            (config.uses_swift() && config.swift_login().is_none()).then(|| {
+            (config.stores_in_swift() && config.swift_login().is_none()).then(|| {
                 "`agent.deploy_logs_storage_backend` or `deploy.configdrive_use_object_store` needs Swift, and baton has no credentials \
                  there: set `[swift]`, or use `[s3]`"
+                    .to_owned()
+            })
+        },
+    },
+    Contradiction {
+        keys: &[
+            ("glance", "swift_temp_url_key"),
+            ("agent", "image_download_source"),
+        ],
+        find: |config| {
+            (config.reads_swift_account() && config.swift_login().is_none()).then(|| {
+                "temporary URLs of images need credentials in `[swift]`, or all of `glance.swift_endpoint_url`, \
+                 `swift_account` and `swift_temp_url_key`"
                     .to_owned()
             })
         },

@@ -38,7 +38,7 @@ pub use from_ironic::{FromIronic, from_ironic};
 pub use live::{Change, LiveChange, NotLive, diff_live};
 pub use option::kinds::{
     Devices, FakeDelay, Group, HostPort, Interval, Millis, NamedSubnet, Peer, PortRange, PortVlans,
-    Seconds, Subnet, TransportHost, TransportUrl, Vlans,
+    Seconds, Subnet, TransportHost, TransportUrl, VerifyCa, Vlans,
 };
 pub use option::raw::Raw;
 pub use option::spec::{Rule, Section, Spec};

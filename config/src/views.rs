@@ -6,8 +6,8 @@
 use crate::config::Config;
 use crate::option::raw::Raw;
 use crate::sections::{
-    CinderSection, CleaningStepSource, GlanceSection, Login, LogsBackend, NeutronSection,
-    SwiftSection,
+    CinderSection, CleaningStepSource, DownloadSource, GlanceSection, Login, LogsBackend,
+    NeutronSection, SwiftSection,
 };
 use baton_model::corrections::Limit;
 use baton_model::endpoint::BlockPrefix;
@@ -149,17 +149,34 @@ impl Config {
         self.login_or_novas(self.glance.login(), &GlanceSection::default().login())
     }
 
-    /// Returns the login for Swift, chosen as in `image_login`; `None` if nothing is stored in
+    /// Returns the login for Swift, chosen as in `image_login`; `None` if baton does not call
     /// Swift.
     #[must_use]
     pub fn swift_login(&self) -> Option<Login> {
         let login = self.login_or_novas(self.swift.login(), &SwiftSection::default().login());
-        login.filter(|_| self.uses_swift())
+        login.filter(|_| self.stores_in_swift() || self.reads_swift_account())
     }
 
-    pub(crate) fn uses_swift(&self) -> bool {
+    pub(crate) fn stores_in_swift(&self) -> bool {
         self.agent.deploy_logs_storage_backend == LogsBackend::Swift
             || self.deploy.configdrive_use_object_store && self.s3.bucket_url.is_none()
+    }
+
+    /// Whether `[glance]` leaves a part of temporary URLs to the account of `[swift]`.
+    #[must_use]
+    pub fn reads_swift_account(&self) -> bool {
+        let glance = &self.glance;
+        self.signs_image_urls()
+            && (glance.swift_endpoint_url.is_none()
+                || glance.swift_account.is_none()
+                || glance.swift_temp_url_key.is_none())
+    }
+
+    /// Whether machines can get temporary URLs of the images that Glance stores in Swift.
+    #[must_use]
+    pub fn signs_image_urls(&self) -> bool {
+        self.agent.image_download_source == DownloadSource::Swift
+            || self.glance.swift_temp_url_key.is_some()
     }
 
     /// Returns the login for the network service, chosen as in `image_login`; `None` if `[neutron]`

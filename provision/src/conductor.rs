@@ -14,7 +14,7 @@ mod volumes;
 use crate::agent::{Agent, AgentClient, AgentOptions, Command, CommandReport, CommandState};
 use crate::boot::{BootFile, BootPreparer, Loaders};
 use crate::drive_keeper;
-use crate::image::{Glance, Image, ImageRequest, ImageRules, Images, Registries};
+use crate::image::{DirectDownloads, Glance, ImageRequest, ImageRules, Images, Registries};
 use crate::logs::Logs;
 use crate::objects::ServiceLogin;
 use crate::serve::{Fetch, Files, HttpLoader, Item, Served};
@@ -22,6 +22,7 @@ use crate::store::{Store, StoreOptions};
 use crate::switch::Switches;
 use crate::web::{HostPolicy, Web, WebOptions};
 use baton_config::Config;
+use baton_model::causes::with_causes;
 use baton_model::env::Env;
 use baton_model::ids::{NodeId, RequestId};
 use baton_model::machine::{AgentCall, CallResponse, ProvisionCall, ProvisionError};
@@ -62,7 +63,7 @@ pub struct Deployments(Arc<Inner>);
 pub struct Services {
     /// For images.
     pub glance: Option<ServiceLogin>,
-    /// For the logs of agents.
+    /// For the logs of agents, and for temporary URLs of images.
     pub swift: Option<ServiceLogin>,
     /// The network service.
     pub neutron: Option<Arc<dyn Networks>>,
@@ -74,6 +75,7 @@ struct Inner {
     records: Arc<Records>,
     client: AgentClient,
     images: Images,
+    direct: DirectDownloads,
     files: Files,
     loader: HttpLoader,
     /// Fetches config drives.
@@ -130,7 +132,11 @@ impl Deployments {
             concurrency: usize::try_from(concurrency).unwrap_or(1),
             ..ImageRules::default()
         };
+        let tls = config.default.webserver_verify_ca.client();
+        let tls =
+            tls.map_err(|error| format!("[DEFAULT]webserver_verify_ca: {}", with_causes(&error)))?;
         let options = WebOptions {
+            tls: Some(Arc::new(tls)),
             reach: HostPolicy {
                 // A conductor that listens on loopback is a test setup, so it is allowed to use
                 // image servers on loopback too.
@@ -199,6 +205,13 @@ impl Deployments {
         Ok(Some(Self(Arc::new(Inner {
             records,
             client,
+            direct: DirectDownloads::new(
+                config,
+                images.clone(),
+                drives.clone(),
+                services.swift.clone(),
+                env.clock.clone(),
+            ),
             images,
             files,
             loader: HttpLoader::new(&config.pxe),
@@ -269,7 +282,9 @@ impl Inner {
     ) -> Result<CallResponse, ProvisionError> {
         match call {
             ProvisionCall::PrepareImage => {
-                self.image(node).await?;
+                if self.direct.find(node).await?.is_none() {
+                    self.images.prepare(node).await?;
+                }
                 let attempt = self.records.attempt(node);
                 let drive = attempt.map_err(ProvisionError::permanent)?.config_drive;
                 let stored = drive_keeper::check_stored(&self.drives, node.id, drive);
@@ -366,14 +381,6 @@ impl Inner {
     fn image_request(&self, node: &NodeRecord) -> Result<ImageRequest, ProvisionError> {
         let request = ImageRequest::read(node.id, &node.instance_info, &self.records.options.rules);
         request.map_err(|error| ProvisionError::permanent(error.to_string()))
-    }
-
-    async fn image(&self, node: &NodeRecord) -> Result<Image, ProvisionError> {
-        let image = self.images.prepare(node).await;
-        image.map_err(|error| ProvisionError {
-            is_final: !error.is_transient(),
-            text: error.to_string().into(),
-        })
     }
 }
 

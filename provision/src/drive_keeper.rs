@@ -160,10 +160,14 @@ fn prefix(node: NodeId) -> String {
     format!("configdrive-{node}")
 }
 
-/// Returns the client that downloads drives from their URLs. It also trusts the CAs of the object
-/// stores.
+/// Returns the client that downloads drives from their URLs. Besides the CAs of image servers, it
+/// trusts those of the system and of the object stores.
 pub(crate) fn client(config: &Config, options: WebOptions) -> Result<Web, String> {
-    let mut roots = tls::system_authorities();
+    let of_servers = config.default.webserver_verify_ca.authorities();
+    let Some(mut roots) = of_servers.map_err(|error| with_causes(&error))? else {
+        return Ok(Web::new(options));
+    };
+    roots.extend(tls::system_authorities().roots);
     let of_swift = config.swift_login().and_then(|login| login.cafile);
     for path in of_swift.iter().chain(&config.s3.cafile) {
         roots.extend(

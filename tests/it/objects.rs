@@ -1,10 +1,10 @@
 //! Tests that config drives and agent logs are stored in a real Swift, through the Swift API and
-//! through the S3 API.
+//! through the S3 API, and that images are deployed from it.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use crate::deploy::{machine, reaches};
-use crate::support::{Client, Dev, Running, eventually};
+use crate::support::{BATON, Client, Dev, Running, eventually};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::json;
@@ -19,9 +19,11 @@ const LOGS: &str = "ironic_deploy_logs_container";
 struct Swift {
     _process: Running,
     url: String,
+    /// The URL for simulated machines, which have no TLS client.
+    plain_url: String,
     token: String,
     certificate: String,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 impl Swift {
@@ -41,13 +43,14 @@ impl Swift {
         let line = line
             .expect("Swift does not start: run scripts/setup")
             .unwrap();
-        let (url, token) = line.split_once(' ').unwrap();
+        let [url, plain_url, token] = Vec::from_iter(line.split(' ')).try_into().unwrap();
         Self {
             _process: process,
             url: url.to_owned(),
+            plain_url: plain_url.to_owned(),
             token: token.to_owned(),
             certificate: dir.path().join("cert.pem").display().to_string(),
-            _dir: dir,
+            dir,
         }
     }
 
@@ -87,13 +90,13 @@ impl Site {
     fn start(options: &[(&str, &str)]) -> Self {
         let data = tempfile::tempdir().unwrap();
         let mut dev = Dev::start_with(2, data.path(), &["--conductors", "1", "--step-delay", "50"]);
-        let always = [
+        let defaults = [
             ("BATON__DEPLOY__CONFIGDRIVE_USE_OBJECT_STORE", "true"),
             ("BATON__AGENT__DEPLOY_LOGS_COLLECT", "always"),
         ];
-        let options: Vec<_> = options
+        let options: Vec<_> = defaults
             .iter()
-            .chain(&always)
+            .chain(options)
             .map(|(key, value)| (*key, Path::new(value)))
             .collect();
         let command = dev.terminate(1);
@@ -140,6 +143,25 @@ impl Site {
             response.starts_with("HTTP/1.1 503") && response.contains(expected),
             "{response}"
         );
+    }
+
+    /// Uploads the image of `baton dev` to `object`, and returns its SHA-256.
+    fn upload_image(&self, swift: &Swift, object: &str) -> String {
+        let disk = self.data.path().join("images/disk.raw");
+        swift.curl(object, &["-T", disk.to_str().unwrap()]);
+        let sum = Command::new("sha256sum").arg(disk).output().unwrap();
+        String::from_utf8_lossy(&sum.stdout[..64]).into_owned()
+    }
+
+    fn set_instance_info(&mut self, pair: &str) {
+        self.client
+            .run(&["node", "set", &self.node, "--instance-info", pair]);
+    }
+
+    /// Deploys without a config drive, and returns the node, which must end in `state`.
+    fn ends_in(&mut self, state: &str) -> serde_json::Value {
+        self.client.run(&["node", "deploy", &self.node]);
+        reaches(&self.dev, 1, &self.node, state)
     }
 
     fn deploys(&mut self) {
@@ -191,6 +213,87 @@ fn swift_keeps_drives_and_logs_until_they_expire() {
     reaches(&site.dev, 1, &site.node, "active");
     let local = site.data.path().join("conductor-1/agent-logs");
     assert_eq!(std::fs::read_dir(local).unwrap().count(), 1);
+}
+
+#[test]
+fn a_machine_downloads_an_image_of_glance_from_swift() {
+    let swift = Swift::start();
+    let mut site = Site::start(&[
+        ("BATON__AGENT__IMAGE_DOWNLOAD_SOURCE", "swift"),
+        ("BATON__GLANCE__AUTH_TYPE", "none"),
+        ("BATON__GLANCE__ENDPOINT_OVERRIDE", &swift.plain_url),
+        ("BATON__GLANCE__SWIFT_ENDPOINT_URL", &swift.plain_url),
+        ("BATON__GLANCE__SWIFT_TEMP_URL_KEY", "key"),
+        ("BATON__GLANCE__SWIFT_STORE_MULTIPLE_CONTAINERS_SEED", "2"),
+        ("BATON__SWIFT__AUTH_URL", &format!("{}/v3", swift.url)),
+        ("BATON__SWIFT__USER_ID", "tester"),
+        ("BATON__SWIFT__PASSWORD", "testing"),
+        ("BATON__SWIFT__PROJECT_ID", "test"),
+        ("BATON__SWIFT__CAFILE", &swift.certificate),
+    ]);
+    let id = "fdae39a1-bac5-4238-aba4-69bcc726e848";
+    swift.curl("glance_fd", &["-XPUT"]);
+    let sha256 = site.upload_image(&swift, &format!("glance_fd/{id}"));
+    let record = json!({
+        "id": id, "status": "active", "visibility": "public", "disk_format": "raw", "os_hash_algo": "sha256",
+        "os_hash_value": sha256,
+    });
+    std::fs::write(swift.dir.path().join("image.json"), record.to_string()).unwrap();
+    site.set_instance_info(&format!("image_source={id}"));
+
+    // A key that Swift does not know fails the deployment before the machine is touched.
+    let failed = site.ends_in("deploy failed");
+    assert!(
+        failed["last_error"].to_string().contains("HTTP 401"),
+        "{failed}"
+    );
+    assert!(!site.dev.logs().contains("booted the ramdisk"));
+
+    swift.curl("", &["-XPOST", "-HX-Account-Meta-Temp-URL-Key: key"]);
+    let active = site.ends_in("active");
+    let log = site.dev.logs();
+    assert!(!format!("{failed}{active}{log}").contains("temp_url_sig"));
+    let of_ironic = format!(
+        "Error in deploy of node {}",
+        failed["uuid"].as_str().unwrap()
+    );
+    assert_eq!(log.matches(&of_ironic).count(), 1, "{log}");
+    let is_step = |line: &str| line.contains("step_started") && line.contains("deploy.write_image");
+    assert!(log.lines().any(is_step), "{log}");
+}
+
+#[test]
+fn images_and_boot_files_come_from_a_server_with_a_private_ca() {
+    const OPTION: &str = "BATON__DEFAULT__WEBSERVER_VERIFY_CA";
+    let swift = Swift::start();
+    swift.curl("public", &["-XPUT", "-HX-Container-Read: .r:*"]);
+    let url = format!("{}/v1/AUTH_test/public/disk", swift.url);
+    for (verify_ca, is_trusted) in [("true", false), (&swift.certificate, true), ("false", true)] {
+        let mut site = Site::start(&[
+            (OPTION, verify_ca),
+            ("BATON__DEPLOY__CONFIGDRIVE_USE_OBJECT_STORE", "false"),
+            ("BATON__CONDUCTOR__DEPLOY_RAMDISK", &url),
+        ]);
+        let sha256 = site.upload_image(&swift, "public/disk");
+        site.set_instance_info(&format!("image_source={url}"));
+        site.set_instance_info(&format!("image_checksum={sha256}"));
+        let mut doctor = Command::new(BATON);
+        doctor
+            .args(["doctor", &site.node, "--config"])
+            .arg(site.dev.config(1));
+        let report = doctor.env(OPTION, verify_ca).output().unwrap();
+        assert_eq!(report.status.success(), is_trusted, "{report:?}");
+        let node = site.ends_in(if is_trusted {
+            "active"
+        } else {
+            "deploy failed"
+        });
+        assert_eq!(
+            node["last_error"].to_string().contains("certificate"),
+            !is_trusted,
+            "{node}"
+        );
+    }
 }
 
 #[test]

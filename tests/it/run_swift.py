@@ -1,7 +1,10 @@
 """The real Swift in one process, with tempauth, temporary URLs and its S3 API: `run_swift.py DIRECTORY`.
 
-Prints its URL and a token; its certificate is DIRECTORY/cert.pem. baton logs in at Keystone only, so `/v3/auth/tokens`
-hands out the token of tempauth in Keystone's form. Every other one is wrong, like a token that has ended early.
+Prints its URL, its URL without TLS, and a token; its certificate is DIRECTORY/cert.pem. In place of Glance,
+`/v2/images/ID` returns the file DIRECTORY/image.json, and the data of an image is only in Swift.
+
+baton logs in at Keystone only, so `/v3/auth/tokens` hands out the token of tempauth in Keystone's form. Every other
+one is wrong, like a token that has ended early.
 """
 
 import itertools
@@ -78,6 +81,9 @@ def main() -> None:
     url = f"https://127.0.0.1:{listener.getsockname()[1]}"
 
     def answer(request: dict[str, Any], start: Any) -> Any:
+        if request["PATH_INFO"].rpartition("/")[0] == "/v2/images":
+            start("200 OK", [])
+            return [Path("image.json").read_bytes()]
         if request["PATH_INFO"] != "/v3/auth/tokens":
             return swift(request, start)
         catalog = [{"type": "object-store", "endpoints": [{"interface": "public", "url": f"{url}/v1/AUTH_test"}]}]
@@ -85,7 +91,9 @@ def main() -> None:
         start("201 Created", [("X-Subject-Token", next(tokens))])
         return [json.dumps({"token": {"catalog": catalog, **times}}).encode()]
 
-    print(url, token, flush=True)
+    plain = eventlet.listen(("127.0.0.1", 0))
+    eventlet.spawn(eventlet.wsgi.server, plain, answer, log_output=False)
+    print(url, f"http://127.0.0.1:{plain.getsockname()[1]}", token, flush=True)
     eventlet.wsgi.server(eventlet.wrap_ssl(listener, certfile="cert.pem", keyfile="key.pem", server_side=True), answer)
 
 

@@ -5,13 +5,18 @@ use super::CheckResult;
 use crate::client::Client;
 use crate::status::display_text;
 use crate::{AdminClient, ClientError, list};
-use baton_config::Config;
+use baton_config::{Config, VerifyCa};
 use baton_model::causes::with_causes;
 use baton_model::hardware::glance_id;
 use baton_model::url::Url;
 use hyper::{Method, Uri};
 use serde_json::Value;
 use std::path::Path;
+use std::time::Duration;
+
+/// Timeout of the read from the BMC. It exceeds the 30 s after which the conductor gives up and
+/// responds with the cause.
+const BMC_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The Ironic hardware interfaces that every node needs.
 const ALWAYS: [&str; 2] = ["power", "management"];
@@ -55,6 +60,8 @@ pub(super) async fn examine(
         0 => Err("deployment: no port; the deploy agent finds its node by a MAC address; add one with `baremetal port create`".to_owned()),
         count => Ok(format!("ports: {count}")),
     });
+    let verify_ca = config.map(|config| config.default.webserver_verify_ca.clone());
+    let verify_ca = verify_ca.unwrap_or_default();
     let conductor = config.map(|config| &config.conductor);
     let defaults = [
         ("deploy_kernel", conductor.map(|from| &from.deploy_kernel)),
@@ -65,14 +72,14 @@ pub(super) async fn examine(
         // If neither the node nor the configuration names the file, the validation of the boot
         // interface above has already reported that.
         if let Some(url) = own.or_else(|| default?.as_deref()) {
-            found.push(fetch(key, url).await);
+            found.push(fetch_with(&verify_ca, key, url).await);
         }
     }
     if let Some(url) = image {
         found.push(match url.split_once("://") {
             None | Some(("glance", _)) => Ok(format!("image_source {url}: in Glance; not checked")),
             Some(("oci", _)) => Ok("image_source: in a registry; not checked".to_owned()),
-            Some(_) => fetch("image_source", url).await,
+            Some(_) => fetch_with(&verify_ca, "image_source", url).await,
         });
     }
     Ok(found)
@@ -84,7 +91,11 @@ async fn bmc(operator: &AdminClient, path: &str, node: &Value) -> CheckResult {
     let [ipmi, redfish] = ["ipmi_address", "redfish_address"].map(|key| info[key].as_str());
     let address = ipmi.or(redfish).unwrap_or("without an address");
     let request_path = format!("{path}/management/boot_device");
-    let response = operator.get(&request_path).await;
+    let client = &operator.client;
+    let response = client
+        .send_within(BMC_TIMEOUT, Method::GET, &request_path, &Value::Null)
+        .await;
+    let response = response.and_then(|(status, body)| operator.checked(status, body));
     let uuid = display_text(&node["uuid"]);
     let details = operator.get(&format!("/admin/v1/nodes/{uuid}")).await;
     let uses_previous = details.is_ok_and(|node| node["previous_password"]["in_use"] == true);
@@ -104,6 +115,10 @@ async fn bmc(operator: &AdminClient, path: &str, node: &Value) -> CheckResult {
 
 /// Checks that the file at `url` can be reached from this host.
 pub(crate) async fn fetch(what: &str, url: &str) -> CheckResult {
+    fetch_with(&VerifyCa::System, what, url).await
+}
+
+async fn fetch_with(verify_ca: &VerifyCa, what: &str, url: &str) -> CheckResult {
     if let Some(id) = glance_id(url) {
         return Ok(format!("{what} {id}: in Glance; not checked"));
     }
@@ -125,7 +140,8 @@ pub(crate) async fn fetch(what: &str, url: &str) -> CheckResult {
     };
     let shown = format!("{what} {base}{}", url.path());
     let path = url.path_and_query().map_or("/", |path| path.as_str());
-    let client = Client::new(base);
+    let tls = verify_ca.client().map_err(|error| with_causes(&error))?;
+    let client = Client::with_tls(base, tls, None);
     match client.send(Method::HEAD, path, None).await {
         Ok((200..=299 | 405, _)) => Ok(shown),
         // A redirect or a 401 is not a failure. This check follows no redirects and sends no

@@ -56,7 +56,10 @@ impl DryRunArgs {
 impl AdminClient {
     async fn plan(&self, node: &str, body: &Value) -> Result<Value, ClientError> {
         let path = format!("/admin/v1/nodes/{node}/dry-run");
-        let (status, plan) = self.client.post_within(LIMIT, &path, body).await?;
+        let (status, plan) = self
+            .client
+            .send_within(LIMIT, hyper::Method::POST, &path, body)
+            .await?;
         self.checked(status, plan)
     }
 

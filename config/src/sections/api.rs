@@ -3,6 +3,7 @@
 use crate::option::kinds::Seconds;
 use crate::option::raw::Nothing;
 use crate::option::section::section;
+use baton_model::driver::redfish::TlsMinimum;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -22,6 +23,8 @@ section! {
     cert_file: Option<PathBuf> = Nothing, ours;
     /// Private key of the listener, PEM.
     key_file: Option<PathBuf> = Nothing, ours;
+    /// Minimum TLS version of the listener. In Ironic the default is 1.3.
+    server_tls_minimum_version: TlsMinimum = "1.2";
     /// Set this to true only if a proxy authenticates every caller and nobody else can connect to
     /// this listener. It allows `host_ip` to be an address other than loopback while
     /// `DEFAULT.auth_strategy` is `noauth`.

@@ -3,7 +3,7 @@
 
 use super::messaging::NotificationLevel;
 use crate::option::choice::choice;
-use crate::option::kinds::{Group, TransportUrl};
+use crate::option::kinds::{Group, TransportUrl, VerifyCa};
 use crate::option::raw::Nothing;
 use crate::option::section::section;
 use std::path::PathBuf;
@@ -111,6 +111,10 @@ section! {
     force_raw_images: bool = true;
     /// Maximum number of images that this conductor downloads at the same time.
     image_download_concurrency: u32 = 20, range(1, 1000);
+    /// CAs for the servers of images, boot files, firmware and config drives, and for the
+    /// `api-call` of inspection rules: the path of a PEM file, `true` for the CAs of the system, or
+    /// `false` to accept every certificate.
+    webserver_verify_ca: VerifyCa = "true";
     /// Conductor group of a new node, unless the request sets one.
     default_conductor_group: Group = "", live;
     /// Resource class of a new node, unless the request sets one.

@@ -20,6 +20,18 @@ choice! {
 }
 
 choice! {
+    /// From where a deploy agent downloads its image.
+    pub enum DownloadSource {
+        /// From a conductor.
+        Local = "local",
+        /// From the web server that `image_source` names; other images from a conductor.
+        Http = "http",
+        /// Like `Http`, and an image of Glance from Swift.
+        Swift = "swift",
+    }
+}
+
+choice! {
     /// Where the logs of deploy agents are kept.
     pub enum LogsBackend {
         /// In a directory of the conductor.
@@ -96,6 +108,11 @@ section! {
     command_timeout: Seconds = 60, range(1, 3600);
     /// How many times a request is sent if the agent cannot be reached.
     max_command_attempts: u32 = 3, range(1, 100);
+    /// From where machines download images. `local`: from a conductor, which checks and converts
+    /// them. `http`: an image with a URL from its web server; this is the default in Ironic.
+    /// `swift`: like `http`, and an image of Glance from Swift. The key of this name in a node's
+    /// `instance_info` or `driver_info` overrides the option.
+    image_download_source: DownloadSource = "local";
     /// Accept MD5 checksums of images.
     allow_md5_checksum: bool = true;
     /// Let the agent install GRUB: for partition images, and on the disks of a software RAID that

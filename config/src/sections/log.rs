@@ -29,6 +29,9 @@ section! {
     /// what, and the result. Every line contains the hash of the previous line; `baton audit FILE`
     /// verifies these hashes. baton keeps up to nine files of 64 MiB. Unset: no audit log.
     audit_file: Option<PathBuf> = Nothing, ours;
+    /// Also record calls that only read in `audit_file`. Such calls are frequent, so the files
+    /// cover a shorter time.
+    audit_reads: bool = false, ours;
     /// OpenTelemetry collector that baton sends traces to, such as `http://127.0.0.1:4318`. baton
     /// sends one trace for each deployment, cleaning, power change and other operation on a node.
     /// The trace includes the operation's steps. Unset: no traces.

@@ -33,7 +33,8 @@ pub use conductor::{CleaningStepSource, ConductorSection, LesseeSource};
 pub use console::ConsoleSection;
 pub use default::{AuthStrategy, DefaultSection};
 pub use deploy::{
-    AgentSection, AutoDiscoverySection, CollectLogs, DeploySection, LogsBackend, PxeSection,
+    AgentSection, AutoDiscoverySection, CollectLogs, DeploySection, DownloadSource, LogsBackend,
+    PxeSection,
 };
 pub use fake::FakeSection;
 pub use glance::GlanceSection;

@@ -2,7 +2,7 @@
 //! images.
 
 use super::login::login_section;
-use crate::option::kinds::Seconds;
+use crate::option::kinds::{Seconds, VerifyCa};
 use crate::option::raw::Nothing;
 use crate::option::section::section;
 use baton_model::secret::Secret;
@@ -52,7 +52,7 @@ section! {
     /// Use HTTP if TLS with a registry fails. Credentials and images can then be read and modified
     /// in transit.
     permit_fallback_to_http_transport: bool = false;
-    /// Path of a PEM file with CA certificates, or `"true"` for those of the system, or `"false"`
-    /// to accept every certificate.
-    verify_ca: String = "true";
+    /// Path of a PEM file with CA certificates, `true` for those of the system, or `false` to
+    /// accept every certificate. Unset: `DEFAULT.webserver_verify_ca`.
+    verify_ca: Option<VerifyCa> = Nothing;
 }

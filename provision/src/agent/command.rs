@@ -3,7 +3,7 @@
 //! Names and parameters are those of ironic-python-agent's extensions
 //! (`ironic_python_agent/extensions/*.py`).
 
-use crate::image::Layout;
+use crate::image::AgentImage;
 use baton_model::json::Json;
 use baton_model::machine::{BootMode, Flow};
 use baton_model::secret::Secret;
@@ -189,7 +189,7 @@ impl fmt::Display for Command {
     }
 }
 
-/// The arguments of the step `deploy.write_image` for an image that this conductor serves.
+/// The arguments of the step `deploy.write_image`.
 ///
 /// The config drive is passed as a URL, because it can be as large as 64 MiB, and the agent repeats
 /// the step's arguments every time it lists its commands.
@@ -198,17 +198,10 @@ pub struct WriteImage {
     /// The name of the image in the agent's messages. If the image is not streamed, this is also
     /// the name of its file in `/tmp`.
     pub id: Box<str>,
-    /// The URL from which the agent downloads the image.
-    pub url: Box<str>,
-    /// `raw` is streamed to the disk; `qcow2` is kept in the machine's memory first.
-    pub disk_format: &'static str,
-    /// SHA-256 of the image after `Content-Encoding` is decoded. Must be lower case, because the
-    /// agent compares strings.
-    pub sha256: Box<str>,
+    /// The image.
+    pub image: AgentImage,
     /// Where the agent fetches the config drive.
     pub config_drive: Option<Box<str>>,
-    /// The partitions to make, for a partition image.
-    pub layout: Option<Layout>,
 }
 
 impl WriteImage {
@@ -217,16 +210,16 @@ impl WriteImage {
     pub fn args(&self, node_uuid: &str) -> Json {
         let mut image_info = json!({
             "id": self.id.replace('/', "_"),
-            "urls": [self.url],
-            "disk_format": self.disk_format,
+            "urls": [self.image.url],
+            "disk_format": self.image.disk_format,
             "container_format": "bare",
             "stream_raw_images": true,
             "image_type": "whole-disk",
-            "os_hash_algo": "sha256",
-            "os_hash_value": self.sha256,
+            "os_hash_algo": self.image.checksum.algorithm.name(),
+            "os_hash_value": self.image.checksum.digits,
             "node_uuid": node_uuid,
         });
-        if let Value::Object(layout) = json!(self.layout) {
+        if let Value::Object(layout) = json!(self.image.layout) {
             image_info["image_type"] = "partition".into();
             for (key, value) in layout {
                 image_info[key] = value;

@@ -5,6 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_model::json::Json;
 use baton_model::machine::{AgentSteps, Flow, Inventory};
+use baton_model::url::{MASK, replace_urls};
 use serde_json::{Map, Value};
 use std::fmt;
 
@@ -71,11 +72,23 @@ impl fmt::Debug for CommandState {
     }
 }
 
+/// Returns a text of the agent as one short line. The agent quotes the URL of a failed download,
+/// also without scheme and host, so logins and queries are masked.
+fn without_secrets(text: &str) -> Box<str> {
+    let line = replace_urls(&printable(text, MESSAGE_CHARS_MAX), |url| url.to_string());
+    let words = line.split(' ').map(|word| match word.split_once('?') {
+        Some((path, _)) if path.starts_with('/') => format!("{path}?{MASK}"),
+        _ => word.to_owned(),
+    });
+    // A mask can be longer than what it replaces.
+    printable(&Vec::from_iter(words).join(" "), MESSAGE_CHARS_MAX).into()
+}
+
 impl CommandReport {
     pub(super) fn read(value: &Value) -> Result<Self, &'static str> {
         let text = |value: &Value, key: &str| {
             let raw = value.get(key).and_then(Value::as_str).unwrap_or_default();
-            Box::<str>::from(printable(raw, MESSAGE_CHARS_MAX))
+            without_secrets(raw)
         };
         let state = match value.get("command_status").and_then(Value::as_str) {
             Some("RUNNING") => CommandState::Running,
@@ -89,7 +102,7 @@ impl CommandReport {
                     // The agent reports exceptions of Python's standard library as a plain string.
                     Some(message) => CommandFailure {
                         kind: "".into(),
-                        message: printable(message, MESSAGE_CHARS_MAX).into(),
+                        message: without_secrets(message),
                         details: "".into(),
                     },
                     None => CommandFailure {

@@ -4,7 +4,7 @@
 
 use super::{Inner, agent};
 use crate::agent::{Agent, Command, CommandFailure, CommandReport, CommandState, WriteImage};
-use crate::image::ImageRequest;
+use crate::image::{Image, ImageRequest};
 use crate::serve::{Files, Item};
 use baton_config::sections::CollectLogs;
 use baton_model::json::Json;
@@ -226,25 +226,28 @@ impl Inner {
         }
     }
 
-    /// Adds this conductor's URLs of the image and the config drive to the step
-    /// `deploy.write_image`.
+    /// Adds the URLs of the image and the config drive to the step `deploy.write_image`.
     async fn with_arguments(&self, node: &NodeRecord, step: Json) -> Result<Json, ProvisionError> {
         if name_of(&step) != WRITE_IMAGE {
             return Ok(step);
         }
-        let image = self.image(node).await?;
         let attempt = self
             .records
             .attempt(node)
             .map_err(ProvisionError::permanent)?;
         let url = &self.records.options.files_url;
-        let address = |item, image| format!("{url}{}", Files::path(&attempt, item, image)).into();
+        let address = |item, image: Option<&Image>| {
+            format!("{url}{}", Files::path(&attempt, item, image)).into()
+        };
+        let image = if let Some(image) = self.direct.find(node).await? {
+            image
+        } else {
+            let image = self.images.prepare(node).await?;
+            image.served_at(address(Item::Image, Some(&image)))
+        };
         let write = WriteImage {
             id: node.id.to_string().into(),
-            url: address(Item::Image, Some(&image)),
-            disk_format: image.disk_format(),
-            sha256: image.sha256().into(),
-            layout: image.layout().cloned(),
+            image,
             config_drive: attempt
                 .config_drive
                 .is_some()

@@ -3,6 +3,7 @@
 use super::checksum::Checksum;
 use crate::web::WebError;
 use baton_model::ids::NodeId;
+use baton_model::machine::ProvisionError;
 
 /// A failure to fetch, validate or store an image.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -123,5 +124,14 @@ impl ImageError {
                 ..
             }
         )
+    }
+}
+
+impl From<ImageError> for ProvisionError {
+    fn from(error: ImageError) -> Self {
+        Self {
+            is_final: !error.is_transient(),
+            text: error.to_string().into(),
+        }
     }
 }

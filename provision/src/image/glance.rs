@@ -70,6 +70,7 @@ struct Member {
 
 /// An image that was found in Glance and that the tenant is allowed to use.
 pub(crate) struct LocatedImage {
+    pub(super) id: Uuid,
     /// The image's URL, checksum and format, in the same form as for an image that the user
     /// describes in `instance_info`.
     pub(super) spec: ImageSpec,
@@ -155,6 +156,7 @@ impl Lookup<'_> {
         let checksum = record.checksum();
         let checksum = checksum.ok_or_else(|| refuse("Glance has no checksum of it".to_owned()))?;
         Ok(LocatedImage {
+            id: record.id,
             spec: ImageSpec {
                 source: ImageSource::Web(address(self.access, &format!("/{}/file", record.id))?),
                 checksum: ChecksumSource::Given(checksum),

@@ -11,6 +11,7 @@
 
 mod checksum;
 mod compression;
+mod direct;
 mod error;
 mod format;
 mod glance;
@@ -23,8 +24,10 @@ mod oci;
 mod qcow2;
 mod scope;
 mod spec;
+mod temp_url;
 
 pub use checksum::{Algorithm, Checksum};
+pub use direct::DirectDownloads;
 pub use error::ImageError;
 pub use glance::Glance;
 pub use layout::Layout;
@@ -98,6 +101,19 @@ impl ImageRules {
     }
 }
 
+/// What the deploy agent needs to download and write an image.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AgentImage {
+    /// The URL of the image. It contains a secret.
+    pub url: Box<str>,
+    /// `raw` is streamed to the disk; `qcow2` is kept in the machine's memory first.
+    pub disk_format: &'static str,
+    /// The checksum of the image after `Content-Encoding` is decoded.
+    pub checksum: Checksum,
+    /// The partitions to make, for a partition image.
+    pub layout: Option<Layout>,
+}
+
 /// An image that is ready to be written. Its file is not evicted from the store while this value
 /// exists.
 #[derive(Clone, Debug)]
@@ -113,6 +129,20 @@ impl Image {
             name: stored.label().key.clone(),
             stored,
             layout: None,
+        }
+    }
+
+    /// Describes the image to an agent that downloads it from a conductor, at `url`.
+    #[must_use]
+    pub fn served_at(&self, url: Box<str>) -> AgentImage {
+        AgentImage {
+            url,
+            disk_format: self.disk_format(),
+            checksum: Checksum {
+                algorithm: Algorithm::Sha256,
+                digits: self.sha256().into(),
+            },
+            layout: self.layout.clone(),
         }
     }
 

@@ -260,7 +260,7 @@ fn damaged(what: &str) -> io::Error {
 }
 
 impl Header {
-    fn read(head: &[u8]) -> Result<Self, String> {
+    pub(super) fn read(head: &[u8]) -> Result<Self, String> {
         let short = || "a qcow2 image that ends in its header".to_owned();
         let u32_at = |at: usize| {
             let bytes = head.get(at..)?.first_chunk()?;

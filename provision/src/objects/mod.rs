@@ -6,7 +6,9 @@
 mod s3;
 mod swift;
 
-use crate::web::{Web, WebAddress, is_busy};
+pub(crate) use swift::{Account, Swift};
+
+use crate::web::{WebAddress, is_busy};
 use baton_config::sections::S3Section;
 use baton_model::env::Clock;
 use baton_model::port::service::Service;
@@ -17,7 +19,6 @@ use rustls::ClientConfig;
 use s3::S3;
 use std::sync::Arc;
 use std::time::Duration;
-use swift::Swift;
 
 /// Total timeout for all requests of one upload. An API client waits during the upload, and HTTP
 /// proxies in front of the API time out after a minute. The largest config drive has about 90 MB in
@@ -39,12 +40,8 @@ impl Container {
     /// # Errors
     /// No login for Swift is configured.
     pub(crate) fn in_swift(login: Option<ServiceLogin>, name: &str) -> Result<Self, String> {
-        let (service, tls) = login.ok_or("baton has no login at Swift; set [swift]")?;
-        Ok(Self::Swift(Swift {
-            service,
-            web: Web::of_operator(tls),
-            container: name.into(),
-        }))
+        let login = login.ok_or("baton has no login at Swift; set [swift]")?;
+        Ok(Self::Swift(Swift::new(login, name)))
     }
 
     /// Returns a folder in the bucket of `[s3]`.

@@ -1,7 +1,7 @@
 //! [`Swift`]: a container in OpenStack's object store (Object Storage API v1, and its middleware
 //! `tempurl`).
 
-use super::remedy;
+use super::{ServiceLogin, remedy};
 use crate::net::escape;
 use crate::signing::sign;
 use crate::web::{Web, WebAddress};
@@ -13,13 +13,54 @@ use percent_encoding::percent_decode_str;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// An account in Swift. It has no `Debug`, because the key is a secret.
+#[derive(Default)]
+pub(crate) struct Account {
+    /// The URL, which usually ends with `/v1/ACCOUNT`.
+    pub(crate) url: String,
+    /// The key for temporary URLs.
+    pub(crate) key: Option<Vec<u8>>,
+}
+
+impl Account {
+    /// Signs a URL at which an object can be read until `until`, in seconds of Unix time.
+    pub(crate) fn temp_url(
+        &self,
+        container: &str,
+        name: &str,
+        until: i64,
+    ) -> Result<WebAddress, String> {
+        let key = self.key.as_ref().ok_or(
+            "the account in Swift has no key for temporary URLs; set one with `openstack object store account set --property \
+             Temp-URL-Key=...`",
+        )?;
+        let object = below(&self.url, &[container, name])?;
+        let path = object.path();
+        // Sign only the path from `/v1/` on. A prefix before that belongs to a proxy, so Swift does
+        // not see it when it verifies the signature.
+        let path = percent_decode_str(&path[path.find("/v1/").unwrap_or(0)..]).decode_utf8_lossy();
+        let signature = HEXLOWER.encode(&sign(key, &format!("GET\n{until}\n{path}")));
+        Ok(WebAddress::parse(&format!(
+            "{object}?temp_url_sig={signature}&temp_url_expires={until}"
+        ))?)
+    }
+}
+
 pub(crate) struct Swift {
-    pub(super) service: Arc<dyn Service>,
-    pub(super) web: Web,
-    pub(super) container: Box<str>,
+    service: Arc<dyn Service>,
+    web: Web,
+    container: Box<str>,
 }
 
 impl Swift {
+    pub(crate) fn new((service, tls): ServiceLogin, container: &str) -> Self {
+        Self {
+            service,
+            web: Web::of_operator(tls),
+            container: container.into(),
+        }
+    }
+
     /// Stores an object. Swift deletes the object after `lifetime`, or never if `lifetime` is zero.
     pub(super) async fn put(
         &self,
@@ -43,25 +84,21 @@ impl Swift {
     /// Returns a URL at which an object can be read without a login until `until`, in seconds of
     /// Unix time.
     pub(super) async fn temp_url(&self, name: &str, until: i64) -> Result<WebAddress, String> {
-        let (account, head) = self
+        self.account().await?.temp_url(&self.container, name, until)
+    }
+
+    /// Reads the account of the login.
+    pub(crate) async fn account(&self) -> Result<Account, String> {
+        let (url, head) = self
             .send(&self.web, Method::HEAD, &[], Bytes::new())
             .await?;
         let key = head
             .get("x-account-meta-temp-url-key")
             .or_else(|| head.get("x-account-meta-temp-url-key-2"));
-        let key = key.ok_or(
-            "the account in Swift has no key for temporary URLs; set one with `openstack object store account set --property \
-             Temp-URL-Key=...`",
-        )?;
-        let object = below(account.expose(), &[&self.container, name])?;
-        let path = object.path();
-        // Sign only the path from `/v1/` on. A prefix before that belongs to a proxy, so Swift does
-        // not see it when it verifies the signature.
-        let path = percent_decode_str(&path[path.find("/v1/").unwrap_or(0)..]).decode_utf8_lossy();
-        let signature = HEXLOWER.encode(&sign(key.as_bytes(), &format!("GET\n{until}\n{path}")));
-        Ok(WebAddress::parse(&format!(
-            "{object}?temp_url_sig={signature}&temp_url_expires={until}"
-        ))?)
+        Ok(Account {
+            url: url.expose().to_owned(),
+            key: key.map(|key| key.as_bytes().to_vec()),
+        })
     }
 
     /// Sends a request, and returns an error unless the response has a success status. After a 401,

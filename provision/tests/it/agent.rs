@@ -2,6 +2,7 @@
 //! 13.0.0, and against faulty agents.
 
 use super::fake_agent::{FakeAgent, Reply, TOKEN, json_reply};
+use super::rig::unknown_image;
 use baton_model::json::Json;
 use baton_model::machine::Flow;
 use baton_model::secret::Secret;
@@ -40,10 +41,7 @@ fn document() -> NodeDocument {
 fn write_image() -> Command {
     let image = WriteImage {
         id: "instance.raw".into(),
-        url: "http://192.0.2.1/images/a".into(),
-        disk_format: "raw",
-        layout: None,
-        sha256: "ab".repeat(32).into(),
+        image: unknown_image("http://192.0.2.1/images/a"),
         config_drive: None,
     };
     Command::ExecuteStep {

@@ -6,6 +6,7 @@
 )]
 
 mod agent;
+mod direct;
 mod drives;
 mod fake_agent;
 mod file_server;

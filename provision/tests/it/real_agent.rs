@@ -7,7 +7,7 @@
 //! for other users, except in CI.
 
 use super::images::disk;
-use super::rig::{ChildGuard, Fixture, NODE, object, sh, short_timeouts};
+use super::rig::{ChildGuard, Fixture, NODE, object, sh, short_timeouts, unknown_image};
 use baton_model::json::Json;
 use baton_model::machine::{BootMode, Flow};
 use baton_model::secret::Secret;
@@ -257,11 +257,8 @@ async fn check_partition_image(
         let address = |item| format!("{files}{}", Files::path(attempt, item, Some(&image))).into();
         let write = WriteImage {
             id: "root".into(),
-            url: address(Item::Image),
-            disk_format: image.disk_format(),
-            sha256: image.sha256().into(),
+            image: image.served_at(address(Item::Image)),
             config_drive: Some(address(Item::ConfigDrive)),
-            layout: image.layout().cloned(),
         };
         let node = object(&json!({ "uuid": NODE, "properties": {}, "instance_info": info }));
         let document = NodeDocument {
@@ -414,10 +411,7 @@ async fn deploy(rig: Fixture, device: String) {
 
     let write = WriteImage {
         id: "a.raw".into(),
-        layout: None,
-        url: format!("http://{}{image_path}", serving.address).into(),
-        disk_format: image.disk_format(),
-        sha256: image.sha256().into(),
+        image: image.served_at(format!("http://{}{image_path}", serving.address).into()),
         config_drive: Some(format!("http://{}{drive_path}", serving.address).into()),
     };
     let write = Ask::ExecuteStep {
@@ -432,10 +426,7 @@ async fn deploy(rig: Fixture, device: String) {
     let write_command = |url: &str, version: Json| {
         let write = WriteImage {
             id: "b.raw".into(),
-            layout: None,
-            url: url.into(),
-            disk_format: "raw",
-            sha256: "0".repeat(64).into(),
+            image: unknown_image(url),
             config_drive: None,
         };
         Ask::ExecuteStep {

@@ -6,6 +6,7 @@ use super::images::disk;
 use super::rig::{ChildGuard, Fixture, node, object, refused, sh, sha256, short_timeouts};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use baton_config::VerifyCa;
 use baton_config::sections::OciSection;
 use baton_provision::web::WebOptions;
 use serde_json::{Value, json};
@@ -124,7 +125,7 @@ async fn with_password(dir: &Path) -> (Registry<'_>, OciSection) {
     std::fs::write(dir.join("users"), HTPASSWD).unwrap();
     let auth = json!({ "htpasswd": { "realm": "images", "path": "users" } });
     let options = OciSection {
-        verify_ca: dir.join("cert").display().to_string(),
+        verify_ca: Some(VerifyCa::File(dir.join("cert"))),
         ..OciSection::default()
     };
     (Registry::start(dir, "https", auth, BASIC).await, options)
@@ -190,6 +191,13 @@ async fn the_login_is_that_of_the_instance_the_node_or_the_operator() {
         doubting.prepare(registry.info("", LOGIN)).await,
         "verify_ca",
     );
+    // Without a CA of their own, registries have that of all image servers.
+    let trusting = Fixture::new(WebOptions {
+        tls: Some(options.verify_ca.as_ref().unwrap().client().unwrap().into()),
+        reach: short_timeouts().reach,
+        ..WebOptions::default()
+    });
+    trusting.prepare(registry.info("", LOGIN)).await.unwrap();
 
     let file = dir.path().join("auth.json");
     let login_at = |host: &str| {
@@ -234,7 +242,7 @@ async fn a_token_is_fetched_where_the_registry_says_if_that_is_safe() {
     let service = FileServer::start([("/token", Page::Guarded(BASIC, Box::new(response)))]).await;
     let auth = json!({ "token": { "realm": service.url("/token"), "service": "images", "issuer": "test", "rootcertbundle": "cert" } });
     let mut options = OciSection {
-        verify_ca: "False".into(),
+        verify_ca: Some(VerifyCa::Off),
         ..OciSection::default()
     };
 

@@ -9,7 +9,9 @@ use baton_model::json::Json;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use baton_provision::boot::{BootPreparer, Loaders};
-use baton_provision::image::{Glance, Image, ImageError, ImageRules, Images, Registries};
+use baton_provision::image::{
+    AgentImage, Algorithm, Checksum, Glance, Image, ImageError, ImageRules, Images, Registries,
+};
 use baton_provision::serve::{Attempt, Attempts, Fetch, Files};
 use baton_provision::store::{Store, StoreOptions};
 use baton_provision::web::{HostPolicy, Web, WebOptions};
@@ -251,4 +253,17 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
 
 pub(crate) fn sha256(bytes: &[u8]) -> String {
     hex(&Sha256::digest(bytes))
+}
+
+/// A raw image at `url`, with a checksum that no image has.
+pub(crate) fn unknown_image(url: &str) -> AgentImage {
+    AgentImage {
+        url: url.into(),
+        disk_format: "raw",
+        checksum: Checksum {
+            algorithm: Algorithm::Sha256,
+            digits: "ab".repeat(32).into(),
+        },
+        layout: None,
+    }
 }

@@ -121,6 +121,11 @@ const SECTIONS: &[Section] = &[
                  depend on its parent. Optional, defaults to false.",
             ),
             (
+                "image_download_source",
+                "From where the machine downloads its image: `local`, `http` or `swift`, unless \
+                 `instance_info` has this key. Optional, defaults to [agent]image_download_source.",
+            ),
+            (
                 "image_pull_secret",
                 "Credentials for the registry of an `oci://` image, unless `instance_info` has \
                  this key. Optional, defaults to the entry in [oci]authentication_config.",

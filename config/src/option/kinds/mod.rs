@@ -8,6 +8,7 @@ mod inspection;
 mod notations;
 mod plain;
 mod transport_url;
+mod verify_ca;
 mod vlans;
 
 pub use durations::{Interval, Millis, Seconds};
@@ -15,6 +16,7 @@ pub use inspection::{Devices, NamedSubnet, Subnet};
 pub use notations::{FakeDelay, Group, HostPort, Peer, PortRange};
 pub(crate) use transport_url::AMQP_NAME_MAX;
 pub use transport_url::{TransportHost, TransportUrl};
+pub use verify_ca::VerifyCa;
 pub use vlans::{PortVlans, Vlans};
 
 use super::raw::Raw;

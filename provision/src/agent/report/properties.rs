@@ -60,6 +60,19 @@ proptest! {
         prop_assert!(shown.chars().count() <= 4096, "it does not fit into last_error");
     }
 
+    /// The texts are those of the agent for a refused request and for a refused connection.
+    #[test]
+    fn a_failure_does_not_show_the_secrets_of_a_url(secret in "Z[0-9a-f]{8}", padding in 0..2100_usize) {
+        for details in [
+            format!("Received status code 401 from https://me:{secret}@h/a?temp_url_sig={secret}, expected 200."),
+            format!("{} Max retries exceeded with url: /a?temp_url_sig={secret} (Caused by", "x".repeat(padding)),
+        ] {
+            let report = json!({"command_status": "FAILED", "command_error": {"details": details}});
+            let shown = format!("{:?}", CommandReport::read(&report));
+            prop_assert!(shown.contains("Failed") && !shown.contains('Z'), "{}", shown);
+        }
+    }
+
     /// The agent lists its cleaning steps per hardware manager. If baton silently dropped steps
     /// that it cannot parse, a cleaning would succeed without erasing the disks.
     #[test]

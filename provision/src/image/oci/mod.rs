@@ -15,15 +15,14 @@ use super::checksum::{Checksum, Digester};
 use super::error::ImageError;
 use crate::net::printable;
 use crate::web::{Web, WebAddress, WebError, WebOptions};
+use baton_config::VerifyCa;
 use baton_config::sections::OciSection;
-use baton_config::tls;
 use baton_model::causes::with_causes;
 use baton_model::node::record::NodeRecord;
 use login::Login;
 use manifest::{MEDIA_TYPES, Manifest};
 use reference::digest;
 use serde_json::Value;
-use std::path::Path;
 use std::sync::Arc;
 
 /// Maximum size of a manifest: the size that the OCI specification expects registries to accept.
@@ -56,12 +55,9 @@ impl Registries {
     /// # Errors
     /// The CA certificates cannot be read.
     pub fn new(options: &OciSection, web: WebOptions) -> Result<Self, String> {
-        let trust = match options.verify_ca.to_ascii_lowercase().parse::<bool>() {
-            Ok(verifies) => tls::client(None, !verifies),
-            Err(_) => tls::client(Some(Path::new(&options.verify_ca)), false),
-        };
-        let trust = trust.map_err(|error| format!("[oci]verify_ca: {}", with_causes(&error)))?;
-        let tls = Some(Arc::new(trust.with_no_client_auth()));
+        let own = options.verify_ca.as_ref().map(VerifyCa::client).transpose();
+        let own = own.map_err(|error| format!("[oci]verify_ca: {}", with_causes(&error)))?;
+        let tls = own.map(Arc::new).or(web.tls);
         Ok(Self {
             web: Web::new(WebOptions { tls, ..web }).with_header("accept", MEDIA_TYPES),
             options: Arc::new(options.clone()),
