@@ -2,9 +2,10 @@
 //! for each call, including refused calls.
 //!
 //! Each line has the hash of the previous line, so a changed, added or removed line is detected
-//! ([`check`]). Reads and calls of deploy agents are not logged.
+//! ([`check`]). Reads are logged only with `[log] audit_reads`. Calls of deploy agents and of
+//! monitoring are never logged.
 
-use crate::http::identity::{Identity, Peer};
+use crate::http::identity::{Identity, Peer, is_public};
 use crate::http::out::time;
 use crate::http::query::parse_json;
 use crate::http::request_id;
@@ -31,6 +32,8 @@ const BODY_CHARS_MAX: usize = 2000;
 /// The field of a request body that contains console input. It is masked, because the input can be
 /// a password.
 pub(crate) const KEYSTROKES: &str = "keystrokes";
+/// The paths that load balancers and Prometheus read every few seconds.
+const MONITORING: &[&str] = &["/healthcheck", "/metrics"];
 /// The `previous` hash of the very first line.
 const FIRST: &str = "none";
 
@@ -45,6 +48,7 @@ pub(crate) struct AuditedCall {
 /// The log of one conductor.
 pub(crate) struct AuditLog {
     path: PathBuf,
+    includes_reads: bool,
     clock: Arc<dyn Clock>,
     end: Mutex<LogTail>,
 }
@@ -57,7 +61,11 @@ struct LogTail {
 
 impl AuditLog {
     /// Opens the log for appending, and continues its hash chain.
-    pub(crate) fn open(path: &Path, clock: Arc<dyn Clock>) -> io::Result<Self> {
+    pub(crate) fn open(
+        path: &Path,
+        includes_reads: bool,
+        clock: Arc<dyn Clock>,
+    ) -> io::Result<Self> {
         let file = append(path)?;
         let mut written = std::fs::read(path)?;
         // Drop the last line if a crash has left it incomplete.
@@ -73,25 +81,29 @@ impl AuditLog {
         let end = Mutex::new(LogTail { file, bytes, hash });
         Ok(Self {
             path: path.to_owned(),
+            includes_reads,
             clock,
             end,
         })
     }
 
     /// Captures the fields of a request before it is handled; `None` if the request is not audited.
-    pub(crate) fn before<B>(request: &Request<B>) -> Option<Map<String, Value>> {
+    pub(crate) fn before<B>(&self, request: &Request<B>) -> Option<Map<String, Value>> {
         let path = request.uri().path();
         let route = path.strip_prefix("/v1").unwrap_or(path);
         let is_agent = route == "/continue_inspection" || route.starts_with("/heartbeat/");
-        if request.method().is_safe() || is_agent {
+        let is_wanted = !request.method().is_safe()
+            || self.includes_reads && !is_public(path) && !MONITORING.contains(&path);
+        if is_agent || !is_wanted {
             return None;
         }
         let from = request.extensions().get::<Peer>();
-        let line = json!({
+        let mut line = json!({
             "from": from.map(|peer| peer.0),
             "method": request.method().as_str(),
             "path": request.uri().path_and_query().map_or(path, |all| all.as_str()),
         });
+        mask(&mut line, Audience::Reader);
         line.as_object().cloned()
     }
 
@@ -231,7 +243,7 @@ mod tests {
 
     fn call(log: &AuditLog, path: &str, body: &str) {
         let request = Request::patch(path).body(()).expect("a request");
-        let line = AuditLog::before(&request).expect("it changes something");
+        let line = log.before(&request).expect("it changes something");
         let mut response = StatusCode::FORBIDDEN.into_response();
         response.extensions_mut().insert(AuditedCall {
             identity: Identity::Admin(Some("ann".into())),
@@ -244,7 +256,7 @@ mod tests {
     fn whatever_is_done_to_the_log_is_noticed() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("audit.log");
-        let open = || AuditLog::open(&path, Arc::new(FixedClock)).expect("a log");
+        let open = || AuditLog::open(&path, false, Arc::new(FixedClock)).expect("a log");
         let secret = r#"[{"op":"add","path":"/driver_info/ipmi_password","value":"s3cret"}]"#;
         call(&open(), "/v1/nodes/a", secret);
         let mut file = append(&path).expect("the log");
@@ -276,7 +288,7 @@ mod tests {
     fn a_log_that_was_moved_away_is_begun_anew_and_older_ones_stay() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("audit.log");
-        let log = AuditLog::open(&path, Arc::new(FixedClock)).expect("a log");
+        let log = AuditLog::open(&path, false, Arc::new(FixedClock)).expect("a log");
         let old = dir.path().join("audit.log.1");
         std::fs::write(&old, "kept").expect("written");
         std::fs::remove_file(&path).expect("removed");
@@ -292,14 +304,23 @@ mod tests {
     }
 
     #[test]
-    fn reads_and_calls_of_machines_are_not_in_it() {
-        let get = Request::get("/v1/nodes").body(()).expect("a request");
-        let heartbeat = Request::post("/v1/heartbeat/x")
-            .body(())
-            .expect("a request");
-        assert_eq!(AuditLog::before(&get), None);
-        assert_eq!(AuditLog::before(&heartbeat), None);
-        let power = Request::put("/v1/nodes/heartbeat/states/power").body(());
-        assert!(AuditLog::before(&power.expect("a request")).is_some());
+    fn reads_are_in_it_if_wanted_and_calls_of_machines_never() {
+        let dir = tempfile::tempdir().expect("a folder");
+        for reads in [false, true] {
+            let log = AuditLog::open(&dir.path().join("log"), reads, Arc::new(FixedClock));
+            let log = log.expect("a log");
+            for (method, path, is_logged) in [
+                ("GET", "/v1/nodes", reads),
+                ("GET", "/admin/v1/members", reads),
+                ("GET", "/v1/lookup?addresses=a", false),
+                ("GET", "/metrics", false),
+                ("POST", "/v1/heartbeat/x", false),
+                ("PUT", "/v1/nodes/heartbeat/states/power", true),
+            ] {
+                let request = Request::builder().method(method).uri(path).body(());
+                let line = log.before(&request.expect("a request"));
+                assert_eq!(line.is_some(), is_logged, "{method} {path}");
+            }
+        }
     }
 }

@@ -57,8 +57,16 @@ impl Certificates {
             }
             _ => Ok(None),
         };
+        let api = &config.api;
+        let public = api
+            .cert_file
+            .clone()
+            .zip(api.key_file.clone())
+            .map(|(chain, key)| {
+                Certificate::load_with_minimum(chain, key, api.server_tls_minimum_version)
+            });
         Ok(Self {
-            public: load(&config.api.cert_file, &config.api.key_file)?,
+            public: public.transpose()?.map(Arc::new),
             admin: load(&config.admin.cert_file, &config.admin.key_file)?,
         })
     }
@@ -157,7 +165,7 @@ where
     }
 }
 
-/// Wraps `handler` to write an audit log line for each modifying request.
+/// Wraps `handler` to write an audit log line for each audited request.
 fn audited<F, A>(
     log: Option<Arc<AuditLog>>,
     handler: F,
@@ -173,7 +181,7 @@ where
         if let Some(log) = &log {
             request.extensions_mut().insert(Arc::clone(log));
         }
-        let line = log.as_ref().and_then(|_| AuditLog::before(&request));
+        let line = log.as_ref().and_then(|log| log.before(&request));
         let pending = handler(request);
         Box::pin(async move {
             let (Some(log), Some(line)) = (log, line) else {
@@ -221,7 +229,8 @@ impl Listeners {
         Box::pin(async move {
             let audit = match &config.log.audit_file {
                 Some(path) => {
-                    let log = AuditLog::open(path, Arc::clone(&ports.env.clock));
+                    let log =
+                        AuditLog::open(path, config.log.audit_reads, Arc::clone(&ports.env.clock));
                     let path = path.clone();
                     Some(Arc::new(
                         log.map_err(|source| ListenError::Audit { path, source })?,

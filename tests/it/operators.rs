@@ -251,6 +251,65 @@ fn a_bulk_action_has_a_line_in_the_audit_log_for_each_node() {
     one.stop();
 }
 
+#[test]
+fn an_api_with_tls_1_3_only_logs_who_reads() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut one = conductor(dir.path(), 1);
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    one.cluster_ok(&["init"]);
+    let mut certs = std::process::Command::new(crate::support::BATON);
+    certs.args(["cluster", "certs", "c1", "--out", &path("certs")]);
+    assert!(certs.status().expect("baton runs").success());
+    std::fs::write(
+        path("users"),
+        "me:$2b$04$p8Lv1mQ7IpaejVgD7OsuZ.Up4z.0OvsrQ41IV7Tz3CKkgbLoorwDi",
+    )
+    .expect("writable");
+    let (chain, key, log) = (
+        path("certs/c1.pem"),
+        path("certs/c1.key"),
+        path("audit.log"),
+    );
+    let api = format!(
+        "[api]\ncert_file = {chain:?}\nkey_file = {key:?}\ntls_minimum_version = \"1.3\"\n"
+    );
+    let users = format!(
+        "[DEFAULT]\nauth_strategy = \"http_basic\"\nhttp_basic_auth_user_file = {:?}\n",
+        path("users")
+    );
+    let text = std::fs::read_to_string(one.config()).expect("readable");
+    let text = text.replace("[api]\n", &api).replace("[DEFAULT]\n", &users);
+    std::fs::write(
+        one.config(),
+        format!("{text}audit_file = {log:?}\naudit_reads = true\n"),
+    )
+    .expect("writable");
+    one.start();
+    let url = format!("https://{}:{}/v1/nodes", one.endpoint.ip, one.endpoint.port);
+    let reads = |version: &str| {
+        let mut curl = std::process::Command::new("curl");
+        curl.args([
+            "-fsk",
+            "--noproxy",
+            "*",
+            "-ume:sesame",
+            "--tls-max",
+            version,
+            &url,
+        ]);
+        curl.output().expect("curl runs").status.success()
+    };
+    eventually("the API", || reads("1.3").then_some(()));
+    assert!(!reads("1.2"));
+    let lines = std::fs::read_to_string(log).expect("a log");
+    let last: Value = serde_json::from_str(lines.lines().last().expect("a line")).expect("JSON");
+    assert_eq!(
+        [&last["method"], &last["path"], &last["user"]],
+        ["GET", "/v1/nodes", "me"]
+    );
+    one.stop();
+}
+
 /// Asserts that only the file's owner has access to `path`. If `path` is a directory, the same must
 /// hold for everything below it.
 fn assert_private(path: &Path) {

@@ -154,15 +154,15 @@ impl PublicApi {
                 .and_then(|_| Err(error.into())),
         };
         let mut response = result.unwrap_or_else(IntoResponse::into_response);
-        if let Some(audited) = audited.filter(|_| !method.is_safe()) {
-            response.extensions_mut().insert(audited);
-        }
         if is_not_modified(if_none_match.as_ref(), &response) {
             let tag = response.headers_mut().remove(header::ETAG);
             response = StatusCode::NOT_MODIFIED.into_response();
             if let Some(tag) = tag {
                 response.headers_mut().insert(header::ETAG, tag);
             }
+        }
+        if let Some(audited) = audited {
+            response.extensions_mut().insert(audited);
         }
         let ours = is_versioned(&path) || response.extensions().get::<NotRouted>().is_none();
         let headers = response.headers_mut();

@@ -1,7 +1,9 @@
 //! TLS of the listeners. The certificate is reloaded at runtime when its files are renewed.
 
 use baton_config::tls::{CertificateError, certificates, private_key};
+use baton_model::driver::redfish::TlsMinimum;
 use rustls::ServerConfig;
+use rustls::version::{TLS12, TLS13};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -17,6 +19,7 @@ const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 pub struct Certificate {
     chain: PathBuf,
     key: PathBuf,
+    minimum: TlsMinimum,
     current: Mutex<Current>,
 }
 
@@ -43,14 +46,24 @@ impl Certificate {
     /// # Errors
     /// [`CertificateError`].
     pub fn load(chain: PathBuf, key: PathBuf) -> Result<Self, CertificateError> {
+        Self::load_with_minimum(chain, key, TlsMinimum::V1_2)
+    }
+
+    /// Like `load`, for a listener that refuses TLS versions below `minimum`.
+    pub(crate) fn load_with_minimum(
+        chain: PathBuf,
+        key: PathBuf,
+        minimum: TlsMinimum,
+    ) -> Result<Self, CertificateError> {
         let current = Current {
             stamp: stamp(&chain, &key),
-            config: read(&chain, &key)?,
+            config: read(&chain, &key, minimum)?,
             checked_at: Instant::now(),
         };
         Ok(Self {
             chain,
             key,
+            minimum,
             current: Mutex::new(current),
         })
     }
@@ -64,7 +77,7 @@ impl Certificate {
             current.checked_at = now;
             let stamp = stamp(&self.chain, &self.key);
             if stamp.is_some() && stamp != current.stamp {
-                match read(&self.chain, &self.key) {
+                match read(&self.chain, &self.key, self.minimum) {
                     Ok(config) => {
                         current.config = config;
                         tracing::info!(file = %self.chain.display(), "loaded a renewed certificate");
@@ -87,8 +100,16 @@ fn stamp(chain: &Path, key: &Path) -> Option<Stamp> {
     Some([at(chain).ok()?, at(key).ok()?])
 }
 
-fn read(chain: &Path, key: &Path) -> Result<Arc<ServerConfig>, CertificateError> {
-    let mut config = ServerConfig::builder()
+fn read(
+    chain: &Path,
+    key: &Path,
+    minimum: TlsMinimum,
+) -> Result<Arc<ServerConfig>, CertificateError> {
+    let versions: &[_] = match minimum {
+        TlsMinimum::V1_2 => &[&TLS13, &TLS12],
+        TlsMinimum::V1_3 => &[&TLS13],
+    };
+    let mut config = ServerConfig::builder_with_protocol_versions(versions)
         .with_no_client_auth()
         .with_single_cert(certificates(chain)?, private_key(key)?)
         .map_err(|error| CertificateError::unusable(chain, error))?;

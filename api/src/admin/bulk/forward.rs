@@ -81,7 +81,7 @@ impl Forwarder {
         };
         let request = Request::from_parts(head, Full::new(body));
         let log = self.head.extensions.get::<Arc<AuditLog>>();
-        let line = log.and_then(|_| AuditLog::before(&request));
+        let line = log.and_then(|log| log.before(&request));
         let response = Box::pin(self.api.handle(request)).await;
         if let Some((log, line)) = log.zip(line) {
             log.after(line, &response);
