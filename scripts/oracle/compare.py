@@ -16,10 +16,12 @@ import urllib.request
 from collections.abc import Iterator
 from typing import Any
 
-from questions import KNOWN, QUESTIONS
+from questions import KNOWN, QUESTIONS, VERSION_HEADERS
 
 TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(\+00:00|Z)?")
 UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+# Clients and their tests look for these phrases in errors, so baton's text has them wherever Ironic's does.
+PHRASES = ("invalid name", "does not match")
 
 
 class Server:
@@ -38,6 +40,15 @@ class Server:
                 return answer.status, self.read(answer.read().decode())
         except urllib.error.HTTPError as error:
             return error.code, fault(self.read(error.read().decode()))
+
+    def negotiate(self, headers: dict[str, str]) -> str:
+        """The version that the server chooses for these headers, or the status with which it refuses them."""
+        request = urllib.request.Request(self.base + "/v1/nodes", headers=headers)
+        try:
+            with urllib.request.urlopen(request, timeout=60) as answer:
+                return str(answer.headers["X-OpenStack-Ironic-API-Version"])
+        except urllib.error.HTTPError as error:
+            return str(error.code)
 
     def read(self, text: str) -> Any:
         """The answer, without what differs by nature: addresses, times, and ids that the server has drawn."""
@@ -109,6 +120,8 @@ def main() -> None:
                 codes = f" {theirs} {ours}"
             elif texts or method == "settle" or theirs < 400:
                 found = list(differences(their_body, our_body))
+            elif any(phrase in str(their_body) and phrase not in str(our_body) for phrase in PHRASES):
+                found = [("/phrase", their_body, our_body)]
             for place, their, our in found:
                 name = f"{method} {path} {place}"
                 reasons = {pattern for pattern in patterns if pattern.search(f"{name}{codes} ({version})")}
@@ -118,6 +131,11 @@ def main() -> None:
                     unexplained.setdefault(seen, []).append(version)
             if method == "settle" or (method != "GET" and theirs < 400):
                 break
+    for headers in VERSION_HEADERS:
+        their, our = ironic.negotiate(headers), baton.negotiate(headers)
+        answers += 1
+        if their != our:
+            unexplained[json.dumps(headers), their, our] = ["version"]
     for (name, their, our), versions in unexplained.items():
         print(f"{name} ({', '.join(versions)})\n    Ironic {their}\n    baton  {our}")
     idle = [pattern.pattern for pattern in patterns if pattern not in used]

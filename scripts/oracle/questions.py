@@ -108,6 +108,11 @@ CREATION: list[Question] = [
     ("POST", "/v1/portgroups", {"uuid": GROUP, "node_uuid": NODE, "name": "bond", "address": "52:54:00:00:00:02"}),
     ("POST", "/v1/portgroups", {"node_uuid": NODE, "name": "bond"}),
     ("POST", "/v1/portgroups", {"node_uuid": NODE, "mode": 7}),
+    ("POST", "/v1/portgroups", {"node_uuid": NODE, "name": "a b"}),
+    ("POST", "/v1/allocations", {"resource_class": "x", "name": "a b"}),
+    ("POST", "/v1/allocations", {"resource_class": "x", "traits": ["colour"]}),
+    ("POST", "/v1/allocations", {"resource_class": "x", "candidate_nodes": ["a b"]}),
+    ("POST", "/v1/nodes", {"driver": "fake-hardware", "conductor_group": "a b"}),
     ("POST", "/v1/ports", {"uuid": PORT, "node_uuid": NODE, "address": "52:54:00:00:00:01", "extra": {"a": 1}}),
     ("POST", "/v1/ports", {"node_uuid": NODE, "address": "52:54:00:00:00:01"}),
     ("POST", "/v1/ports", {"node_uuid": NODE, "address": "zz"}),
@@ -127,6 +132,9 @@ CREATION: list[Question] = [
     ("POST", "/v1/deploy_templates", {"name": "CUSTOM_U", "steps": [{**STEP, "priority": -1}]}),
     ("POST", "/v1/runbooks", {"uuid": RUNBOOK, "name": "CUSTOM_R", "steps": [{**STEP, "order": 1}]}),
     ("POST", "/v1/runbooks", {"name": "CUSTOM_S", "steps": [STEP]}),
+    ("POST", "/v1/runbooks", {"name": "a b", "steps": [{**STEP, "order": 1}]}),
+    ("POST", "/v1/runbooks", {"name": "CUSTOM_S", "steps": [{**STEP, "order": "colour"}]}),
+    ("POST", "/v1/deploy_templates", {"name": "CUSTOM_U", "steps": [{**STEP, "priority": "colour"}]}),
     ("POST", "/v1/inspection_rules", A_RULE),
     ("POST", "/v1/inspection_rules", {"actions": []}),
     ("POST", "/v1/inspection_rules", {"actions": [{"op": "colour", "args": []}]}),
@@ -175,6 +183,19 @@ EDITS: list[Question] = [
     ("DELETE", "/v1/nodes/one/traits/CUSTOM_B"),
     *reads("/v1/nodes/one/traits"),
     ("DELETE", "/v1/nodes/one/traits"),
+    ("PUT", "/v1/nodes/one/traits", {"traits": ["colour"]}),
+    ("PUT", "/v1/runbooks/CUSTOM_R/traits", {"traits": ["CUSTOM_A", "CUSTOM_B"]}),
+    ("PUT", "/v1/runbooks/CUSTOM_R/traits", {"traits": ["colour"]}),
+    ("PUT", "/v1/runbooks/CUSTOM_R/traits/colour"),
+    ("DELETE", "/v1/runbooks/CUSTOM_R/traits/CUSTOM_B"),
+    ("DELETE", "/v1/runbooks/CUSTOM_R/traits/CUSTOM_B"),
+    ("DELETE", "/v1/runbooks/nobody/traits/CUSTOM_B"),
+    *reads("/v1/runbooks/CUSTOM_R/traits"),
+    patch("/v1/runbooks/CUSTOM_R", ("replace", "/name", "a b")),
+    patch("/v1/deploy_templates/CUSTOM_T", ("replace", "/name", "colour")),
+    patch("/v1/nodes/one", ("add", "extra", {})),
+    patch("/v1/nodes/one", ("add", "/", {})),
+    patch("/v1/chassis/" + CHASSIS, ("add", "extra", {})),
     ("PATCH", "/v1/nodes/one", []),
     ("PATCH", "/v1/nodes/one", {}),
     patch("/v1/nodes/one", ("add", "/extra/a", {"b": 1}), ("replace", "/extra/a/b", 2)),
@@ -257,6 +278,7 @@ WORK: list[Question] = [
     ("settle", "/v1/allocations/al", "active"),
     *reads("/v1/allocations", "/v1/allocations/al", "/v1/nodes/one/allocation", "/v1/nodes/one"),
     patch("/v1/allocations/al", ("replace", "/extra", {"a": 1})),
+    patch("/v1/allocations/al", ("replace", "/name", "a b")),
     patch("/v1/allocations/al", ("replace", "/resource_class", "y")),
     ("DELETE", "/v1/allocations/al"),
     ("DELETE", "/v1/allocations/al"),
@@ -296,3 +318,13 @@ DELETION: list[Question] = [
 ]
 
 QUESTIONS = NOTHING + CREATION + READS + EDITS + READS + WORK + DELETION
+
+OWN, COMMON = "X-OpenStack-Ironic-API-Version", "OpenStack-API-Version"
+VERSION_HEADERS: list[dict[str, str]] = [
+    {},
+    *({OWN: value} for value in ("", " ", "1.50", "1.5, 1.50", "1.50,", "1", "colour", "2.1")),
+    *({COMMON: value} for value in ("", "baremetal", "baremetal 1.50", "baremetal 1.50 1.51", "compute 2.1")),
+    {COMMON: "baremetal", OWN: "1.50"},
+    {COMMON: "baremetal 1.50", OWN: ""},
+    {COMMON: "baremetal 1.50, baremetal"},
+]

@@ -156,7 +156,9 @@ fn parse_operation(item: Value) -> Result<Operation, String> {
         .strip_prefix('/')
         .filter(|rest| !rest.is_empty())
         .and_then(|rest| rest.split('/').map(decode).collect::<Option<Vec<_>>>())
-        .ok_or_else(|| format!("'{path}' is not a JSON pointer"))?;
+        .ok_or_else(|| {
+            format!("'{path}' is not a JSON pointer: it does not match '^(/[\\w-]+)+$'")
+        })?;
     if tokens.len() > usize::try_from(JSON_DEPTH_MAX).unwrap_or(usize::MAX) {
         return Err(format!("a path is deeper than {JSON_DEPTH_MAX} levels"));
     }

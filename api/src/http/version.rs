@@ -62,31 +62,31 @@ impl Version {
     }
 
     /// Returns the version that the request's headers ask for. `OpenStack-API-Version` takes
-    /// precedence over Ironic's own header if it names the service `baremetal`.
+    /// precedence over Ironic's own header if it has a version for the service `baremetal`. As in
+    /// Ironic, the last of several versions counts, and an empty one means the default.
     pub(crate) fn negotiate(headers: &HeaderMap) -> Result<Self, VersionError> {
-        let mut requested: Option<&str> = None;
-        for value in headers.get_all(HEADER_COMMON) {
-            let text = value.to_str().map_err(|_| VersionError::Garbage)?;
-            for part in text.split(',') {
-                let mut words = part.split_whitespace();
-                if words
-                    .next()
-                    .is_some_and(|service| service.eq_ignore_ascii_case(SERVICE))
-                {
-                    requested = Some(words.next().ok_or(VersionError::Garbage)?);
+        let mut requested = "";
+        for name in [HEADER, HEADER_COMMON] {
+            for value in headers.get_all(&name) {
+                let text = value.to_str().map_err(|_| VersionError::Garbage)?;
+                for part in text.split(',').map(str::trim) {
+                    if name == HEADER {
+                        requested = part;
+                    } else if let Some((service, version)) = part.split_once([' ', '\t'])
+                        && service.eq_ignore_ascii_case(SERVICE)
+                    {
+                        requested = version.trim();
+                    }
                 }
             }
         }
-        if requested.is_none()
-            && let Some(value) = headers.get(HEADER)
-        {
-            requested = Some(value.to_str().map_err(|_| VersionError::Garbage)?);
-        }
-        requested.map_or(Ok(Self(MIN)), Self::parse)
+        Self::parse(requested)
     }
 
     fn parse(text: &str) -> Result<Self, VersionError> {
-        let text = text.trim();
+        if text.is_empty() {
+            return Ok(Self(MIN));
+        }
         if text.eq_ignore_ascii_case("latest") {
             return Ok(Self(MAX));
         }
@@ -166,7 +166,6 @@ mod tests {
         assert_eq!(negotiated(&[(own, "1.0")]), Err(VersionError::Minor(0)));
         assert_eq!(negotiated(&[(own, "2.1")]), Err(VersionError::Major(2, 1)));
         for garbage in [
-            "",
             "1",
             "1.",
             ".1",
@@ -182,9 +181,12 @@ mod tests {
                 "{garbage}"
             );
         }
+        assert_eq!(negotiated(&[(own, "")]), Ok(Version(1)));
+        assert_eq!(negotiated(&[(own, "1.5, 1.50")]), Ok(Version(50)));
+        assert_eq!(negotiated(&[(common, "baremetal")]), Ok(Version(1)));
         assert_eq!(
-            negotiated(&[(common, "baremetal")]),
-            Err(VersionError::Garbage)
+            negotiated(&[(own, "1.5"), (common, "baremetal")]),
+            Ok(Version(5))
         );
     }
 }

@@ -48,13 +48,6 @@ impl Form {
     /// appended to the prefix `Schema error for …: `.
     pub(crate) fn validate(self, call: &Call, name: &str, value: &Value) -> Result<Value, String> {
         let text = || text(name, value);
-        let fits = |fits: bool, what: &str| {
-            if fits {
-                Ok(value.clone())
-            } else {
-                Err(format!("{} is not {what} for {name}", show(value)))
-            }
-        };
         match self {
             Self::ReadOnly => Err(format!("{name} is read-only")),
             Self::Text(max) if text()?.chars().count() > max => Err(format!(
@@ -62,18 +55,22 @@ impl Form {
                 show(value)
             )),
             Self::Text(_) => Ok(value.clone()),
-            Self::Name => fits(is_free_name(text()?), "a valid name"),
-            Self::Trait => fits(is_trait(text()?), "a valid trait"),
-            Self::Traits => list(name, value, |item| match item.as_str() {
-                Some(text) if is_trait(text) => Ok(()),
-                _ => Err(format!("{} is not a valid trait", show(item))),
-            }),
+            Self::Name if is_free_name(text()?) => Ok(value.clone()),
+            Self::Name => Err(format!(
+                "invalid name {}: use up to 255 letters, digits and the characters -._~, but no UUID",
+                show(value)
+            )),
+            Self::Trait => check_trait(text()?).map(|()| value.clone()),
+            Self::Traits => list(name, value, |item| check_trait(self::text(name, item)?)),
             Self::Texts => list(name, value, |item| self::text(name, item).map(drop)),
             Self::Flag => flag_of(name, value).map(Value::Bool),
-            Self::Int(min) => fits(
-                value.as_i64().is_some_and(|number| number >= min),
-                &format!("a whole number of at least {min}"),
-            ),
+            Self::Int(min) if value.as_i64().is_some_and(|number| number >= min) => {
+                Ok(value.clone())
+            }
+            Self::Int(min) => Err(format!(
+                "{} is not a whole number of at least {min} for {name}",
+                show(value)
+            )),
             Self::Object if value.is_object() => Ok(value.clone()),
             Self::Object => Err(wrong_type(name, value, "'object', 'null'")),
             Self::Mac => match text()? {
@@ -113,12 +110,23 @@ pub(crate) fn is_mac(text: &str, separators: &[char]) -> bool {
 const FAMILIES: [&str; 6] = ["CUSTOM_", "HW_", "STORAGE_", "COMPUTE_", "MISC_", "OWNER_"];
 
 /// Whether a text is a well-formed trait.
-pub(crate) fn is_trait(name: &str) -> bool {
+fn is_trait(name: &str) -> bool {
     let family = FAMILIES.iter().find(|family| name.starts_with(**family));
     let known = |byte: u8| byte.is_ascii_uppercase() || byte.is_ascii_digit() || byte == b'_';
     family.is_some_and(|family| name.len() > family.len())
         && name.len() <= 255
         && name.bytes().all(known)
+}
+
+/// Refuses a text that is not a well-formed trait.
+pub(crate) fn check_trait(name: &str) -> Result<(), String> {
+    if is_trait(name) {
+        return Ok(());
+    }
+    Err(format!(
+        "{} does not match '^CUSTOM_[A-Z0-9_]+$' with at most 255 characters, and is not a standard trait",
+        show(&name.into())
+    ))
 }
 
 /// Returns the value as a string, or a type error.

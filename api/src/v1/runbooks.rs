@@ -3,15 +3,16 @@
 
 use super::nodes::traits::{TraitEdit, check, wanted};
 use super::object::{CREATED, LINKS, ObjectItem, Source, UPDATED, UUID, body, name, object};
-use super::steps::{Kind as Steps, stored};
+use super::steps::{Kind as Steps, check_number, stored};
 use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::http::ident::is_name;
 use crate::http::policy::{Access, ResourceOwnership};
 use crate::http::reply::Reply;
 use crate::resource::edit::{find, item};
 use crate::resource::filter::Filter;
-use crate::resource::form::{Form, is_free_name, is_trait, show, text};
+use crate::resource::form::{Form, show, text};
 use crate::resource::item::{Editable, Item};
 use crate::resource::table::{Detail, Resource, actions, no_check};
 use baton_model::object::Kind;
@@ -65,22 +66,24 @@ fn may_update(runbook: &ObjectItem, access: &Access) -> bool {
 /// Validates a runbook name. Up to microversion 1.111 it must be a trait name; from 1.112 any valid
 /// name is accepted.
 fn runbook_name(call: &Call, name: &str, value: &Value) -> Result<Value, String> {
-    let wanted = text(name, value)?;
-    if is_trait(wanted) || call.version.has(112) && is_free_name(wanted) {
-        Ok(value.clone())
-    } else {
-        Err(format!("{} is not a valid name for {name}", show(value)))
+    if !call.version.has(112) {
+        return Form::Trait.validate(call, name, value);
     }
+    if !is_name(text(name, value)?) {
+        return Err(format!(
+            "{} does not match '^[A-Za-z0-9\\-._~]+$' with at most 255 characters",
+            show(value)
+        ));
+    }
+    Form::Name.validate(call, name, value)
 }
 
 fn steps(_: &Call, name: &str, value: &Value) -> Result<Value, String> {
     let value = stored(Steps::Ordered, name, value)?;
-    let mut all = value.as_array().into_iter().flatten();
-    if all.all(|step| step.get("order").is_some_and(Value::is_u64)) {
-        Ok(value)
-    } else {
-        Err("order is not a whole number of 0 or more".to_owned())
+    for step in value.as_array().into_iter().flatten() {
+        check_number("order", &step["order"])?;
     }
+    Ok(value)
 }
 
 // --- Traits --------------------------------------------------------------------------------------
@@ -99,7 +102,7 @@ async fn store(cluster: &Cluster, call: &Call, edit: TraitEdit<'_>) -> Result<Re
             let old = find(cluster, call, &RUNBOOKS, &id)?;
             let mut draft = old.draft();
             let mut traits = traits_of(&draft.body);
-            edit.apply(&mut traits, "Runbook", call.segment(0))?;
+            edit.apply(&mut traits);
             ObjectItem::keep(&mut draft, "traits", json!(traits));
             old.replace(cluster, call, draft)
         })

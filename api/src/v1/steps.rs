@@ -106,8 +106,17 @@ fn check_priority(step: &Map<String, Value>) -> Result<(), String> {
             return Err(format!("'{name}' is a required property"));
         }
     }
-    if step.get("priority").and_then(Value::as_u64).is_none() {
-        return Err("priority is not a whole number of 0 or more".to_owned());
+    check_number("priority", &step["priority"])
+}
+
+/// Validates the `priority` or `order` of a step.
+pub(crate) fn check_number(name: &str, value: &Value) -> Result<(), String> {
+    let rule = format!("{name} is not a whole number of 0 or more");
+    match value.as_str() {
+        _ if value.is_u64() => Ok(()),
+        Some(text) if text.parse::<u64>().is_err() => {
+            Err(format!("{rule}: {} does not match '^[0-9]+$'", show(value)))
+        }
+        _ => Err(rule),
     }
-    Ok(())
 }

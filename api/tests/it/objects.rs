@@ -514,7 +514,7 @@ async fn runbooks_carry_traits_and_sensitive_rules_stay_hidden() {
     world
         .delete("/v1/runbooks/CUSTOM_R/traits/CUSTOM_B")
         .await
-        .expect(404);
+        .expect(204);
     let traits = world
         .get("/v1/runbooks/CUSTOM_R/traits")
         .await

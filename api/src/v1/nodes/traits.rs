@@ -4,7 +4,7 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
-use crate::resource::form::is_trait;
+use crate::resource::form::check_trait;
 use baton_model::node::edit::NodeEdit;
 use serde_json::{Value, json};
 
@@ -19,40 +19,21 @@ pub(crate) enum TraitEdit<'a> {
 }
 
 impl TraitEdit<'_> {
-    /// Leaves the traits sorted and unique. `noun` and `ident` name their owner in the error.
-    pub(crate) fn apply(
-        &self,
-        traits: &mut Vec<Box<str>>,
-        noun: &str,
-        ident: &str,
-    ) -> Result<(), ApiError> {
+    /// Leaves the traits sorted and unique.
+    pub(crate) fn apply(&self, traits: &mut Vec<Box<str>>) {
         match self {
             Self::Replace(wanted) => traits.clone_from(wanted),
             Self::Add(name) => traits.push(Box::from(*name)),
-            Self::Remove(name) if traits.iter().any(|known| **known == **name) => {
-                traits.retain(|known| **known != **name);
-            }
-            Self::Remove(name) => {
-                let text = format!("{noun} {ident} doesn't have a trait '{name}'");
-                return Err(ApiError::not_found(text));
-            }
+            Self::Remove(name) => traits.retain(|known| **known != **name),
         }
         traits.sort();
         traits.dedup();
-        Ok(())
     }
 }
 
 /// Refuses an invalid trait name.
 pub(crate) fn check(name: &str) -> Result<(), ApiError> {
-    if is_trait(name) {
-        return Ok(());
-    }
-    let name: String = name.chars().take(255).collect();
-    Err(ApiError::bad(format!(
-        "Invalid trait \"{name}\". A valid trait is at most 255 characters long; standard traits are defined in the \
-         os_traits library, a custom trait starts with the prefix CUSTOM_ and uses the characters A-Z, 0-9 and _"
-    )))
+    check_trait(name).map_err(|text| ApiError::bad(format!("Invalid trait: {text}")))
 }
 
 /// The traits in the body, each checked.
@@ -78,7 +59,14 @@ async fn store(cluster: &Cluster, call: &Call, edit: TraitEdit<'_>) -> Result<()
     cluster
         .edit(call, |node| {
             let mut traits = node.traits.clone();
-            edit.apply(&mut traits, "Node", call.segment(0))?;
+            edit.apply(&mut traits);
+            // Ironic refuses this for a node, but not for a runbook.
+            if let TraitEdit::Remove(name) = edit
+                && traits == node.traits
+            {
+                let text = format!("Node {} doesn't have a trait '{name}'", call.segment(0));
+                return Err(ApiError::not_found(text));
+            }
             if traits.len() > TRAITS_MAX {
                 return Err(ApiError::bad(format!(
                     "Error setting traits of node {}: maximum number of traits per node ({} vs. {TRAITS_MAX})",
