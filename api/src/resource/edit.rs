@@ -65,14 +65,19 @@ pub(crate) async fn delete<T: Editable>(
     Ok(Reply::done(None))
 }
 
-/// `POST` to the collection.
+/// `POST` to the collection. With `dry_run=true`, an addition of baton, only validates the body: it
+/// is not compared with other records, so the item's node need not exist yet.
 pub(crate) async fn create<T: Editable>(
     cluster: &Cluster,
     call: &Call,
     resource: &'static Resource<T>,
 ) -> Result<Reply, ApiError> {
+    call.query.only(&["dry_run"])?;
     let draft = draft(cluster, call, resource).await?;
     let (ident, mut change) = T::create(cluster, call, draft)?;
+    if call.query.flag("dry_run")? == Some(true) {
+        return Ok(Reply::done(None));
+    }
     check_nodes(cluster, call, resource, &change)?;
     authorize(cluster, call, &mut change)?;
     let what = format!("{} {ident}", resource.word);
@@ -88,7 +93,6 @@ pub(crate) async fn draft<T: Editable>(
     call: &Call,
     resource: &'static Resource<T>,
 ) -> Result<T::Draft, ApiError> {
-    call.query.only(&[])?;
     let Value::Object(mut given) = call.json()? else {
         return Err(resource.schema("the body is not of type 'object'"));
     };

@@ -138,6 +138,7 @@ fn backfilled(
 /// `POST /v1/allocations`. As in Ironic, the response shows the allocation as `allocating`, and the
 /// next read shows the result. A backfilled allocation shows its node immediately.
 pub(crate) async fn create(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
+    call.query.only(&[])?;
     let mut draft = draft(&cluster, &call, &ALLOCATIONS).await?;
     let node = draft.body.remove("node");
     let backfill = match node.as_ref().and_then(Value::as_str) {

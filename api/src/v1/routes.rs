@@ -428,7 +428,8 @@ pub fn compatibility() -> String {
          - **full**: as Ironic does it, for every version.\n\
          - **partly**: as Ironic does it, but for what is said.\n\
          - **own**: an addition of baton; Ironic does not have it.\n\n\
-         As in Ironic 39, no driver has vendor methods of its own, so calling one gives 400. Nodes have them.\n\n",
+         As in Ironic 39, no driver has vendor methods of its own, so calling one gives 400. Nodes have them.\n\n\
+         With `?dry_run=true`, an addition of baton, a `POST` that creates a record other than an allocation only validates its body, and returns 204.\n\n",
     );
     // Writing to a string cannot fail.
     let mut put = |args: std::fmt::Arguments<'_>| text.write_fmt(args).unwrap_or_default();
