@@ -319,7 +319,8 @@ impl FleetCommand {
                     yes,
                 } => {
                     let secrets = driver_info.as_deref().map(secrets).transpose()?;
-                    let conductor = load(admin.config.as_deref())?.conductor;
+                    let config = load(admin.config.as_deref())?;
+                    let (provided, conductor) = (config.provided(), config.conductor);
                     for (key, url) in [
                         ("deploy_kernel", conductor.deploy_kernel),
                         ("deploy_ramdisk", conductor.deploy_ramdisk),
@@ -334,6 +335,7 @@ impl FleetCommand {
                         ironic: AdminClient::of_ironic(&ironic)?,
                         baton: admin.operator()?.waiting_for_locks(),
                         secrets: secrets.unwrap_or_default(),
+                        provided,
                         at_once,
                         skips_confirmation: yes,
                         print,

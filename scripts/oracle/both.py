@@ -20,8 +20,12 @@ def ask(base: str, method: str, path: str, body: object = None) -> Any:
         data=None if body is None else json.dumps(body).encode(),
         headers={"Content-Type": "application/json", "X-OpenStack-Ironic-API-Version": "latest"},
     )
-    with urllib.request.urlopen(request, timeout=60) as answer:
-        return json.loads(answer.read() or "null")
+    try:
+        with urllib.request.urlopen(request, timeout=60) as answer:
+            return json.loads(answer.read() or "null")
+    except urllib.error.HTTPError as error:
+        error.msg = f"{method} {path}: {error.read().decode()}"
+        raise
 
 
 def node(base: str, name: str) -> Any:

@@ -3,12 +3,46 @@
 Usage: move.py <url of Ironic> <url of baton> <baton binary> <its configuration>; both must be empty.
 """
 
+import json
 import pathlib
 import time
+from typing import Any
 
 from both import ask, baton, config, ironic, node, run
 
 INSTANCE = "00000000-0000-4000-8000-00000000000c"
+COLLECTIONS = (
+    "nodes?include_children=true&detail=true",
+    "allocations",
+    *(f"{name}?detail=true" for name in ("chassis", "ports", "portgroups", "volume/connectors", "volume/targets")),
+    *(f"{name}?detail=true" for name in ("deploy_templates", "runbooks", "inspection_rules")),
+)
+# Times, links, and what each conductor notes for itself. All other fields are compared.
+NOT_COMPARED = {"created_at", "updated_at", "provision_updated_at", "conductor", "reservation", "driver_internal_info"}
+NOT_COMPARED |= {"links", "nodes", "ports", "portgroups", "states", "volume"}
+# A fake machine exists twice, so each side reads something else from it.
+READ_FROM_MACHINE = {"power_state", "boot_mode", "secure_boot"}
+
+
+def records(base: str) -> dict[tuple[str, str, str], Any]:
+    """The value of each field of each record, by collection, name or UUID, and field."""
+    found = {}
+    for query in COLLECTIONS:
+        collection = query.split("?")[0].split("/")[-1]
+        for record in ask(base, "GET", "/v1/" + query)[collection]:
+            for key in set(record) - NOT_COMPARED:
+                value = sorted(record[key]) if key == "traits" else record[key]
+                found[collection, record.get("name") or record["uuid"], key] = value
+    return found
+
+
+def compare(expected: dict[tuple[str, str, str], Any], base: str, apart_from: set[str]) -> None:
+    found = records(base)
+    places = [place for place in expected.keys() | found.keys() if place[2] not in apart_from]
+    pairs = {place: (expected.get(place, "(absent)"), found.get(place, "(absent)")) for place in places}
+    different = {place: pair for place, pair in pairs.items() if pair[0] != pair[1]}
+    assert not different, different
+    print(f"{len(places)} fields are equal")
 
 
 def switch(base: str, name: str, state: str) -> None:
@@ -19,16 +53,25 @@ def switch(base: str, name: str, state: str) -> None:
         time.sleep(0.1)
 
 
-def bring(name: str, verb: str, state: str) -> None:
-    ask(ironic, "PUT", f"/v1/nodes/{name}/states/provision", {"target": verb})
+def settle(path: str, state: str) -> None:
     for _ in range(300):
-        shown = node(ironic, name)
+        shown = ask(ironic, "GET", path)
         if shown["provision_state"] == state and not shown["reservation"]:
             return
         time.sleep(0.1)
     raise AssertionError(shown)
 
 
+def bring(name: str, verb: str, state: str) -> None:
+    ask(ironic, "PUT", f"/v1/nodes/{name}/states/provision", {"target": verb})
+    settle("/v1/nodes/" + name, state)
+
+
+for method, path, body in json.loads(pathlib.Path(__file__).with_name("every_field.json").read_text()):
+    if method == "settle":
+        settle(path, body)
+    else:
+        ask(ironic, method, path, body)
 chassis = ask(ironic, "POST", "/v1/chassis", {"description": "rack"})["uuid"]
 for number, name in enumerate(("new", "idle", "ready", "used", "hidden", "broken")):
     # Ironic does not know the second one; baton then finds that the BMC does not work.
@@ -44,32 +87,23 @@ ask(ironic, "PUT", "/v1/nodes/used/traits", {"traits": ["CUSTOM_A"]})
 ask(ironic, "PATCH", "/v1/nodes/used", [{"op": "add", "path": "/instance_uuid", "value": INSTANCE}])
 ask(ironic, "PUT", "/v1/nodes/idle/maintenance", {})
 bring("used", "active", "active")
-# What belongs to no node comes along too.
-steps = [{"interface": "deploy", "step": "prepare", "args": {}, "priority": 50}]
-ask(ironic, "POST", "/v1/deploy_templates", {"name": "CUSTOM_T", "steps": steps})
-steps = [{"interface": "deploy", "step": "erase_devices", "args": {}, "order": 1}]
-ask(ironic, "POST", "/v1/runbooks", {"name": "CUSTOM_R", "steps": steps})
-
+# Ironic takes any name for a port, and baton does not.
+odd = ask(ironic, "POST", "/v1/nodes", {"driver": "fake-hardware", "name": "odd"})["uuid"]
+ask(ironic, "POST", "/v1/ports", {"node_uuid": odd, "address": "52:54:00:00:02:01", "name": "eth 0"})
 switch(ironic, "used", "power off")
 
 told = run(fails=True)
 assert "hidden: cannot be moved: Ironic masks its passwords" in told and "nothing was changed" in told
-assert node(baton, "used") is None and not node(ironic, "used")["maintenance"]
+assert "odd: cannot be moved: port eth 0: Schema error for port: invalid name" in told
+assert not records(baton) and not node(ironic, "used")["maintenance"]
+assert "deploy templates that would be copied: 1" in told and "runbooks that would be copied: 2" in told
+assert "odd: cannot be moved: port eth 0: Schema error for port: invalid name" in run("--move", "odd", fails=True)
+ask(ironic, "DELETE", "/v1/nodes/odd")
 
-assert "deploy templates that would be copied: 1" in told and "runbooks that would be copied: 1" in told
-run("--move", "new", "idle", "ready", "used")
-assert ask(baton, "GET", "/v1/deploy_templates/CUSTOM_T") and ask(baton, "GET", "/v1/runbooks/CUSTOM_R")
-states = {"new": "enroll", "idle": "manageable", "ready": "available", "used": "active"}
-kept = ("uuid", "extra", "resource_class", "driver_info", "instance_uuid", "traits", "automated_clean", "chassis_uuid")
-for name, state in states.items():
-    here, there = node(baton, name), node(ironic, name)
-    assert here["provision_state"] == state and here["maintenance"] == (name == "idle"), here
-    for key in kept:
-        assert here[key] == there[key], (name, key, here[key], there[key])
-    ports = [ask(base, "GET", "/v1/ports?node=" + here["uuid"])["ports"] for base in (ironic, baton)]
-    addresses = [[port["address"] for port in found] for found in ports]
-    assert addresses[0] == addresses[1] and len(addresses[0]) == 1, addresses
-    assert there["maintenance"] and there["maintenance_reason"] == "moved to baton"
+before = records(ironic)
+names = ("new", "idle", "ready", "used", "parent", "full")
+run("--move", *names)
+assert all(node(ironic, name)["maintenance_reason"] == "moved to baton" for name in names)
 assert "already moved" in run("--move", "used")
 assert "it stays with Ironic" in run("--move", "broken", fails=True)
 assert node(baton, "broken") is None and not node(ironic, "broken")["maintenance"]
@@ -77,14 +111,18 @@ assert node(baton, "broken") is None and not node(ironic, "broken")["maintenance
 secrets = pathlib.Path(config + ".secrets")
 secrets.write_text(node(ironic, "hidden")["uuid"] + '\t{"password": "real"}\n')
 run("--move", "--driver-info", str(secrets), "hidden")
+ask(ironic, "PATCH", "/v1/nodes/broken", [{"op": "remove", "path": "/driver_info/fake_failures"}])
+before["nodes", "broken", "driver_info"] = {}
+run("--move", "broken")
+compare(before, baton, READ_FROM_MACHINE)
 
 switch(baton, "used", "power on")
 # What has changed since stays where it is.
 ask(baton, "PATCH", "/v1/nodes/ready", [{"op": "add", "path": "/instance_uuid", "value": INSTANCE[:-1] + "d"}])
-assert "ready: stays with baton" in run("--undo", fails=True)
+assert "ready: not returned: since it was moved" in run("--undo", fails=True)
 ask(baton, "PATCH", "/v1/nodes/ready", [{"op": "remove", "path": "/instance_uuid"}])
 run("--undo")
-for name in states:
-    assert node(baton, name) is None and node(ironic, name)["maintenance"] == (name == "idle")
+assert not any(collection == "nodes" for collection, _, _ in records(baton))
+compare(before, ironic, {"power_state"})
 assert node(ironic, "used")["power_state"] == "power on", "Ironic would switch it off again"
 print("moved and given back")

@@ -22,6 +22,7 @@ mod fencing;
 mod firmware;
 mod health;
 mod identity;
+mod import;
 mod inspection;
 mod interruptions;
 mod keystone;

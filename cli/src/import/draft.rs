@@ -1,39 +1,19 @@
 //! Converts a node of Ironic for baton. Vendor-specific hardware types and interfaces become the
 //! generic ones.
 
-use super::picked;
+use super::records::{differences, fields_to_copy, is_empty, is_masked, remove_masked, text};
 use crate::list;
 use baton_model::driver::passwords;
-use baton_model::hardware::{Slot, general_interface, general_type};
-use baton_model::mask::MASK;
+use baton_model::hardware::{
+    Provided, Slot, Validation, general_interface, general_type, validate,
+};
+use baton_model::ids::{NodeId, WallMs};
+use baton_model::json::Json;
+use baton_model::node::record::NodeRecord;
 use serde_json::{Map, Value};
 
 /// The network interfaces that reconfigure the switch ports of a machine.
 pub(super) const SWITCHED: [&str; 2] = ["neutron", "ironic-networking"];
-
-/// The fields of a node that an operator or user can set, apart from the `*_interface` fields.
-const NODE: &[&str] = &[
-    "uuid",
-    "name",
-    "driver_info",
-    "properties",
-    "extra",
-    "description",
-    "resource_class",
-    "conductor_group",
-    "owner",
-    "lessee",
-    "automated_clean",
-    "instance_info",
-    "instance_uuid",
-    "network_data",
-    "shard",
-    "parent_node",
-    "chassis_uuid",
-    "retired",
-    "retired_reason",
-    "disable_power_off",
-];
 
 /// Prefixes of the vendor-specific keys in `driver_info`. The BMCs of all these vendors also
 /// support Redfish.
@@ -42,7 +22,7 @@ const VENDOR_PREFIXES: [&str; 3] = ["drac", "ilo", "irmc"];
 /// The converted node, with notes for the operator about what was changed.
 #[derive(Debug)]
 pub(super) struct Draft {
-    pub(super) node: Map<String, Value>,
+    pub(super) node: Value,
     pub(super) notes: Vec<String>,
 }
 
@@ -55,33 +35,41 @@ impl Draft {
                 "it is in state `{state}`; bring it to a stable state first"
             ));
         }
-        let mut draft = picked(node, NODE);
-        let is_masked = |value: &Value| value == MASK;
-        if let Some(Value::Object(info)) = draft.get_mut("instance_info") {
-            info.retain(|_, value| !is_masked(value));
-        }
-        let info = secrets.unwrap_or(&node["driver_info"]);
-        let mut info = info.as_object().cloned().unwrap_or_default();
-        if info.values().any(is_masked) {
+        let mut draft = Value::from(fields_to_copy(node));
+        let masked = remove_masked(&mut draft, "instance_info");
+        let mut notes: Vec<String> = masked.iter().map(|path| masked_note(path)).collect();
+        let shown = &node["driver_info"];
+        let is_redacted = text(shown, "content").starts_with("** Redacted");
+        let mut info = secrets
+            .unwrap_or(shown)
+            .as_object()
+            .cloned()
+            .unwrap_or_default();
+        if info.values().any(is_masked) || is_redacted && secrets.is_none() {
             return Err("Ironic masks its passwords; use --driver-info".to_owned());
         }
-        let named = node["driver"].as_str().unwrap_or_default();
+        if let Some(secrets) = secrets.filter(|_| !is_redacted) {
+            for path in differences(shown, secrets, "driver_info") {
+                notes.push(format!(
+                    "{path} is as in the file of --driver-info, not as in Ironic"
+                ));
+            }
+        }
+        let named = text(node, "driver");
         let driver = general_driver(named, &mut info)?;
-        let notes = (driver != named).then(|| format!("driver: {driver} instead of {named}"));
-        draft.insert("driver".to_owned(), driver.into());
-        draft.insert("driver_info".to_owned(), info.into());
-        Ok(Self {
-            node: draft,
-            notes: notes.into_iter().collect(),
-        })
+        notes.extend((driver != named).then(|| format!("driver: {driver} instead of {named}")));
+        draft["driver"] = driver.into();
+        draft["driver_info"] = info.into();
+        Ok(Self { node: draft, notes })
     }
 
     pub(super) fn driver(&self) -> &str {
         self.node["driver"].as_str().unwrap_or_default()
     }
 
-    /// Copies each hardware interface of Ironic's `node` that is enabled in baton, and adds a note
-    /// for each interface that is not. `driver` is baton's description of the hardware type.
+    /// Keeps each hardware interface of Ironic's `node` that is enabled in baton, and replaces each
+    /// other one with the default, with a note. `driver` is baton's description of the hardware
+    /// type.
     pub(super) fn compose(&mut self, node: &Value, driver: &Value) {
         for slot in Slot::ALL {
             let key = format!("{}_interface", slot.as_str());
@@ -92,31 +80,81 @@ impl Draft {
             let enabled = list(&driver[format!("enabled_{key}s")]);
             let mut choices = [name, general].into_iter().map(Value::from);
             if let Some(found) = choices.find(|one| enabled.contains(one)) {
-                self.node.insert(key, found);
+                self.node[key] = found;
                 continue;
             }
-            let own = driver[format!("default_{key}")].as_str().unwrap_or("none");
+            let default = &driver[format!("default_{key}")];
+            let own = default.as_str().unwrap_or("none");
             self.notes.push(format!("{key}: {own} instead of {name}"));
+            self.node[key] = default.clone();
             if slot == Slot::Network && SWITCHED.contains(&name) {
                 let text = "the VLANs of this machine will no longer be managed";
                 self.notes.push(text.to_owned());
             }
         }
+        for (key, interface, none) in [
+            ("target_raid_config", "raid_interface", "no-raid"),
+            ("console_enabled", "console_interface", "no-console"),
+        ] {
+            if self.node[interface] == none && !is_empty(&self.node[key]) {
+                self.node[key].take();
+                self.notes
+                    .push(format!("{key} is not copied, because of {none}"));
+            }
+        }
+        // `differences` would take a null for a value to keep.
+        self.node = fields_to_copy(&self.node).into();
     }
 }
 
-/// Checks that the machine would still boot with the volume targets in Ironic's `response`.
-pub(super) fn check_volumes(node: &Value, response: &Value) -> Result<(), &'static str> {
-    let is_hidden = |target: &Value| {
-        let properties = &target["properties"];
-        properties["auth_password"] == MASK || properties["redacted_contents"].is_string()
-    };
-    if node["instance_info"]["image_source"].is_null()
-        && list(&response["targets"]).iter().any(is_hidden)
-    {
+/// Returns the note about a value that is lost because Ironic masks it.
+pub(super) fn masked_note(path: &str) -> String {
+    format!("{path} is not copied, because Ironic masks it")
+}
+
+/// Checks that the machine would still boot without the masked values of its volume targets.
+pub(super) fn check_masked_volume(node: &Value) -> Result<(), &'static str> {
+    let has_volumes = ["cinder", "external"].contains(&text(node, "storage_interface"));
+    if has_volumes && node["instance_info"]["image_source"].is_null() {
         return Err("it boots from a volume whose password Ironic masks; undeploy it first");
     }
     Ok(())
+}
+
+/// Makes the checks of an adoption that need only the converted `node`. Returns the key and URL of
+/// each file that the adoption will fetch. Only an instance of the deploy interface `ramdisk` has
+/// such files, since it boots them at each start.
+pub(super) fn files_to_adopt(
+    node: &Value,
+    provided: Provided,
+) -> Result<Vec<(&str, &str)>, String> {
+    if node["provision_state"] != "active" || node["deploy_interface"] != "ramdisk" {
+        return Ok(Vec::new());
+    }
+    let id = NodeId(text(node, "uuid").parse().unwrap_or_default());
+    let mut record = NodeRecord::new(id, text(node, "driver").into(), WallMs(0));
+    for slot in Slot::ALL {
+        let name = text(node, &format!("{}_interface", slot.as_str()));
+        slot.set(&mut record.interfaces, name.into());
+    }
+    let json = |key: &str| node[key].as_object().map_or(Json::EMPTY, Json::from_map);
+    record.driver_info = json("driver_info");
+    record.instance_info = json("instance_info");
+    record.properties = json("properties");
+    let traits = list(&node["traits"]).iter().filter_map(Value::as_str);
+    record.traits = traits.map(Box::from).collect();
+    if let Validation::Bad(reason) = validate(&record, Slot::Deploy, provided) {
+        return Err(format!("its adoption would fail: {reason}"));
+    }
+    let info = &node["instance_info"];
+    let keys: &[&str] = match info["boot_iso"] {
+        Value::Null => &["kernel", "ramdisk"],
+        _ => &["boot_iso"],
+    };
+    let files = keys
+        .iter()
+        .filter_map(|key| Some((*key, info[key].as_str()?)));
+    Ok(files.collect())
 }
 
 /// Returns baton's hardware type for Ironic's type `named`, and renames the vendor's keys in `info`
@@ -153,6 +191,7 @@ fn general_driver(named: &str, info: &mut Map<String, Value>) -> Result<&'static
 #[cfg(test)]
 mod tests {
     use super::*;
+    use baton_model::mask::MASK;
     use serde_json::json;
 
     fn node(driver: &str, info: &Value) -> Value {
@@ -215,7 +254,7 @@ mod tests {
         draft.compose(&node, &known);
         assert_eq!(draft.node["bios_interface"], "redfish");
         assert_eq!(draft.node["boot_interface"], "redfish-virtual-media");
-        assert_eq!(draft.node.get("network_interface"), None);
+        assert_eq!(draft.node["network_interface"], "noop");
         assert!(draft.notes[1].contains("VLANs"), "{:?}", draft.notes);
         assert_eq!(draft.notes.len(), 2, "{:?}", draft.notes);
     }
@@ -233,9 +272,50 @@ mod tests {
 
     #[test]
     fn a_machine_stays_that_could_not_log_in_to_its_boot_volume() {
-        let response = json!({"targets": [{"properties": {"auth_password": MASK}}]});
-        assert!(check_volumes(&json!({}), &response).is_err());
-        assert!(check_volumes(&json!({"instance_info": {"image_source": "a"}}), &response).is_ok());
+        let mut node = json!({"storage_interface": "cinder"});
+        assert!(check_masked_volume(&node).is_err());
+        node["instance_info"] = json!({"image_source": "a"});
+        assert!(check_masked_volume(&node).is_ok());
+    }
+
+    #[test]
+    fn only_the_adoption_of_a_live_instance_needs_boot_files() {
+        let mut node = json!({
+            "provision_state": "active", "driver": "redfish", "deploy_interface": "direct",
+            "boot_interface": "redfish-virtual-media", "driver_info": {"redfish_address": "https://a"},
+        });
+        assert_eq!(files_to_adopt(&node, Provided::default()), Ok(Vec::new()));
+        node["deploy_interface"] = "ramdisk".into();
+        let refused = files_to_adopt(&node, Provided::default());
+        assert!(refused.is_err_and(|text| text.contains("boot_iso")));
+        node["instance_info"] = json!({"boot_iso": "http://a/b.iso"});
+        let files = files_to_adopt(&node, Provided::default());
+        assert_eq!(files, Ok(vec![("boot_iso", "http://a/b.iso")]));
+    }
+
+    #[test]
+    fn values_that_cannot_be_copied_are_named() {
+        let mut node = node(
+            "ipmi",
+            &json!({"ipmi_address": "new", "ipmi_password": MASK}),
+        );
+        node["instance_info"] = json!({"configdrive": MASK, "image_source": "a"});
+        node["raid_interface"] = "agent".into();
+        node["target_raid_config"] = json!({"logical_disks": []});
+        let stale = json!({"ipmi_address": "old", "ipmi_password": "p"});
+        let mut draft = Draft::of(&node, Some(&stale)).expect("fine");
+        draft.compose(&node, &json!({"default_raid_interface": "no-raid"}));
+        assert_eq!(draft.node["instance_info"], json!({"image_source": "a"}));
+        assert_eq!(draft.node.get("target_raid_config"), None);
+        let notes = draft.notes.join("; ");
+        for path in [
+            "instance_info/configdrive",
+            "driver_info/ipmi_address",
+            "target_raid_config",
+        ] {
+            assert!(notes.contains(path), "{notes}");
+        }
+        assert!(!notes.contains("ipmi_password"), "{notes}");
     }
 
     #[test]
@@ -244,5 +324,10 @@ mod tests {
         assert!(Draft::of(&masked, None).is_err_and(|text| text.contains("--driver-info")));
         let secrets = json!({"ipmi_address": "a", "ipmi_password": "p"});
         assert!(Draft::of(&masked, Some(&secrets)).is_ok());
+        let redacted = node(
+            "ipmi",
+            &json!({"content": "** Redacted - requires a permission. **"}),
+        );
+        assert!(Draft::of(&redacted, None).is_err_and(|text| text.contains("--driver-info")));
     }
 }

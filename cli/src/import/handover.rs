@@ -1,0 +1,213 @@
+//! Hands one node from Ironic to baton, and back.
+//!
+//! The command can be interrupted after any request. So it writes how far it has come, and the
+//! maintenance from before, into the node's `maintenance_reason` in Ironic, where the next run
+//! finds it.
+
+use super::Move;
+use super::records::{Outcome, text};
+use crate::ClientError;
+use hyper::Method;
+use serde_json::{Value, json};
+
+/// Separates the text of a [`Stage`] from the reason of an operator's maintenance.
+const BEFORE: &str = "; before: ";
+/// The `maintenance_reason` in baton of a node that is about to be deleted there.
+const LEAVING: &str = "moved to Ironic";
+/// The provision states that a node has in baton before it reaches the one from Ironic.
+const INTERMEDIATE_STATES: [&str; 6] = [
+    "enroll",
+    "verifying",
+    "manageable",
+    "adopting",
+    "adopt failed",
+    "cleaning",
+];
+
+/// How far the import of a node has come.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Stage {
+    Moving,
+    Moved,
+    Returning,
+}
+
+impl Stage {
+    const fn text(self) -> &'static str {
+        match self {
+            Self::Moving => "being moved to baton",
+            Self::Moved => "moved to baton",
+            Self::Returning => "being returned from baton",
+        }
+    }
+
+    /// Returns the stage of Ironic's `node`; `None` if Ironic manages the node.
+    pub(super) fn of(node: &Value) -> Option<Self> {
+        let shown = text(node, "maintenance_reason").split(BEFORE).next();
+        [Self::Moving, Self::Moved, Self::Returning]
+            .into_iter()
+            .find(|stage| shown == Some(stage.text()))
+    }
+}
+
+/// Returns the reason of the node's maintenance, if it has one that must be kept. The maintenance
+/// after a power failure is not kept, because it ends by itself.
+pub(super) fn maintenance(node: &Value) -> Option<&str> {
+    let is_kept = node["maintenance"] == true && node["fault"] != "power failure";
+    is_kept.then(|| text(node, "maintenance_reason"))
+}
+
+/// Fails if baton's copy (`here`) has another provision state or instance than Ironic's record
+/// (`there`). Ironic would, for example, consider a machine free on which baton has deployed.
+fn check_unchanged(here: &Value, there: &Value) -> Result<(), ClientError> {
+    let is_incomplete = Stage::of(there) == Some(Stage::Moving)
+        && INTERMEDIATE_STATES.contains(&text(here, "provision_state"));
+    for (key, may_differ) in [("provision_state", is_incomplete), ("instance_uuid", false)] {
+        let (here, there) = (&here[key], &there[key]);
+        if here != there && !may_differ {
+            return Err(ClientError::new(format!(
+                "since it was moved, its {key} has become {here}; Ironic has {there}"
+            )));
+        }
+    }
+    Ok(())
+}
+
+impl Move<'_> {
+    /// Stores the stage in Ironic, with the reason of the maintenance to restore, if any.
+    async fn mark(&self, uuid: &str, stage: Stage, was: Option<&str>) -> Result<(), ClientError> {
+        let before = was.map(|reason| format!("{BEFORE}{reason}"));
+        let reason = format!("{}{}", stage.text(), before.unwrap_or_default());
+        self.ironic.maintain(uuid, Some(&reason)).await
+    }
+
+    /// Checks that baton still has a moved node as it was.
+    pub(super) async fn check_moved(&self, node: &Value) -> Result<(), ClientError> {
+        match self.baton.find("nodes", text(node, "uuid")).await? {
+            Some(here) => check_unchanged(&here, node),
+            None => Err(ClientError::new(
+                "it was moved, but baton does not have it any more; use --undo, then move it again",
+            )),
+        }
+    }
+
+    /// Moves one node that Ironic manages. On failure, returns the node to Ironic.
+    pub(super) async fn move_node(&self, node: &Value) -> Result<Outcome, ClientError> {
+        let (uuid, was) = (text(node, "uuid"), maintenance(node));
+        // Refuse before Ironic is changed: maintenance would, for example, halt a cleaning.
+        self.draft(node).await?;
+        // Ironic would end the maintenance of a node with this fault as soon as the BMC responds.
+        if node["fault"] == "power failure" {
+            self.ironic.maintain(uuid, None).await?;
+        }
+        self.mark(uuid, Stage::Moving, was).await?;
+        let copied = async {
+            // Read everything again, because the node might have been deployed in the meantime.
+            let node = self.ironic.wait_until_idle(uuid).await?;
+            self.copy(self.plan(&node, was).await?).await
+        };
+        let error = match copied.await {
+            Ok(outcome) => {
+                // If Ironic does not respond now, it cannot take the node back either.
+                return match self.mark(uuid, Stage::Moved, None).await {
+                    Ok(()) => Ok(outcome),
+                    Err(error) => Err(ClientError::new(format!(
+                        "baton manages it, but could not note that in Ironic ({error}); run this command again"
+                    ))),
+                };
+            }
+            Err(error) => error.to_string(),
+        };
+        let error = error.trim_end_matches('.');
+        Err(ClientError::new(
+            match self.return_to_ironic(uuid, was).await {
+                Ok(()) => format!("{error}; it stays with Ironic"),
+                Err(stuck) => format!(
+                    "{error}; and it could not be returned: {stuck}. Ironic does not manage it until you run --undo"
+                ),
+            },
+        ))
+    }
+
+    /// Undoes a complete or interrupted move, or continues an interrupted undo.
+    pub(super) async fn give_back(&self, node: &Value) -> Result<(), ClientError> {
+        let uuid = text(node, "uuid");
+        let before = text(node, "maintenance_reason").split_once(BEFORE);
+        let mut was = before.map(|(_, reason)| reason);
+        let here = self.baton.find("nodes", uuid).await?;
+        if let Some(here) = &here
+            && here["maintenance_reason"] != LEAVING
+        {
+            check_unchanged(here, node)?;
+            let query = format!("parent_node={uuid}");
+            if !self.baton.list_all("nodes", &query).await?.is_empty() {
+                return Err(ClientError::new("return its child nodes first"));
+            }
+            self.update_ironic_power_state(uuid, here, node).await?;
+            if node["protected"] != true {
+                self.ironic.protect(here).await?;
+            }
+            if Stage::of(node) != Some(Stage::Moving) {
+                // Keep a maintenance from baton: a technician might be working on the machine.
+                was = maintenance(here);
+                self.mark(uuid, Stage::Returning, was).await?;
+            }
+        }
+        self.return_to_ironic(uuid, was).await
+    }
+
+    /// Deletes the node in baton. In Ironic, restores the maintenance with the reason `was`, or
+    /// ends the maintenance if `was` is `None`.
+    async fn return_to_ironic(&self, uuid: &str, was: Option<&str>) -> Result<(), ClientError> {
+        if let Some(here) = self.baton.find("nodes", uuid).await? {
+            self.baton.maintain(uuid, Some(LEAVING)).await?;
+            let deleted = async {
+                if here["protected"] == true {
+                    self.baton
+                        .set(uuid, &[("protected", &false.into())])
+                        .await?;
+                }
+                let path = format!("/v1/nodes/{uuid}");
+                self.baton.request(Method::DELETE, &path, None).await
+            };
+            if let Err(error) = deleted.await {
+                // baton goes on managing the node. If it cannot even be protected again, it stays
+                // in maintenance, and the next run deletes it.
+                if self.baton.protect(&here).await.is_ok() {
+                    drop(self.baton.maintain(uuid, maintenance(&here)).await);
+                }
+                return Err(error);
+            }
+        }
+        self.ironic.maintain(uuid, was).await
+    }
+
+    /// Makes Ironic's record of the node (`there`) show the power state in baton's record (`here`).
+    /// Otherwise Ironic's power sync would switch the machine back to the old state.
+    ///
+    /// The update is an ordinary power request: if the machine already has the requested state,
+    /// Ironic records the state and sends no command to the BMC.
+    async fn update_ironic_power_state(
+        &self,
+        uuid: &str,
+        here: &Value,
+        there: &Value,
+    ) -> Result<(), ClientError> {
+        let (state, recorded) = (&here["power_state"], &there["power_state"]);
+        if state == recorded || state.is_null() || recorded.is_null() {
+            return Ok(());
+        }
+        // Skip the request for a node in maintenance. baton's record of its power state can be
+        // stale, so the request could really power the machine on or off.
+        if here["maintenance"] == false {
+            let path = format!("/v1/nodes/{uuid}/states/power");
+            self.ironic.put(&path, json!({"target": state})).await?;
+            if self.ironic.wait_until_idle(uuid).await?["power_state"] == *state {
+                return Ok(());
+            }
+        }
+        Err(ClientError::new(format!(
+            "its power state is {state}, and Ironic would switch it back to {recorded}; ask Ironic for {state} first"
+        )))
+    }
+}
