@@ -126,6 +126,8 @@ impl From<&Config> for ApiOptions {
             server_tls_minimum_version: _,
             // Used only when the configuration is validated, together with `host_ip`.
             authenticating_proxy: _,
+            // Read by `Policy::load`.
+            project_admin_can_manage_own_nodes: _,
             ramdisk_heartbeat_timeout,
             restrict_lookup,
             disallow_deploy_steps,

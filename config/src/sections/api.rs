@@ -20,9 +20,9 @@ section! {
     port: u16 = 6385;
     /// Certificate chain of the listener, PEM. Together with `key_file` it enables TLS. baton loads
     /// a renewed file within seconds.
-    cert_file: Option<PathBuf> = Nothing, ours;
+    cert_file: Option<PathBuf> = Nothing;
     /// Private key of the listener, PEM.
-    key_file: Option<PathBuf> = Nothing, ours;
+    key_file: Option<PathBuf> = Nothing;
     /// Minimum TLS version of the listener. In Ironic the default is 1.3.
     server_tls_minimum_version: TlsMinimum = "1.2";
     /// Set this to true only if a proxy authenticates every caller and nobody else can connect to
@@ -38,6 +38,9 @@ section! {
     /// Maximum number of items in one page of a list, and the default if a client does not set
     /// `limit`.
     max_limit: u32 = 1000, live, range(1, 10_000);
+    /// Let projects create and delete nodes that they own, as far as the policy rules
+    /// `baremetal:node:create:self_owned_node` and `baremetal:node:delete:self_owned_node` allow.
+    project_admin_can_manage_own_nodes: bool = true;
     /// Maximum time between two heartbeats of the ramdisk.
     ramdisk_heartbeat_timeout: Seconds = 300, live, min(1);
     /// Accept the deploy agent's lookup request only if the node is in a provision state in which

@@ -36,6 +36,12 @@ section! {
     /// File with the API users for `http_basic`: one `user:hash` per line, with bcrypt hashes as
     /// `htpasswd -nB` prints them. baton reads a changed file again within a second.
     http_basic_auth_user_file: PathBuf = "/etc/ironic/htpasswd";
+    /// Whether callers with the role `service` in the project `rbac_service_project_name` may use
+    /// all nodes. Ironic's default is false. Unset: they may by the default rules, but
+    /// `%(config.service_project_name)s` in a policy file matches no project.
+    rbac_service_role_elevated_access: Option<bool> = Nothing;
+    /// Name of the project of the OpenStack services, in the domain `default`.
+    rbac_service_project_name: String = "service";
     /// Hardware types that nodes can have as `driver`.
     enabled_hardware_types: Vec<String> = ["ipmi", "redfish"], min(1);
     /// BIOS interfaces that nodes can have.

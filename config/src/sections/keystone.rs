@@ -33,4 +33,8 @@ section! {
     /// YAML file with policy rules that override Ironic's default rules, in the same format as for
     /// Ironic. Unset: the default rules.
     policy_file: Option<PathBuf> = Nothing;
+    /// Whatever the rules say, deny domain-scoped tokens everything, and project-scoped tokens the
+    /// actions on chassis, drivers and events, and changing the owner of a deployed node. Ironic
+    /// always does.
+    enforce_scope: bool = false, ours;
 }

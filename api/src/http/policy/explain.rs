@@ -54,6 +54,10 @@ impl Policy {
             roles: case.roles.iter().map(|role| role.as_str().into()).collect(),
             ..Person::default()
         };
+        if self.refuses_scope(&person, &case.action) {
+            let reason = "with `oslo_policy.enforce_scope`, it needs a system-scoped token";
+            return Ok(format!("{}: denied\nno   {reason}", case.action));
+        }
         let mut of = ResourceOwnership::made_by(case.owner.as_deref()).facts;
         of.insert("node.lessee", case.lessee.clone());
         let asking = PolicyCaller {

@@ -5,7 +5,8 @@
 
 use super::language::{Check, DEPTH_MAX, Operand, Rules, constant, parse};
 use super::rules::{
-    ACTIONS, CALLER_ATTRIBUTES, RESOURCE_ATTRIBUTES, SHARED, STEP_RULE_PREFIX, WITHOUT_EFFECT,
+    ACTIONS, CALLER_ATTRIBUTES, OWN_PREFIXES, RESOURCE_ATTRIBUTES, SERVICE_PROJECT, SHARED, SPLIT,
+    STEP_RULE_PREFIX, WITHOUT_EFFECT,
 };
 use baton_config::{Config, nearest};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +21,7 @@ const PARTS_MAX: usize = 5000;
 #[derive(Clone, Debug)]
 pub struct Policy {
     pub(super) rules: Arc<Rules>,
+    pub(super) enforces_scope: bool,
     warnings: Arc<[String]>,
 }
 
@@ -34,20 +36,27 @@ pub struct PolicyError {
 impl Default for Policy {
     /// The rules of Ironic.
     fn default() -> Self {
-        let read = |text| parse(text).expect("a test reads all built-in rules");
-        let shared = SHARED
-            .iter()
-            .map(|(name, text)| (Box::from(*name), read(text)));
-        let actions = ACTIONS.iter().flat_map(|(text, names)| {
-            let check = read(text);
-            let named = move |name: &&str| (format!("baremetal:{name}").into(), check.clone());
-            names.iter().map(named)
-        });
-        Self {
-            rules: Arc::new(shared.chain(actions).collect()),
-            warnings: Arc::default(),
-        }
+        Self::new("", &Config::default()).expect("a test reads all built-in rules")
     }
+}
+
+/// The rules of a policy file, as text. `None` is a rule without a value.
+type Given = BTreeMap<Box<str>, Option<String>>;
+
+fn built_in() -> Rules {
+    let read = |text| parse(text).expect("a test reads all built-in rules");
+    let shared = SHARED
+        .iter()
+        .map(|(name, text)| (Box::from(*name), read(text)));
+    let actions = ACTIONS.iter().flat_map(|(text, names)| {
+        let check = read(text);
+        names.iter().map(move |name| (action(name), check.clone()))
+    });
+    shared.chain(actions).collect()
+}
+
+fn action(name: &str) -> Box<str> {
+    format!("baremetal:{name}").into()
 }
 
 impl Policy {
@@ -56,51 +65,73 @@ impl Policy {
     /// # Errors
     /// The file cannot be read, or one of its rules cannot be applied.
     pub fn load(config: &Config) -> Result<Self, PolicyError> {
-        let Some(file) = &config.oslo_policy.policy_file else {
-            return Ok(Self::default());
-        };
-        Self::read(file).map_err(|reason| PolicyError {
-            file: file.display().to_string().into(),
-            reason,
-        })
+        let file = config.oslo_policy.policy_file.as_deref();
+        let text = file.map_or(Ok(String::new()), std::fs::read_to_string);
+        let text = text.map_err(|error| error.to_string());
+        text.and_then(|text| Self::new(&text, config))
+            .map_err(|reason| PolicyError {
+                file: file.unwrap_or(Path::new("")).display().to_string().into(),
+                reason,
+            })
     }
 
-    /// Returns warnings about rules of the file that are valid but have no effect.
+    /// Returns warnings about rules of the file that are valid but have no effect, or another one
+    /// than in Ironic.
     #[must_use]
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
 
-    fn read(file: &Path) -> Result<Self, String> {
-        let text = std::fs::read_to_string(file).map_err(|error| error.to_string())?;
-        Self::with(&text)
+    /// Like [`Self::new`], with the default configuration.
+    #[cfg(test)]
+    pub(super) fn with(text: &str) -> Result<Self, String> {
+        Self::new(text, &Config::default())
     }
 
     /// Returns the built-in rules, overridden by the rules in a YAML text.
-    pub(super) fn with(text: &str) -> Result<Self, String> {
+    pub(super) fn new(text: &str, config: &Config) -> Result<Self, String> {
         // A file that has only comments parses as `None`, and is treated as an empty file.
-        let given: Option<BTreeMap<Box<str>, Option<String>>> =
+        let given: Option<Given> =
             serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
-        let Self { mut rules, .. } = Self::default();
-        let all = Arc::make_mut(&mut rules);
+        let mut given = given.unwrap_or_default();
+        let mut rules = built_in();
+        let is_elevated = config.default.rbac_service_role_elevated_access;
+        let project = Some(config.default.rbac_service_project_name.as_str());
+        for rule in rules.values_mut() {
+            rule.bind(
+                SERVICE_PROJECT,
+                project.filter(|_| is_elevated != Some(false)),
+            );
+        }
         let mut unknown = BTreeSet::new();
-        let mut warnings = Vec::new();
-        for (name, text) in given.unwrap_or_default() {
+        let mut warnings = Vec::from_iter(remove_other_services(&mut given, &rules));
+        let mut of_file = Rules::new();
+        for (name, text) in given {
             let wrong = |reason: String| format!("rule {name}: {reason}");
             let text = text.ok_or_else(|| {
                 wrong("it is empty; write \"!\" for nobody or \"@\" for everybody".to_owned())
             })?;
-            let check = parse(&text).map_err(wrong)?;
+            let mut check = parse(&text).map_err(wrong)?;
             check_facts(&check).map_err(wrong)?;
+            if let Some(is_elevated) = is_elevated {
+                check.bind(SERVICE_PROJECT, project.filter(|_| is_elevated));
+            }
             if let Some((_, reason)) = WITHOUT_EFFECT.iter().find(|(other, _)| *other == &*name) {
-                if all.get(&name) != Some(&check) {
+                if rules.get(&name) != Some(&check) {
                     warnings.push(format!("policy rule {name} has no effect: {reason}"));
                 }
-            } else if !all.contains_key(&name) && !is_of_step(&name) {
+            } else if !rules.contains_key(&name) && !is_of_step(&name) {
                 unknown.insert(name.clone());
+            } else if OWN_PREFIXES.iter().any(|start| name.starts_with(start)) {
+                warnings.push(format!(
+                    "policy rule {name} also changes the default rules that refer to it, unlike \
+                     in Ironic; rename it unless you want that"
+                ));
             }
-            all.insert(name, check);
+            of_file.insert(name, check);
         }
+        rules.extend(inherited(&of_file));
+        rules.extend(of_file);
         let mut known = BTreeMap::new();
         for name in rules.keys() {
             measure(&rules, name, &mut Vec::new(), &mut known)?;
@@ -124,8 +155,14 @@ impl Policy {
                 "policy rule {name} has no effect: no other rule refers to it"
             ));
         }
+        if !config.api.project_admin_can_manage_own_nodes {
+            for name in ["node:create:self_owned_node", "node:delete:self_owned_node"] {
+                rules.insert(action(name), Check::Always(false));
+            }
+        }
         Ok(Self {
-            rules,
+            rules: Arc::new(rules),
+            enforces_scope: config.oslo_policy.enforce_scope,
             warnings: warnings.into(),
         })
     }
@@ -136,6 +173,66 @@ impl Policy {
         let names = self.rules.keys().map(|name| &**name);
         names.filter(|name| name.starts_with("baremetal:"))
     }
+}
+
+/// Returns the rules that finer actions take from the general ones in a file, as
+/// `_handle_deprecated_rule` of oslo.policy does. A general rule that only repeats its former
+/// default, or that refers to the finer rule, is not passed on.
+fn inherited(of_file: &Rules) -> Rules {
+    let mut rules = Rules::new();
+    for (general, former_default, finer) in SPLIT {
+        let check = of_file.get(&action(general));
+        let Some(check) = check.filter(|check| parse(former_default).as_ref() != Ok(*check)) else {
+            continue;
+        };
+        let finer = finer.iter().map(|name| action(name));
+        let finer = finer.filter(|name| *check != Check::Rule(name.clone()));
+        rules.extend(finer.map(|name| (name, check.clone())));
+    }
+    rules
+}
+
+/// Removes the actions of other services, such as `introspection:start`, and the rules that only
+/// they refer to. Those may ask for attributes that baton does not know. Returns a warning if
+/// there were any.
+fn remove_other_services(given: &mut Given, built_in: &Rules) -> Option<String> {
+    // A misspelled `baremetal:` is not another service.
+    let is_foreign = |name: &&str| {
+        let service = name.split_once(':');
+        service.is_some_and(|(service, _)| nearest(service, ["baremetal"]).is_none())
+    };
+    let names = || given.keys().map(|name| &**name);
+    let of_others = reachable(given, names().filter(is_foreign).collect());
+    let is_own = |name: &&str| {
+        !of_others.contains(*name) || built_in.contains_key(*name) || is_of_step(name)
+    };
+    let needed = reachable(given, names().filter(is_own).collect());
+    let count = given.len();
+    let first = names().find(|name| !needed.contains(*name))?.to_owned();
+    given.retain(|name, _| needed.contains(name));
+    Some(format!(
+        "{} policy rules, such as {first}, have no effect: they are for other services",
+        count - given.len()
+    ))
+}
+
+/// Returns these names, and those of all rules that they refer to, directly or not.
+fn reachable(given: &Given, from: Vec<&str>) -> BTreeSet<Box<str>> {
+    let mut pending: Vec<Box<str>> = from.into_iter().map(Into::into).collect();
+    let mut found = BTreeSet::new();
+    while let Some(name) = pending.pop() {
+        let text = given.get(&name).and_then(Option::as_deref);
+        if found.insert(name)
+            && let Some(Ok(check)) = text.map(parse)
+        {
+            check.each(&mut |part| {
+                if let Check::Rule(other) = part {
+                    pending.push(other.clone());
+                }
+            });
+        }
+    }
+    found
 }
 
 /// Whether `name` names the rule for one step, as in `baremetal:step:execute:deploy.erase_devices`.
@@ -287,9 +384,26 @@ mod tests {
     }
 
     #[test]
+    fn rules_of_other_services_are_left_out() {
+        let text = "\u{feff}introspection:start: rule:cloud_admin\r\n\
+                    compute:start: rule:owner or rule:missing\r\n\
+                    owner: is_admin:True or project_id:%(project_id)s\r\n\
+                    cloud_admin: rule:identity:admin\r\n\
+                    identity:admin: role:cloud\r\n\
+                    baremetal:node:delete: rule:cloud_admin\r\n";
+        let policy = Policy::with(text).expect("valid");
+        assert_eq!(
+            policy.warnings(),
+            ["3 policy rules, such as compute:start, have no effect: they are for other services"]
+        );
+        assert!(policy.rules.contains_key("identity:admin"));
+    }
+
+    #[test]
     fn what_changes_nothing_is_a_warning() {
         for (text, warning) in [
             ("mine: role:member", "no other rule refers to it"),
+            ("system_admin: role:member", "unlike in Ironic"),
             (
                 "show_password: rule:is_admin",
                 "baton never shows passwords",

@@ -192,6 +192,22 @@ impl Check {
         }
     }
 
+    /// Replaces the resource attribute `name` with a fixed value. Without a value, the checks that
+    /// use the attribute are false, as in oslo.policy.
+    pub(super) fn bind(&mut self, name: &str, fixed: Option<&str>) {
+        match self {
+            Self::All(checks) | Self::Any(checks) => {
+                checks.iter_mut().for_each(|check| check.bind(name, fixed));
+            }
+            Self::Not(check) => check.bind(name, fixed),
+            Self::Equal { value, .. } if *value == Operand::Resource(name.into()) => match fixed {
+                Some(fixed) => *value = Operand::Text(fixed.into()),
+                None => *self = Self::Always(false),
+            },
+            Self::Always(_) | Self::Equal { .. } | Self::Rule(_) => {}
+        }
+    }
+
     /// Whether the rule allows the caller; `None` if that depends on an unknown attribute.
     pub(super) fn evaluate(
         &self,

@@ -165,7 +165,19 @@ impl Policy {
             is_public_api: OF_AGENTS.contains(&action),
         };
         let rule = self.rules.get(action)?;
+        if self.refuses_scope(person, action) {
+            return Some(false);
+        }
         rule.evaluate(&self.rules, &asking, &of.facts)
+    }
+
+    /// Whether `oslo_policy.enforce_scope` denies the action to a token of this scope.
+    fn refuses_scope(&self, person: &Person, action: &str) -> bool {
+        let has_scopes = action.starts_with("baremetal:") && !OF_AGENTS.contains(&action);
+        self.enforces_scope
+            && has_scopes
+            && !person.is_system
+            && (person.domain_id.is_some() || rules::SYSTEM_ONLY.contains(&action))
     }
 }
 

@@ -20,15 +20,91 @@ pub(super) const CALLER_ATTRIBUTES: &[&str] = &[
     "is_public_api",
 ];
 
-/// The resource attributes that rules can check. `config.service_project_name` is an Ironic option
-/// that baton does not have; baton behaves as Ironic does with the option's default.
+/// The resource attributes that rules can check.
 pub(super) const RESOURCE_ATTRIBUTES: &[&str] = &[
     "node.owner",
     "node.lessee",
     "allocation.owner",
     "runbook.owner",
     "runbook.public",
-    "config.service_project_name",
+    SERVICE_PROJECT,
+];
+
+/// The attribute for `DEFAULT.rbac_service_project_name`. It is replaced when the rules are loaded.
+pub(super) const SERVICE_PROJECT: &str = "config.service_project_name";
+
+/// The rules that were split from a more general one (`deprecated_rule`): the general action, its
+/// default before the split, and the finer actions. The names omit the prefix `baremetal:`.
+pub(super) const SPLIT: &[(&str, &str, &[&str])] = &[
+    (
+        "node:get",
+        "rule:is_admin or rule:is_observer",
+        &[
+            "node:get:filter_threshold",
+            "node:get:last_error",
+            "node:get:reservation",
+            "node:get:driver_internal_info",
+            "node:get:driver_info",
+            "node:history:get",
+            "node:inventory:get",
+        ],
+    ),
+    (
+        "node:update",
+        "rule:is_admin",
+        &[
+            "node:update:driver_info",
+            "node:update:properties",
+            "node:update:chassis_uuid",
+            "node:update:instance_uuid",
+            "node:update:lessee",
+            "node:update:owner",
+            "node:update:driver_interfaces",
+            "node:update:network_data",
+            "node:update:conductor_group",
+            "node:update:name",
+            "node:update:retired",
+        ],
+    ),
+    (
+        "node:set_maintenance",
+        "rule:is_admin",
+        &["node:set_boot_device"],
+    ),
+    (
+        "node:set_power_state",
+        "rule:is_admin",
+        &["node:set_boot_mode", "node:set_secure_boot"],
+    ),
+    (
+        "portgroup:get",
+        "rule:is_admin or rule:is_observer",
+        &["portgroup:list", "portgroup:list_all"],
+    ),
+    (
+        "volume:get",
+        "rule:is_admin or rule:is_observer",
+        &["volume:list", "volume:list_all"],
+    ),
+    (
+        "volume:update",
+        "rule:is_admin",
+        &["volume:view_target_properties"],
+    ),
+];
+
+/// The actions that Ironic allows only with a system-scoped token (`scope_types`).
+pub(super) const SYSTEM_ONLY: &[&str] = &[
+    "baremetal:chassis:create",
+    "baremetal:chassis:delete",
+    "baremetal:chassis:get",
+    "baremetal:chassis:update",
+    "baremetal:driver:get",
+    "baremetal:driver:get_properties",
+    "baremetal:driver:get_raid_logical_disk_properties",
+    "baremetal:driver:vendor_passthru",
+    "baremetal:events:post",
+    "baremetal:node:update_owner_provisioned",
 ];
 
 /// Prefix of the rules for single deploy, clean or service steps. By default there are no such
@@ -44,6 +120,9 @@ pub(super) const WITHOUT_EFFECT: &[(&str, &str)] = &[
         "baton always uses the newer default rules of Ironic",
     ),
 ];
+
+/// The rules in `SHARED` whose names begin with one of these exist only in baton.
+pub(super) const OWN_PREFIXES: &[&str] = &["system_", "owner_", "lessee_"];
 
 /// Rules that other rules refer to. Those at the start of the list have Ironic's names, because
 /// policy files use these names.
@@ -70,7 +149,7 @@ pub(super) const SHARED: &[(&str, &str)] = &[
     // Any domain administrator can create a project named `service`, so the domain is checked too.
     (
         "service_role",
-        "role:service and project_name:service and project_domain_id:default",
+        "role:service and project_name:%(config.service_project_name)s and project_domain_id:default",
     ),
     ("system_service", "role:service and system_scope:all"),
     ("system_admin", "role:admin and system_scope:all"),

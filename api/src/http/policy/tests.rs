@@ -1,6 +1,8 @@
 //! Tests of the default rules and of policy files.
 
 use super::*;
+use baton_config::Config;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 fn person(roles: &[&str], project: Option<&str>) -> Identity {
@@ -188,9 +190,8 @@ fn agents_can_be_kept_out() {
 /// reason.
 const WIDER: [&str; 1] = ["baremetal:runbook:use"];
 
-/// Compares with the Ironic that `scripts/setup` installs.
-#[test]
-fn the_default_rules_are_those_of_ironic() {
+/// Returns callers with each of Keystone's default roles, in the system and in two projects.
+fn people() -> Vec<Arc<Person>> {
     let admin = ["admin", "manager", "member", "reader"];
     let sets = [
         &admin[..],
@@ -208,42 +209,97 @@ fn the_default_rules_are_those_of_ironic() {
             }
         }
     }
-    let owners = [("q", "q"), ("p", "q"), ("q", "p"), ("service", "q")];
+    people
+}
+
+/// Pairs of an owner and a lessee.
+const OWNERS: [(&str, &str); 4] = [("q", "q"), ("p", "q"), ("q", "p"), ("service", "q")];
+
+/// Returns the callers and resources for which the referee gives its verdicts.
+fn request(people: &[Arc<Person>]) -> Value {
     let callers: Vec<_> = people
         .iter()
         .map(|person| {
-            serde_json::json!({
+            json!({
                 "roles": person.roles, "project_id": person.project_id, "project_name": person.project_name,
                 "project_domain_id": person.project_domain_id, "user_id": "u", "is_admin_project": true,
                 "is_public_api": false, "system_scope": person.is_system.then_some("all"),
+                "domain_id": person.domain_id,
             })
         })
         .collect();
-    let resources = owners.map(|(owner, lessee)| {
-        serde_json::json!({
+    let resources = OWNERS.map(|(owner, lessee)| {
+        json!({
             "node.owner": owner, "node.lessee": lessee, "allocation.owner": owner, "runbook.owner": owner,
             "config.service_project_name": "service",
         })
     });
-    let request = serde_json::json!({"callers": callers, "resources": resources});
-    let reference = referee::ask(&["ironic"], &request);
+    json!({"callers": callers, "resources": resources})
+}
+
+/// Compares a policy with the referee's verdicts: by rule, caller and resource.
+fn compare(policy: &Policy, people: &[Arc<Person>], reference: Value, file: &str) {
     let reference: BTreeMap<String, Vec<Vec<bool>>> =
         serde_json::from_value(reference).expect("a map");
     assert!(reference.len() > 100, "{reference:?}");
-    let policy = Policy::default();
     for (name, verdicts) in reference {
         assert!(policy.rules.contains_key(&*name), "{name} is missing");
         for (person, verdicts) in people.iter().zip(verdicts) {
-            for ((owner, lessee), theirs) in owners.iter().zip(verdicts) {
+            for ((owner, lessee), theirs) in OWNERS.iter().zip(verdicts) {
                 let mut of = ResourceOwnership::made_by(Some(owner));
                 of.facts.insert("node.lessee", Some((*lessee).to_owned()));
                 let ours = policy.evaluate(person, &name, &of) == Some(true);
                 let is_wider = ours && WIDER.contains(&&*name);
                 assert!(
                     ours == theirs || is_wider,
-                    "{name}: {person:?} {owner} {lessee}: Ironic says {theirs}"
+                    "{name}: {person:?} {owner} {lessee}: Ironic says {theirs}\n{file}"
                 );
             }
         }
+    }
+}
+
+/// Compares with the Ironic that `scripts/setup` installs.
+#[test]
+fn the_default_rules_are_those_of_ironic() {
+    let people = people();
+    let reference = referee::ask(&["ironic"], &request(&people));
+    compare(&Policy::default(), &people, reference, "");
+}
+
+/// The referee generates the files, and reads them with Ironic's own enforcer.
+#[test]
+fn policy_files_decide_as_in_ironic() {
+    let mut people = people();
+    people.push(Arc::new(Person {
+        domain_id: Some("default".into()),
+        roles: ["admin", "member", "reader"].map(Into::into).into(),
+        ..Person::default()
+    }));
+    let cases = referee::ask(&["files"], &request(&people));
+    let cases = cases.as_array().expect("a list");
+    assert!(cases.len() >= 10);
+    for case in cases {
+        let text = case["text"].as_str().expect("a file");
+        let mut config = Config::default();
+        config.oslo_policy.enforce_scope = true;
+        config.default.rbac_service_role_elevated_access = case["elevated"].as_bool();
+        let policy = Policy::new(text, &config).expect(text);
+        compare(&policy, &people, case["verdicts"].clone(), text);
+    }
+}
+
+#[test]
+fn options_limit_services_and_projects() {
+    let mut config = Config::default();
+    config.api.project_admin_can_manage_own_nodes = false;
+    config.default.rbac_service_project_name = "our services".to_owned();
+    let policy = Policy::load(&config).expect("no file");
+    let admin = person(&["admin", "member", "reader"], Some("p"));
+    assert!(Access::new(&policy, &admin, "baremetal:node:create").is_err());
+    for (project, may) in [("service", false), ("our services", true)] {
+        let service = person(&["service"], Some(project));
+        let access = Access::new(&policy, &service, "baremetal:conductor:get");
+        assert_eq!(access.is_ok(), may, "{project}");
     }
 }
