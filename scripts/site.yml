@@ -72,6 +72,7 @@ nav:
           - reference/errors/CFG-104.md
           - reference/errors/CFG-105.md
           - reference/errors/CFG-106.md
+          - reference/errors/CFG-107.md
           - reference/errors/CFG-201.md
   - Explanation:
       - explanation/power-sync.md

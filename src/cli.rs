@@ -2,19 +2,18 @@
 //! its causes.
 
 use crate::dev::{self, DevArgs};
+use crate::prepare::{self, Misconfigured};
 use crate::{aliases, cluster, help, output, run, simulators};
 use anyhow::Context as _;
-use baton_api::{Policy, PolicyCase, PolicyError, check_audit_log};
+use baton_api::{ListenError, Policy, PolicyCase, PolicyError, check_audit_log};
 use baton_bmc_sim::command::BmcSimArgs;
 use baton_cli::FleetCommand;
 use baton_cluster::{ClusterError, Fatal, SetupError};
 use baton_config::tls::CertificateError;
 use baton_config::{Config, ConfigErrors, Environment, FromIronic, document, explain, from_ironic};
-use baton_model::causes::with_causes;
 use baton_model::level::LEVEL;
-use baton_openstack::{ComputeOptions, OptionsError};
+use baton_openstack::OptionsError;
 use baton_openstack_sim::ComputeSimArgs;
-use baton_provision::switch::Switches;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use clap_complete::env::{CompleteEnv, Shells};
 use std::path::PathBuf;
@@ -172,6 +171,8 @@ pub(crate) fn main() -> ExitCode {
 pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
     let (cluster, fatal) = (error.downcast_ref::<ClusterError>(), error.downcast_ref());
     if error.chain().any(|cause| cause.is::<ConfigErrors>())
+        || error.is::<Misconfigured>()
+        || matches!(error.downcast_ref(), Some(ListenError::Audit { .. }))
         || error.is::<OptionsError>()
         || error.is::<CertificateError>()
         || error.is::<PolicyError>()
@@ -194,9 +195,8 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
         Command::BmcSim(args) => return block_on(simulators::bmc_sim(args)),
         Command::Fleet(command) => {
             let running = command.run(&output::print, &output::warn, |config| {
-                Policy::load(config)
-                    .map(drop)
-                    .map_err(|error| with_causes(&error))
+                let checked = prepare::check(config).and_then(|_| prepare::check_writable(config));
+                checked.map_err(|error| format!("{error:#}"))
             });
             return block_on(async { Ok(running.await?) });
         }
@@ -210,25 +210,31 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
         Command::ComputeSim(args) => return block_on(simulators::compute_sim(args)),
         Command::Config(ConfigCommand::Check { file }) => {
             let config = Config::load(Some(&file), &Environment::of_process())?;
-            ComputeOptions::from_section(&config.nova)?;
-            Switches::open(&config.ironic_networking).map_err(anyhow::Error::msg)?;
-            let policy = Policy::load(&config)?;
+            let warnings = block_on(async { prepare::check(&config).context(Misconfigured) })?;
             output::print(&format!("{}: valid", file.display()));
-            for warning in config.warnings().iter().chain(policy.warnings()) {
+            for warning in warnings {
                 output::print(&format!("warning: {warning}"));
             }
         }
         Command::Config(ConfigCommand::Show { file }) => {
-            let config = Config::load(Config::file(file.as_deref()), &Environment::of_process())?;
-            output::print(&config.show());
+            // The values help to understand a contradiction, so they come before its message.
+            let (file, env) = (Config::file(file.as_deref()), Environment::of_process());
+            output::print(&Config::load_to_show(file, &env)?.show());
+            Config::load(file, &env)?;
         }
         Command::Config(ConfigCommand::Sample) => output::print(&document::sample()),
         Command::Config(ConfigCommand::FromIronic { files }) => {
-            let FromIronic { toml, taken, left } = from_ironic(&files)?;
+            let FromIronic {
+                toml,
+                taken,
+                left,
+                warnings,
+            } = from_ironic(&files)?;
             output::print(&toml);
             output::print_error(&format!(
                 "converted {taken} options; {left} are commented out, each with the reason"
             ));
+            warnings.iter().for_each(|warning| output::warn(warning));
             if let Err(errors) = Config::parse("the new file", &toml, &Environment::empty()) {
                 output::print_error("fix these errors before you start baton with it:");
                 for problem in errors.problems {

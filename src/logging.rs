@@ -43,7 +43,7 @@ pub(crate) fn start(config: &Config) -> anyhow::Result<LogLevel> {
 /// at every start. So only its errors are shown. The target `openraft::raft` is off entirely,
 /// because it logs each refused request as an error, for example at a member that is not the leader
 /// or was stopped. The baton code that made the request reports such errors itself.
-fn parse(filter: &str) -> anyhow::Result<Targets> {
+pub(crate) fn parse(filter: &str) -> anyhow::Result<Targets> {
     let quiet = if filter.contains("openraft") {
         ""
     } else {

@@ -14,6 +14,7 @@ mod dev;
 mod help;
 mod logging;
 mod output;
+mod prepare;
 #[cfg(test)]
 mod reference;
 mod run;

@@ -2,6 +2,7 @@
 
 use crate::logging::{self, LogLevel};
 use crate::output;
+use crate::prepare::Misconfigured;
 use crate::runtimes::Runtimes;
 use crate::signals::StopSignal;
 use crate::wiring::Process;
@@ -9,6 +10,7 @@ use anyhow::Context as _;
 use baton_config::tls::scheme;
 use baton_config::{Config, Environment, diff_live};
 use sd_notify::NotifyState;
+use std::mem::ManuallyDrop;
 use std::path::Path;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -20,10 +22,12 @@ const WATCHDOG_FALLBACK: Duration = Duration::from_secs(24 * 3600);
 /// Runs one conductor until SIGTERM or Ctrl-C.
 pub(crate) fn run(file: Option<&Path>) -> anyhow::Result<()> {
     let config = Config::load(file, &Environment::of_process())?;
-    let log = logging::start(&config)?;
+    let log = logging::start(&config).context(Misconfigured)?;
     warn(&config);
     let runtimes = Runtimes::start()?;
-    let system = actix_rt::System::new();
+    // The system is never dropped. Dropping it polls the remaining actors once more outside of any
+    // runtime, and an actor that then sets a timer panics.
+    let system = ManuallyDrop::new(actix_rt::System::new());
     let outcome = system.block_on(serve(config, file, log, &runtimes));
     // All remaining tasks were asked to stop, and none needs to finish.
     runtimes.shut_down();

@@ -2,31 +2,24 @@
 //! order.
 
 use crate::clocks;
+use crate::prepare::{Misconfigured, Prepared};
 use crate::runtimes::{Runtimes, node_threads};
 use anyhow::Context as _;
 use baton_actors::conductor::Placement;
 use baton_actors::shared::Lease;
 use baton_actors::{Conductor, Feeds, Parts, Settings};
 use baton_api::{
-    ApiOptions, ApiPorts, Certificates, Changes, Listeners, MachineFiles, Notifications, Policy,
-    export_traces,
+    ApiOptions, ApiPorts, Changes, Listeners, MachineFiles, Notifications, export_traces,
 };
 use baton_bmc::client::BmcClient;
 use baton_bmc::ipmi::{IpmiClient, IpmiSettings};
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
 use baton_bmc::vendor::Vendor;
-use baton_cluster::{Cluster, Options};
+use baton_cluster::Cluster;
 use baton_config::Config;
-use baton_config::sections::Login;
 use baton_engine::EngineRules;
 use baton_model::env::Env;
-use baton_model::port::compute::Compute;
-use baton_model::port::service::Service;
-use baton_openstack::{
-    CinderClient, ComputeOptions, NeutronClient, NovaClient, RabbitClient, ServiceLogin,
-};
-use baton_provision::conductor::{Deployments, Services};
-use baton_provision::drive_keeper::DriveKeeper;
+use baton_provision::conductor::Deployments;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -46,26 +39,24 @@ impl Process {
     pub(crate) async fn start(config: &Config, runtimes: &Runtimes) -> anyhow::Result<Self> {
         let (io, env) = (runtimes.io(), clocks::env());
         // Report configuration errors before anything is changed.
-        let compute = compute_client(config, &env)?;
-        let services = services(config)?;
-        let drives = DriveKeeper::new(config, env.clock.clone(), services.swift.clone());
-        let drives = drives.map_err(anyhow::Error::msg)?;
-        let certificates = Certificates::load(config).context(
-            "could not set up TLS for a listener (cert_file and key_file of [api] or [admin])",
-        )?;
-        let policy = Policy::load(config)?;
+        let Prepared {
+            compute,
+            services,
+            drives,
+            certificates,
+            policy,
+            broker,
+            options,
+        } = Prepared::new(config, &env).context(Misconfigured)?;
         for warning in policy.warnings() {
             tracing::warn!(warning, "warning about the configuration");
         }
-        let broker = RabbitClient::from_config(config)
-            .context("the TLS files of [oslo_messaging_rabbit] cannot be used")?;
         let notifications = Arc::new(Notifications::start(config, &env, broker, io));
         let feeds = Feeds::default();
         let changes = Arc::new(Changes::default());
         let mut sinks = feeds.sinks();
         sinks.push(changes.clone());
         sinks.push(notifications.clone());
-        let options = Options::from_config(config)?;
         let cluster = Box::pin(Cluster::start(options, env.clone(), sinks));
         let cluster = on(io, async { Ok(cluster.await?) }).await?;
         let bmc = start_bmc(config, &env, runtimes.bmc()).await?;
@@ -105,7 +96,9 @@ impl Process {
             services,
             runtime,
         );
-        let deployments = deployments.map_err(anyhow::Error::msg)?;
+        let deployments = deployments
+            .map_err(anyhow::Error::msg)
+            .context(Misconfigured)?;
         if let Some(deployments) = &deployments {
             conductor.set_provisioner(Arc::new(deployments.clone()));
             let deployments = deployments.clone();
@@ -206,33 +199,4 @@ async fn start_bmc(config: &Config, env: &Env, runtime: &Handle) -> anyhow::Resu
         Ok(BmcClient::new(redfish, Arc::new(ipmi)))
     })
     .await
-}
-
-/// Returns the client of the compute service, or `None` if none is configured. A missing compute
-/// service causes no warning, because baton also runs standalone.
-fn compute_client(config: &Config, env: &Env) -> anyhow::Result<Option<Arc<dyn Compute>>> {
-    let Some(options) = ComputeOptions::from_section(&config.nova)? else {
-        return Ok(None);
-    };
-    let client = NovaClient::new(options, env.entropy.clone())?;
-    Ok(Some(Arc::new(client)))
-}
-
-/// Creates the clients of the other OpenStack services for which a login is configured.
-fn services(config: &Config) -> anyhow::Result<Services> {
-    let plain = |login: Login| ServiceLogin::new(ComputeOptions::from_login(&login)?);
-    let with_tls = |login: Login| {
-        let options = ComputeOptions::from_login(&login)?;
-        let tls = options.tls()?;
-        let service: Arc<dyn Service> = Arc::new(ServiceLogin::new(options)?);
-        anyhow::Ok((service, tls))
-    };
-    let neutron = config.network_login().map(plain).transpose()?;
-    let cinder = config.volume_login().map(plain).transpose()?;
-    Ok(Services {
-        glance: config.image_login().map(with_tls).transpose()?,
-        swift: config.swift_login().map(with_tls).transpose()?,
-        neutron: neutron.map(|login| Arc::new(NeutronClient::new(login)) as _),
-        cinder: cinder.map(|login| Arc::new(CinderClient::new(login)) as _),
-    })
 }

@@ -216,7 +216,7 @@ impl FleetCommand {
         self,
         print: &'a dyn Fn(&str),
         warn: &'a dyn Fn(&str),
-        check_policy: doctor::CheckPolicy,
+        check_start: doctor::CheckStart,
     ) -> LocalBoxFuture<'a, Result<(), ClientError>> {
         Box::pin(async move {
             let text = match self {
@@ -257,7 +257,7 @@ impl FleetCommand {
                 } => {
                     let config = load(admin.config.as_deref())?;
                     if nodes.is_empty() {
-                        return doctor::run(&config, check_policy, print).await;
+                        return doctor::run(&config, check_start, print).await;
                     }
                     let operator = AdminClient::new(&config, admin.admin.as_deref())?;
                     if let Some(folder) = record {
@@ -275,7 +275,7 @@ impl FleetCommand {
                 Self::SupportBundle { admin, file } => {
                     let config = load(admin.config.as_deref())?;
                     let operator = AdminClient::new(&config, admin.admin.as_deref())?;
-                    support::write(&operator, &config, check_policy, &file).await?
+                    support::write(&operator, &config, check_start, &file).await?
                 }
                 Self::Lock(LockCommand::List(ReportArgs { admin, form })) => {
                     admin.operator()?.locks(form.is_json()).await?

@@ -25,7 +25,7 @@ pub use baseline::BaselineArgs;
 pub use client::ClientError;
 pub use command::{FleetCommand, MembersCommand};
 pub use console::ConsoleArgs;
-pub use doctor::CheckPolicy;
+pub use doctor::CheckStart;
 pub use dry_run::DryRunArgs;
 pub use import::IronicArgs;
 pub use power::{PowerAction, PowerArgs};

@@ -38,7 +38,7 @@ const NODES_EACH: usize = 3;
 pub(super) async fn write(
     operator: &AdminClient,
     config: &Config,
-    check_policy: doctor::CheckPolicy,
+    check_start: doctor::CheckStart,
     file: &Path,
 ) -> Result<String, ClientError> {
     let name = file.display();
@@ -48,7 +48,7 @@ pub(super) async fn write(
     let mut all = json!({
         "version": env!("CARGO_PKG_VERSION"),
         "configuration": config.show().lines().collect::<Vec<_>>(),
-        "doctor": doctor::lines(config, check_policy).await,
+        "doctor": doctor::lines(config, check_start).await,
     });
     for report in REPORTS {
         all[*report] = fetch_report(operator, report).await;

@@ -252,7 +252,10 @@ impl Options {
     }
 
     /// Returns this member's host name and address for the Raft membership.
-    pub(crate) fn member(&self) -> Result<Member, ClusterError> {
+    ///
+    /// # Errors
+    /// Peers cannot reach the address.
+    pub fn member(&self) -> Result<Member, ClusterError> {
         let parsed = self.address.parse::<SocketAddr>();
         if parsed.is_ok_and(|address| address.ip().is_unspecified()) {
             return Err(ClusterError::Options {

@@ -212,6 +212,12 @@ impl Config {
         sections.into_iter().flatten()
     }
 
+    /// Returns the declaration of an option.
+    pub(crate) fn spec(&self, section: &str, key: &str) -> Option<&'static Spec> {
+        let mut specs = self.specs();
+        specs.find(|spec| spec.section == section && spec.key == key)
+    }
+
     /// Returns the current value of an option, untyped; [`Raw::Unset`] if the option does not
     /// exist.
     #[must_use]

@@ -386,14 +386,16 @@ const RULES: &[Contradiction] = &[
             ("api", "port"),
             ("admin", "listen"),
             ("cluster", "listen"),
+            ("deploy", "listen"),
         ],
         find: |config| {
             let public = std::net::SocketAddr::new(config.api.host_ip, config.api.port);
-            let listeners = [
+            let mut listeners = vec![
                 ("`api.host_ip` and `api.port`", public),
                 ("`admin.listen`", config.admin.listen),
                 ("`cluster.listen`", config.cluster.listen),
             ];
+            listeners.extend(config.deploy.listen.map(|at| ("`deploy.listen`", at)));
             listeners
                 .iter()
                 .enumerate()

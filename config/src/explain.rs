@@ -8,7 +8,7 @@ macro_rules! pages {
 
 /// Each error code with the text of its page, sorted by code.
 const PAGES: &[(&str, &str)] = pages!(
-    "CFG-101" "CFG-102" "CFG-103" "CFG-104" "CFG-105" "CFG-106" "CFG-201"
+    "CFG-101" "CFG-102" "CFG-103" "CFG-104" "CFG-105" "CFG-106" "CFG-107" "CFG-201"
 );
 
 /// Returns the page of an error code, ignoring case.

@@ -1,24 +1,28 @@
-//! `baton config from-ironic`: converts `ironic.conf` files to a configuration of baton.
+//! `baton config from-ironic`: converts `ironic.conf` files to a configuration of baton that means
+//! what they meant to Ironic 39.
 //!
 //! An unsupported option becomes a TOML comment that says why it was not converted. The option's
 //! value is omitted, because it is not needed and could be a password.
 
+mod differences;
+mod hardware;
 pub(crate) mod ini;
+mod protection;
+mod values;
 
 use crate::config::Config;
 use crate::ironic;
 use crate::option::raw::Raw;
 use crate::option::spec::Spec;
-use crate::problem::ConfigErrors;
-use crate::renamed::Renamed;
+use crate::problem::{ConfigErrors, Problem};
 use crate::show::push;
 use crate::source::file;
-use baton_model::hardware::{HardwareType, Slot, general_interface, general_type, known_interface};
-use ini::{Files, Line};
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use values::{Value, Values};
 
 /// The result of the conversion.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct FromIronic {
     /// The configuration, in TOML.
     pub toml: String,
@@ -26,178 +30,215 @@ pub struct FromIronic {
     pub taken: usize,
     /// The number of options that were not converted.
     pub left: usize,
+    /// What the operator should check about options that baton has. The file has it as comments.
+    pub warnings: Vec<String>,
 }
 
-/// The output for one option: its line of TOML if the option was converted, and an optional
-/// comment.
+/// The output for one option: its value if it was converted, and a comment unless that is empty.
 struct Row {
-    assignment: Option<String>,
-    note: Option<String>,
+    key: String,
+    value: Option<Raw>,
+    comment: String,
 }
 
 /// Converts files. Later files override earlier ones, as with Ironic's `--config-file`.
 ///
 /// # Errors
-/// An unreadable file, or the lines that are not valid `ironic.conf` syntax.
+/// An unreadable file, the lines that are not valid `ironic.conf` syntax, or the options that
+/// protect something and cannot be carried over.
 pub fn from_ironic(paths: &[PathBuf]) -> Result<FromIronic, ConfigErrors> {
     let read = |path: &PathBuf| Ok((path.display().to_string(), file::read(path)?));
     let files = paths.iter().map(read).collect::<Result<Vec<_>, _>>();
     let files = files.map_err(|problem| ConfigErrors {
         problems: vec![problem],
     })?;
-    convert(&files)
+    let whole = |path: &PathBuf| std::path::absolute(path).ok();
+    let paths: Vec<_> = paths.iter().filter_map(whole).collect();
+    // Where Ironic looks for files with relative names (`find_file` in `oslo_config/cfg.py`).
+    let folders = paths.iter().rev().filter_map(|path| path.parent());
+    let folders = folders.chain([Path::new("/etc/ironic")]);
+    let folders: Vec<_> = folders.map(Path::to_owned).collect();
+    let mut converted = convert(&files, &folders)?;
+    converted.warnings.extend(omitted_files(&paths));
+    Ok(converted)
 }
 
-fn convert(files: &[(String, String)]) -> Result<FromIronic, ConfigErrors> {
-    let files = Files::parse(files).map_err(|problems| ConfigErrors { problems })?;
+/// Warns of the files that Ironic reads from `ironic.conf.d`, if they are not among `paths`.
+fn omitted_files(paths: &[PathBuf]) -> Vec<String> {
+    let main = paths.iter().filter(|path| path.ends_with("ironic.conf"));
+    let folders = main.filter_map(|path| path.with_extension("conf.d").read_dir().ok());
+    let found = folders.flatten().flatten().map(|entry| entry.path());
+    let omitted = found.filter(|path| {
+        path.extension().is_some_and(|ending| ending == "conf") && !paths.contains(path)
+    });
+    omitted
+        .map(|path| format!("Ironic may also read {}; name it too", path.display()))
+        .collect()
+}
+
+fn convert(files: &[(String, String)], folders: &[PathBuf]) -> Result<FromIronic, ConfigErrors> {
+    let values = Values::parse(files).map_err(|problems| ConfigErrors { problems })?;
+    let mut problems = protection::unsupported(&values, folders);
+    let mut result = FromIronic::default();
+    let mut sections = BTreeMap::<&str, Vec<Row>>::new();
+    let mut unread: BTreeSet<_> = values.written().collect();
     let mut config = Config::default();
-    let mut sections: Vec<(String, Vec<Row>)> = Vec::new();
-    let (mut taken, mut left) = (0, 0);
-    for line in files.options() {
-        let present = Renamed::default().current_name(&line.section, &line.key);
-        let (section, key) = present.unwrap_or((&line.section, &line.key));
-        let row = row(&mut config, &files, line, section, key);
-        if row.assignment.is_some() {
-            taken += 1;
-        } else {
-            left += 1;
-        }
-        match sections.iter_mut().find(|(name, _)| *name == section) {
-            Some((_, rows)) => rows.push(row),
-            None => sections.push((section.to_owned(), vec![row])),
-        }
-    }
-    let names = files.names().join(", ");
-    let mut toml = format!(
-        "# From {names}. Options that were not converted are commented out, each with the reason.\n"
-    );
-    for (name, rows) in sections {
-        let is_used = rows.iter().any(|row| row.assignment.is_some());
-        let mark = if is_used { "" } else { "# " };
-        push(&mut toml, format_args!("\n{mark}[{name}]\n"));
-        for Row { assignment, note } in rows {
-            if let Some(note) = note {
-                // Replace newlines and other control characters from the input file, so that the
-                // TOML comment stays on one line.
-                let note = note.replace(char::is_control, " ");
-                push(&mut toml, format_args!("# {note}\n"));
-            }
-            if let Some(assignment) = assignment {
-                push(&mut toml, format_args!("{assignment}\n"));
+    for spec in config.specs() {
+        let mut notes = Vec::new();
+        let value = differences::value_for(spec, &values, folders, &mut notes);
+        // baton finds its own addresses if a default of Ironic refers to a missing `my_ip`.
+        let value = value.filter(|value| value.place.is_some() || value.unresolved.is_none());
+        let is_implied = value.as_ref().is_some_and(|value| value.place.is_none());
+        let raw = value.map(|value| typed(&mut config, spec, &value, &mut notes));
+        let raw = raw.unwrap_or(Ok(None)).unwrap_or_else(|problem| {
+            problems.push(problem);
+            None
+        });
+        let mut is_written = false;
+        if !spec.is_ours() {
+            for name in values.names(spec.section, spec.key) {
+                is_written |= unread.remove(&name);
             }
         }
+        result.taken += usize::from(raw.is_some() && !is_implied);
+        result.left += usize::from(raw.is_none() && is_written && !notes.is_empty());
+        let mut comment = notes.join("; ");
+        if !comment.is_empty() {
+            result.warnings.push(format!("{}: {comment}", spec.name()));
+        } else if is_implied {
+            "Ironic's default".clone_into(&mut comment);
+        } else if raw.is_none() {
+            continue;
+        }
+        sections.entry(spec.section).or_default().push(Row {
+            key: spec.key.to_owned(),
+            value: raw,
+            comment,
+        });
     }
-    Ok(FromIronic { toml, taken, left })
+    if !problems.is_empty() {
+        return Err(ConfigErrors { problems });
+    }
+    for (section, key) in unread {
+        if let Some(reason) = reason_to_leave(section, key) {
+            result.left += 1;
+            sections.entry(section).or_default().push(Row {
+                key: key.clone(),
+                value: None,
+                comment: reason.to_owned(),
+            });
+        }
+    }
+    let names: Vec<_> = files.iter().map(|(name, _)| name.as_str()).collect();
+    result.toml = write(&names.join(", "), sections);
+    Ok(result)
 }
 
-fn row(config: &mut Config, files: &Files, line: &Line, section: &str, key: &str) -> Row {
-    let left = |reason: &str| Row {
-        assignment: None,
-        note: Some(format!("{}: {reason}", line.key)),
+/// Converts a value to the type of its option; `None` leaves the option unset.
+///
+/// # Errors
+/// The option protects something, and cannot have this value.
+fn typed(
+    config: &mut Config,
+    spec: &Spec,
+    value: &Value,
+    notes: &mut Vec<String>,
+) -> Result<Option<Raw>, Problem> {
+    let reason = match checked(config, spec, value, notes) {
+        Ok(Raw::Unset) => return Ok(None),
+        Ok(raw) => {
+            if spec.is_planned() {
+                notes.push("has no effect in this version".to_owned());
+            }
+            return Ok(Some(raw));
+        }
+        Err(reason) => reason,
     };
-    let mut specs = config.specs();
-    let spec = specs.find(|spec| (spec.section, spec.key) == (section, key) && !spec.is_ours());
-    let Some(spec) = spec else {
-        let reason = ironic::instead_of(section, key);
-        return left(reason.unwrap_or("neither baton nor Ironic 39 has this option"));
-    };
-    let text = match files.expand(line) {
-        Ok(text) => text,
-        Err(name) => {
-            return left(&format!(
+    if protection::protects(spec.key) {
+        return Err(protection::lost(&spec.name(), value, &reason));
+    }
+    notes.push(reason);
+    Ok(None)
+}
+
+/// Parses and checks a value. The error says why baton cannot use it.
+fn checked(
+    config: &mut Config,
+    spec: &Spec,
+    value: &Value,
+    notes: &mut Vec<String>,
+) -> Result<Raw, String> {
+    match &value.unresolved {
+        // The supposed name is probably a part of the password.
+        Some(_) if spec.secret => {
+            return Err("refers to an option that has no value: write `$$` for a `$`".to_owned());
+        }
+        Some(name) => {
+            return Err(format!(
                 "refers to `${name}`, which the file does not set: write the value itself"
             ));
         }
-    };
-    let (raw, mut notes) = general(spec, spec.read_text(&text));
-    match (section, key) {
-        ("api", "public_endpoint") | ("deploy", "http_url") => {
-            return left(
-                "points to Ironic; set the address of baton, if it is not the one that it listens on",
-            );
-        }
-        ("DEFAULT", "host") | ("api", "host_ip") => {
-            notes.push("check it for each conductor".to_owned())
-        }
-        _ => {}
+        None => {}
     }
+    let mut raw = spec.read_text(&value.text);
     if raw == Raw::Unset {
-        notes.push("baton supports none of its values".to_owned());
-        return left(&notes.join("; "));
+        return Ok(raw);
     }
-    let known = config.section_mut(section);
-    if let Some(Err(misfit)) = known.map(|known| known.set(key, &raw)) {
-        let value = raw.shown(spec.secret);
-        return left(&format!("{value} {}", misfit.0));
+    // Ironic accepts a list with an item twice.
+    if let Raw::List(items) = &mut raw {
+        let mut seen = BTreeSet::new();
+        items.retain(|item| seen.insert(item.to_string()));
     }
-    if spec.is_planned() {
-        notes.push("has no effect in this version".to_owned());
+    let raw = hardware::general(spec, raw, notes);
+    if raw == Raw::Unset {
+        return Err("baton supports none of its values".to_owned());
     }
-    Row {
-        assignment: Some(format!("{key} = {raw}")),
-        note: (!notes.is_empty()).then(|| format!("{key}: {}", notes.join("; "))),
+    let shown = raw.shown(spec.secret);
+    if let Some(section) = config.section_mut(spec.section) {
+        let set = section.set(spec.key, &raw);
+        set.map_err(|misfit| format!("{shown} {}", misfit.0))?;
     }
+    // baton ignores the letter case of a choice. Ironic does not, so it never ran with `NoAuth`.
+    if spec.kind.starts_with("one of") && config.get(spec.section, spec.key) != raw {
+        return Err(format!("{shown} is not {}", spec.kind));
+    }
+    Ok(raw)
 }
 
-/// Replaces vendor-specific hardware types and interfaces in an option's value with their generic
-/// equivalents, such as `redfish` for `idrac`. Nodes that are imported from Ironic are converted in
-/// the same way, so they need the generic names.
-///
-/// In a list, a vendor-specific name that baton supports also stays, because clients enrol new
-/// nodes with that name. Returns the new value, and notes about the replacements.
-fn general(spec: &Spec, raw: Raw) -> (Raw, Vec<String>) {
-    let slot = Slot::ALL.into_iter().find(|slot| {
-        let name = slot.as_str();
-        spec.key == format!("enabled_{name}_interfaces")
-            || spec.key == format!("default_{name}_interface")
-    });
-    let is_type = spec.key == "enabled_hardware_types";
-    if spec.section != "DEFAULT" || !(is_type || slot.is_some()) {
-        return (raw, Vec::new());
+/// Says why an option that baton does not have is left out; `None` if its meaning was carried over.
+fn reason_to_leave(section: &str, key: &str) -> Option<&'static str> {
+    if key == "auth_section" || differences::ABSORBED.contains(&&*format!("{section}.{key}")) {
+        return None;
     }
-    let mut notes = Vec::new();
-    let mut find = |name: &str, may_stay: bool| {
-        let (own, found) = match slot {
-            Some(slot) => (known_interface(slot, name), general_interface(slot, name)),
-            None => (
-                HardwareType::find(name).map(|kind| kind.name),
-                general_type(name),
-            ),
-        };
-        let own = own.filter(|_| may_stay);
-        match own.or(found) {
-            Some(found) if found == name => {}
-            Some(found) => notes.push(format!("`{found}` instead of `{name}`")),
-            None => notes.push(format!("baton does not have `{name}`")),
+    Some(match section {
+        "default" => "Ironic does not read this section; it reads `[DEFAULT]`",
+        _ => ironic::instead_of(section, key).unwrap_or("baton does not have this option"),
+    })
+}
+
+fn write(files: &str, sections: BTreeMap<&str, Vec<Row>>) -> String {
+    // A control character from the input must not end a comment.
+    let comment = |text: String| format!("# {}\n", text.replace(char::is_control, " "));
+    let mut toml = comment(format!(
+        "From {files}. Options that were not converted are commented out, each with the reason."
+    ));
+    for (name, rows) in sections {
+        toml.push('\n');
+        if rows.iter().any(|row| row.value.is_some()) {
+            push(&mut toml, format_args!("[{name}]\n"));
+        } else {
+            toml.push_str(&comment(format!("[{name}]")));
         }
-        own.into_iter().chain(found).map(Raw::from)
-    };
-    let raw = match raw {
-        // A single name is the value of a `default_*_interface` option. A default must also work
-        // with the generic hardware types, so a vendor-specific name is always replaced here. The
-        // only exception is `redfish-https`.
-        Raw::Text(name) => find(&name, name == "redfish-https")
-            .next()
-            .unwrap_or(Raw::Unset),
-        Raw::List(items) => {
-            let mut names: Vec<Raw> = Vec::new();
-            for item in &items {
-                let Raw::Text(name) = item else { continue };
-                for found in find(name, true) {
-                    if !names.contains(&found) {
-                        names.push(found);
-                    }
-                }
+        for row in rows {
+            if !row.comment.is_empty() {
+                toml.push_str(&comment(format!("{}: {}", row.key, row.comment)));
             }
-            if names.is_empty() {
-                Raw::Unset
-            } else {
-                Raw::List(names)
+            if let Some(value) = row.value {
+                push(&mut toml, format_args!("{} = {value}\n", row.key));
             }
         }
-        other => other,
-    };
-    (raw, notes)
+    }
+    toml
 }
 
 #[cfg(test)]

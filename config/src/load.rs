@@ -18,6 +18,7 @@ use std::path::Path;
 struct Loading {
     config: Config,
     renamed: Renamed,
+    accepts_contradictions: bool,
     problems: Vec<Problem>,
     invalid: BTreeSet<(&'static str, &'static str)>,
     unknown_sections: BTreeSet<String>,
@@ -37,15 +38,20 @@ impl Config {
     /// # Errors
     /// All errors, not only the first one.
     pub fn load(path: Option<&Path>, env: &Environment) -> Result<Self, ConfigErrors> {
-        let Some(path) = path else {
-            return Self::parse("", "", env);
+        Loading::default().load(path, env)
+    }
+
+    /// Like [`Config::load`], but accepts options that contradict each other. Only for showing the
+    /// values.
+    ///
+    /// # Errors
+    /// All other errors.
+    pub fn load_to_show(path: Option<&Path>, env: &Environment) -> Result<Self, ConfigErrors> {
+        let loading = Loading {
+            accepts_contradictions: true,
+            ..Loading::default()
         };
-        match file::read(path) {
-            Ok(text) => Self::parse(&path.display().to_string(), &text, env),
-            Err(problem) => Err(ConfigErrors {
-                problems: vec![problem],
-            }),
-        }
+        loading.load(path, env)
     }
 
     /// Like [`Config::load`], but parses `text`; `file` is the name for error messages.
@@ -58,6 +64,18 @@ impl Config {
 }
 
 impl Loading {
+    fn load(self, path: Option<&Path>, env: &Environment) -> Result<Config, ConfigErrors> {
+        let Some(path) = path else {
+            return self.read("", "", env);
+        };
+        match file::read(path) {
+            Ok(text) => self.read(&path.display().to_string(), &text, env),
+            Err(problem) => Err(ConfigErrors {
+                problems: vec![problem],
+            }),
+        }
+    }
+
     fn read(mut self, file: &str, text: &str, env: &Environment) -> Result<Config, ConfigErrors> {
         let (in_file, problems) = file::parse(file, text);
         self.problems = problems;
@@ -176,8 +194,10 @@ impl Loading {
     }
 
     fn finish(mut self) -> Result<Config, ConfigErrors> {
-        let contradictions = contradictions::find(&self.config, &self.invalid);
-        self.problems.extend(contradictions);
+        if !(self.accepts_contradictions && self.problems.is_empty()) {
+            let contradictions = contradictions::find(&self.config, &self.invalid);
+            self.problems.extend(contradictions);
+        }
         if self.problems.is_empty() {
             Ok(self.config)
         } else {

@@ -89,6 +89,16 @@ pub enum Problem {
         /// A message that names the options and the condition that they must meet.
         reason: String,
     },
+    /// An option of Ironic protects something, and cannot be converted.
+    #[error("{place}: `{name}` protects something and cannot be carried over: {reason}")]
+    NotConverted {
+        /// Where it was given.
+        place: ConfigLocation,
+        /// `section.key`.
+        name: String,
+        /// Why not, and what to do instead.
+        reason: String,
+    },
 }
 
 impl Problem {
@@ -102,6 +112,7 @@ impl Problem {
             Self::IronicOnly { .. } => ErrorCode("CFG-104"),
             Self::Misfit { .. } => ErrorCode("CFG-105"),
             Self::Contradiction { .. } => ErrorCode("CFG-106"),
+            Self::NotConverted { .. } => ErrorCode("CFG-107"),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The file that `[ironic_networking] switch_config_file` names. It has Ironic's format: INI, with
 //! a section `[switch:NAME]` for each switch (`networking/switch_drivers/driver_adapter.py`).
 
-use crate::from_ironic::ini::{Files, Line};
+use crate::from_ironic::ini::{self, Line};
 use crate::option::kinds::Vlans;
 use crate::option::raw::Nothing;
 use crate::option::section::section;
@@ -49,10 +49,14 @@ section! {
 pub fn read(path: &Path) -> Result<BTreeMap<String, SwitchSection>, String> {
     let name = path.display().to_string();
     let text = file::read(path).map_err(|problem| problem.to_string())?;
-    let lines = Files::parse(&[(name.clone(), text)]);
+    let lines = ini::parse(&name, &text);
     let lines = lines.map_err(|all| all.first().map(ToString::to_string).unwrap_or_default())?;
     let mut switches = BTreeMap::new();
-    for line in lines.options() {
+    // As in Ironic, only the last assignment of an option counts.
+    let last = lines.iter().map(|line| ((&line.section, &line.key), line));
+    let last: BTreeMap<_, _> = last.collect();
+    let counts = |line: &&Line| last.get(&(&line.section, &line.key)) == Some(line);
+    for line in lines.iter().filter(counts) {
         let taken = match line.section.strip_prefix("switch:") {
             Some(switch) => set(switches.entry(switch.to_owned()).or_default(), line),
             None => Err("is not in a section `[switch:NAME]`".to_owned()),

@@ -1,7 +1,7 @@
 //! `baton doctor`: checks whether this host is ready to run a conductor, or a machine is ready to
 //! be managed and deployed. Reports each problem with its remedy.
 //!
-//! The command changes nothing, except for a temporary file in the data directory.
+//! The command changes nothing, except for temporary files.
 
 mod anonymous;
 mod machine;
@@ -11,9 +11,9 @@ pub(super) use machine::fetch;
 pub(super) use record::record;
 
 use super::{AdminClient, ClientError};
-use baton_config::Config;
 use baton_config::sections::AuthStrategy;
 use baton_config::tls::{CertificateError, authorities, certificates, private_key};
+use baton_config::{Config, Raw};
 use baton_model::causes::with_causes;
 use hyper::Uri;
 use rustls::client::WebPkiServerVerifier;
@@ -34,10 +34,9 @@ use tokio::time::{Instant, timeout};
 /// The message of a check: `Ok` describes what passed, `Err` the problem and its remedy.
 type CheckResult = Result<String, String>;
 
-/// A function that loads the API's access policy file named in a configuration, and returns an
-/// error message if the file is unusable. The `baton` binary supplies the function, because the
-/// policy language is implemented in the `api` crate.
-pub type CheckPolicy = fn(&Config) -> Result<(), String>;
+/// A function that reads a configuration and its files as the start of a conductor does, and
+/// returns the first error. The `baton` binary supplies the function, because it needs all crates.
+pub type CheckStart = fn(&Config) -> Result<(), String>;
 
 /// Prefix of the line of a failed check.
 const WRONG: &str = "WRONG";
@@ -66,10 +65,10 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 /// A check failed.
 pub(super) async fn run(
     config: &Config,
-    check_policy: CheckPolicy,
+    check_start: CheckStart,
     print: &dyn Fn(&str),
 ) -> Result<(), ClientError> {
-    report(&lines(config, check_policy).await, print)
+    report(&lines(config, check_start).await, print)
 }
 
 /// Checks these nodes and prints the results. `config` is the configuration of a conductor, if
@@ -115,18 +114,18 @@ fn report(lines: &[String], print: &dyn Fn(&str)) -> Result<(), ClientError> {
 }
 
 /// Returns the warnings about the configuration and the results of all checks of this host.
-pub(super) async fn lines(config: &Config, check_policy: CheckPolicy) -> Vec<String> {
+pub(super) async fn lines(config: &Config, check_start: CheckStart) -> Vec<String> {
     let notes = config.warnings().into_iter();
     let notes = notes.map(|warning| format!("note   {warning}"));
     notes
-        .chain(examine(config, check_policy).await.into_iter().map(line))
+        .chain(examine(config, check_start).await.into_iter().map(line))
         .collect()
 }
 
 /// Runs all checks of this host in sequence.
-async fn examine(config: &Config, check_policy: CheckPolicy) -> Vec<CheckResult> {
+async fn examine(config: &Config, check_start: CheckStart) -> Vec<CheckResult> {
     let mut found = certificates_of(config);
-    found.extend(files(config, check_policy));
+    found.extend(files(config, check_start));
     found.extend(unreadable_secrets(config));
     found.push(disk(&config.cluster.data_dir));
     let is_running = match AdminClient::new(config, None) {
@@ -236,7 +235,7 @@ fn verifier(
 
 // --- Files and disk ------------------------------------------------------------------------------
 
-fn files(config: &Config, check_policy: CheckPolicy) -> Vec<CheckResult> {
+fn files(config: &Config, check_start: CheckStart) -> Vec<CheckResult> {
     let mut found = Vec::new();
     let default = &config.default;
     let users = (default.auth_strategy == AuthStrategy::HttpBasic)
@@ -251,39 +250,31 @@ fn files(config: &Config, check_policy: CheckPolicy) -> Vec<CheckResult> {
             });
         }
     }
-    if let Some(file) = &config.oslo_policy.policy_file {
-        let name = file.display();
-        found.push(check_policy(config).map(|()| format!("policy in {name}")));
-    }
+    found.push(check_start(config).map(|()| "the files that a start needs".to_owned()));
     found
 }
 
 /// When run as root, reports the files that baton's system user cannot read. That user is taken to
 /// be the owner of the data directory.
 fn unreadable_secrets(config: &Config) -> Vec<CheckResult> {
-    let (cluster, api, admin) = (&config.cluster, &config.api, &config.admin);
-    let users = Some(&config.default.http_basic_auth_user_file);
-    let files = [
-        cluster.ca_file.as_ref(),
-        cluster.cert_file.as_ref(),
-        cluster.key_file.as_ref(),
-        cluster.encryption_key_file.as_ref(),
-        api.cert_file.as_ref(),
-        api.key_file.as_ref(),
-        admin.cert_file.as_ref(),
-        admin.key_file.as_ref(),
-        users.filter(|_| config.default.auth_strategy == AuthStrategy::HttpBasic),
-    ];
+    let has_users = config.default.auth_strategy == AuthStrategy::HttpBasic;
+    let paths = config.specs().filter(|spec| spec.kind == "path");
+    let paths = paths.filter(|spec| has_users || spec.key != "http_basic_auth_user_file");
+    let files = paths.filter_map(|spec| match config.get(spec.section, spec.key) {
+        Raw::Text(path) => Some(PathBuf::from(path)),
+        _ => None,
+    });
     let is_root = std::fs::metadata("/proc/self").is_ok_and(|me| me.uid() == 0);
-    let Some(owner) = std::fs::metadata(&cluster.data_dir)
+    let Some(owner) = std::fs::metadata(&config.cluster.data_dir)
         .ok()
         .filter(|_| is_root)
     else {
         return Vec::new();
     };
-    let files: BTreeSet<&PathBuf> = files.into_iter().flatten().collect();
+    let files: BTreeSet<_> = files.collect();
     let hidden = files.into_iter().filter(|file| {
-        std::fs::metadata(file).is_ok_and(|file| !may_read(&file, owner.uid(), owner.gid()))
+        std::fs::metadata(file)
+            .is_ok_and(|file| file.is_file() && !may_read(&file, owner.uid(), owner.gid()))
     });
     let failures = hidden.map(|file| {
         let (file, id) = (file.display(), owner.uid());
@@ -518,14 +509,11 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_file_is_checked_only_if_one_is_configured() {
-        let mut config = Config::default();
-        let broken: CheckPolicy = |_| Err("rule a: it is empty".to_owned());
-        assert_eq!(files(&config, broken), []);
-        config.oslo_policy.policy_file = Some("policy.yaml".into());
+    fn what_would_end_the_start_is_a_failed_check() {
+        let config = Config::default();
+        let broken: CheckStart = |_| Err("rule a: it is empty".to_owned());
         let problem = Err("rule a: it is empty".to_owned());
         assert_eq!(files(&config, broken), [problem]);
-        let passed = Ok("policy in policy.yaml".to_owned());
-        assert_eq!(files(&config, |_| Ok(())), [passed]);
+        assert!(matches!(files(&config, |_| Ok(()))[..], [Ok(_)]));
     }
 }

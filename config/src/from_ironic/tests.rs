@@ -4,8 +4,21 @@ use super::*;
 use crate::source::env::Environment;
 use proptest::prelude::*;
 
+fn convert(files: &[(String, String)]) -> Result<FromIronic, ConfigErrors> {
+    super::convert(files, &[])
+}
+
 fn convert_text(text: &str) -> FromIronic {
     convert(&[("ironic.conf".to_owned(), text.to_owned())]).expect("an ironic.conf")
+}
+
+/// The lines that an otherwise empty `ironic.conf` needs, because Ironic uses Keystone by default.
+const KEYSTONE: &str = "[keystone_authtoken]\nauth_url = http://id\n";
+
+/// Converts a file together with [`KEYSTONE`], and loads the result.
+fn loaded(text: &str) -> Config {
+    let toml = convert_text(&format!("{KEYSTONE}{text}")).toml;
+    Config::parse("", &toml, &Environment::empty()).expect(&toml)
 }
 
 /// An `ironic.conf` as the installers of Metal3, bifrost or kolla-ansible write it.
@@ -45,7 +58,9 @@ project_name = a name
 
 #[test]
 fn an_ironic_conf_becomes_a_configuration_with_reasons_for_what_is_left() {
-    let FromIronic { toml, taken, left } = convert_text(METAL3);
+    let FromIronic {
+        toml, taken, left, ..
+    } = convert_text(METAL3);
     let has = |line: &str| assert!(toml.lines().any(|one| one == line), "{line}\n{toml}");
     has("enabled_hardware_types = [\"ipmi\", \"idrac\", \"redfish\"]");
     has("# enabled_hardware_types: `redfish` instead of `ilo5`; baton does not have `snmp`");
@@ -84,7 +99,10 @@ fn later_files_count_more_and_each_mistake_has_its_line() {
     ];
     let toml = convert(&both).expect("fine").toml;
     assert!(toml.starts_with("# From a, b."));
-    assert!(toml.ends_with("[api]\nport = 2\nmax_limit = 7\n"), "{toml}");
+    assert!(
+        toml.contains("\nport = 2\n") && toml.contains("\nmax_limit = 7\n"),
+        "{toml}"
+    );
     let wrong = "port = 1\n[api\n[api]\nport\n\n  more\n = 5\n";
     let errors = convert(&[file("a", wrong)]).expect_err("five mistakes");
     let messages: Vec<_> = errors.problems.iter().map(ToString::to_string).collect();
@@ -102,23 +120,23 @@ fn later_files_count_more_and_each_mistake_has_its_line() {
 
 #[test]
 fn a_value_that_refers_to_itself_is_left() {
-    let toml = convert_text("[api]\npublic_endpoint = $public_endpoint\n").toml;
+    let toml = convert_text("[conductor]\ndeploy_kernel = $deploy_kernel$deploy_kernel\n").toml;
     assert!(
-        toml.contains("# public_endpoint: refers to `$public_endpoint`"),
+        toml.contains("# deploy_kernel: refers to `$deploy_kernel`"),
         "{toml}"
     );
 }
 
 #[test]
 fn networks_without_neutron_are_taken_over() {
-    let FromIronic { toml, taken, left } = convert_text(
-        "[DEFAULT]\nenabled_network_interfaces = ironic-networking\n[ironic_networking]\nswitch_config_file = /etc/switches\n\
-         allowed_vlans = 10,100-199\nidle_network = access/native_vlan=9\nenabled_switch_drivers = generic-switch\n",
-    );
+    let text = "[DEFAULT]\nenabled_network_interfaces = ironic-networking\n[ironic_networking]\nswitch_config_file = /etc/switches\n\
+         allowed_vlans = 10,100-199\nidle_network = access/native_vlan=9\nenabled_switch_drivers = generic-switch\n";
+    let FromIronic {
+        toml, taken, left, ..
+    } = convert_text(text);
     assert_eq!((taken, left), (4, 1), "{toml}");
     assert!(toml.contains("over RESTCONF"), "{toml}");
-    let config = Config::parse("", &toml, &Environment::empty()).expect("readable");
-    assert_eq!(config.ironic_networking.allowed_vlans.0.len(), 101);
+    assert_eq!(loaded(text).ironic_networking.allowed_vlans.0.len(), 101);
 }
 
 proptest! {
@@ -135,12 +153,11 @@ proptest! {
     /// The conversion does not change a password, no matter which characters it contains.
     #[test]
     fn text_stays_text(password in "[ -~]{1,20}") {
-        let is_quoted = |quote| password.len() > 1 && password.starts_with(quote) && password.ends_with(quote);
+        let is_quoted = |quote| password.starts_with(quote) && password.ends_with(quote);
         prop_assume!(password.trim() == password && !is_quoted('"') && !is_quoted('\''));
         let escaped = password.replace('$', "$$");
         prop_assume!(!password.contains("\\$"));
-        let toml = convert_text(&format!("[nova]\nauth_url = http://id\npassword = {escaped}\n")).toml;
-        let config = Config::parse("", &toml, &Environment::empty()).expect("readable");
+        let config = loaded(&format!("[nova]\nauth_url = http://id\npassword = {escaped}\n"));
         let read = config.nova.password.as_ref().map(|secret| secret.expose().clone());
         prop_assert_eq!(read, Some(password));
     }
@@ -155,4 +172,138 @@ fn addresses_of_ironic_are_not_taken_for_those_of_baton() {
         (made.taken, made.toml.matches("points to Ironic").count()),
         (0, 2)
     );
+}
+
+#[test]
+fn http_url_gives_the_listener_or_says_what_to_set() {
+    for (url, listen) in [
+        ("http://192.0.2.1:6180/", Some("192.0.2.1:6180")),
+        ("http://[2001:db8::1]", Some("[2001:db8::1]:80")),
+        ("http://ironic.example:6180", None),
+        ("https://192.0.2.1:6183", None),
+    ] {
+        let text = format!("[deploy]\nhttp_url = {url}\n");
+        let found = loaded(&text).deploy.listen.map(|at| at.to_string());
+        assert_eq!(found.as_deref(), listen);
+        let warnings = convert_text(&text).warnings.join("\n");
+        let asks = warnings.contains("deploy.listen: set it");
+        assert_eq!(asks, listen.is_none(), "{warnings}");
+    }
+}
+
+#[test]
+fn the_api_has_tls_exactly_if_it_has_in_ironic() {
+    let ssl = "[ssl]\ncert_file = /old.pem\nkey_file = /old.key\n";
+    for (api, used) in [
+        ("enable_ssl_api = true", Some("/old.pem")),
+        (
+            "enable_ssl_api = on\ncert_file = /new.pem",
+            Some("/old.pem"),
+        ),
+        (
+            "enable_ssl_api = 1\ncert_file = /new.pem\nkey_file = /new.key",
+            Some("/new.pem"),
+        ),
+        ("cert_file = /new.pem\nkey_file = /new.key", None),
+    ] {
+        let api = loaded(&format!("{ssl}[api]\n{api}\n")).api;
+        assert_eq!(api.cert_file, used.map(PathBuf::from));
+        assert_eq!(
+            api.key_file,
+            api.cert_file.map(|file| file.with_extension("key"))
+        );
+    }
+}
+
+#[test]
+fn a_protection_that_would_be_lost_fails_the_conversion_by_name() {
+    for (name, value) in [
+        ("DEFAULT.auth_strategy", "keystoen"),
+        ("DEFAULT.auth_strategy", "NoAuth"),
+        ("DEFAULT.auth_strategy", ""),
+        ("api.enable_ssl_api", "ture"),
+        ("api.enable_ssl_api", "true"),
+        ("api.enable_ramdisk_endpoints", "false"),
+        ("api.middleware", "our-login"),
+        ("api.server_tls_ciphers", "ECDHE+AESGCM"),
+        ("conductor.automated_clean", "enabled"),
+        (
+            "conductor.clean_step_priority_override",
+            "deploy.erase_devices=10",
+        ),
+        ("conductor.disallowed_deployment_boot_modes", "bios"),
+        ("deploy.erase_devices_priority", "10 # always"),
+        ("deploy.image_server_auth_strategy", "http_basic"),
+        ("glance.tls_min_version", "1.3"),
+        ("keystone_authtoken.cafile", "$state_path/ca.pem"),
+        ("keystone_authtoken.certfile", "/client.pem"),
+        ("nova.password", "hunter$two"),
+        ("oslo_policy.policy_dirs", "rules.d"),
+        ("redfish.tls_minimum_version", "1.1"),
+    ] {
+        let (section, key) = name.split_once('.').expect("a dot");
+        let text = format!("[{section}]\n{key} = {value}\n");
+        let errors = convert(&[("a".to_owned(), text)]).expect_err(name);
+        let message = errors.to_string();
+        assert!(
+            message.contains(&format!("a:2: `{name}` protects")),
+            "{message}"
+        );
+        assert!(!message.contains("two"), "{message}");
+    }
+    let socket = "[DEFAULT]\nauth_strategy = noauth\n[api]\nunix_socket = /s\nunix_socket_mode =";
+    assert!(convert(&[("a".to_owned(), format!("{socket} 0660"))]).is_err());
+    assert!(loaded(&format!("{socket} 0666")).api.host_ip.is_loopback());
+    // These ask for no protection, or for that of a connection which baton does not make.
+    loaded("[api]\nenable_ramdisk_endpoints = yes\nmiddleware =\n[json_rpc]\ntls_ciphers = x\n");
+}
+
+#[test]
+fn what_ironic_derives_from_other_options_is_written_out() {
+    let config = loaded(
+        "[DEFAULT]\nmy_ip = 192.0.2.1\n[api]\ndisallow_clean_steps = deploy.erase_devices\n\
+         [conductor]\nclean_step_priority_override = deploy.erase_devices:9,raid.a:1\n\
+         configdrive_use_swift = true\ndeploy_callback_timeout = 600\n\
+         [nova]\nauth_section = Login\nusername = ignored\nregion_name = own\n\
+         [login]\nauth_url = http://id\nuser_name = ironic\nregion_name = ignored\n\
+         [oslo_middleware]\nenable_proxy_headers_parsing = true\n\
+         [inspector]\nhooks = ours, $default_hooks,ports\n[default]\nauth_strategy = noauth\n",
+    );
+    let shown = |section, key| config.get(section, key).to_string();
+    assert_eq!(shown("DEFAULT", "auth_strategy"), "\"keystone\"");
+    assert_eq!(shown("pxe", "tftp_server"), "\"192.0.2.1\"");
+    assert_eq!(config.console.socat_address, None);
+    assert_eq!(
+        shown("conductor", "clean_step_priority_override"),
+        r#"{ "deploy.erase_devices" = 0, "raid.a" = 1 }"#
+    );
+    assert_eq!(
+        shown("conductor", "configdrive_swift_temp_url_duration"),
+        "720"
+    );
+    assert_eq!(shown("nova", "username"), "\"ironic\"");
+    assert_eq!(shown("nova", "region_name"), "\"own\"");
+    assert!(config.api.enable_proxy_headers_parsing && config.oslo_policy.enforce_scope);
+    assert_eq!(config.inspector.hooks.len(), 4);
+}
+
+#[test]
+fn the_files_beside_ironic_conf_are_found() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let write = |name: &str, text: &str| {
+        let path = folder.path().join(name);
+        std::fs::create_dir_all(path.parent().expect("a parent")).expect("created");
+        std::fs::write(&path, text).expect("written");
+        path
+    };
+    let main = [write("ironic.conf", KEYSTONE)];
+    let policy = write("policy.yaml", "");
+    write("ironic.conf.d/site.conf", "");
+    let FromIronic { toml, warnings, .. } = from_ironic(&main).expect("converted");
+    let config = Config::parse("", &toml, &Environment::empty()).expect("readable");
+    assert_eq!(config.oslo_policy.policy_file, Some(policy));
+    assert!(warnings.concat().contains("site.conf; name it too"));
+    write("policy.d/site.yaml", "");
+    let errors = from_ironic(&main).expect_err("rules would be lost");
+    assert!(errors.to_string().contains("`oslo_policy.policy_dirs`"));
 }

@@ -14,7 +14,9 @@ use std::process::Command;
 use std::sync::Arc;
 use uuid::Uuid;
 
-const CONFIG: &str = r#"[inspector]
+const CONFIG: &str = r#"[keystone_authtoken]
+auth_url = http://keystone.invalid
+[inspector]
 hooks = $default_hooks,cpus,memory,boot-mode,root-device,cpu-capabilities,pci-devices,accelerators,physical-network,extra-hardware,raid-device,parse-lldp,local-link-connection
 update_pxe_enabled = true
 pci_device_alias = {"vendor_id": "10de", "product_id": "1eb8", "name": "t4"}

@@ -108,7 +108,7 @@ impl<K: Kind> Kind for BTreeMap<String, K> {
             .filter(|pair| !pair.is_empty());
         pairs
             .map(|pair| {
-                let (key, value) = pair.rsplit_once(':')?;
+                let (key, value) = pair.split_once(':')?;
                 Some((key.trim().to_owned(), K::from_text(value.trim())))
             })
             .collect::<Option<_>>()
