@@ -117,7 +117,7 @@ impl AdminClient {
             // never be sent to another conductor.
             Some(_) => admin.token.clone(),
             None => admin.configured_token().or_else(|| {
-                let generated = std::fs::read_to_string(config.admin_token_file());
+                let generated = baton_config::text_file::read(&config.admin_token_file());
                 generated.ok().map(Secret::new)
             }),
         };

@@ -97,7 +97,7 @@ impl Keys {
         let Some(path) = file else {
             return Ok(Self::default());
         };
-        let text = std::fs::read_to_string(path).map_err(|source| KeyError::File {
+        let text = baton_config::text_file::read(path).map_err(|source| KeyError::File {
             path: path.to_owned(),
             source,
         })?;

@@ -30,6 +30,7 @@ mod show;
 mod source;
 mod suggest;
 pub mod switches;
+pub mod text_file;
 pub mod tls;
 mod views;
 

@@ -5,6 +5,7 @@
 //! rustls has only one crypto provider in this build, `ring` (`deny.toml` enforces that), so
 //! callers need not select one.
 
+use crate::text_file;
 use rustls::client::WantsClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{self, WebPkiSupportedAlgorithms, ring};
@@ -69,13 +70,18 @@ fn file(what: &'static str, path: &Path) -> impl Fn(pem::Error) -> CertificateEr
     }
 }
 
+fn read_pem(path: &Path) -> Result<Vec<u8>, pem::Error> {
+    let content = std::fs::read(path).and_then(|content| text_file::unmarked(&content));
+    content.map_err(pem::Error::Io)
+}
+
 /// The chain of certificates in a PEM file.
 ///
 /// # Errors
 /// [`CertificateError::File`].
 pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
-    CertificateDer::pem_file_iter(path)
-        .and_then(Iterator::collect)
+    read_pem(path)
+        .and_then(|pem| CertificateDer::pem_slice_iter(&pem).collect())
         .map_err(file("certificate", path))
 }
 
@@ -84,7 +90,9 @@ pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Certifi
 /// # Errors
 /// [`CertificateError::File`].
 pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, CertificateError> {
-    PrivateKeyDer::from_pem_file(path).map_err(file("private key", path))
+    read_pem(path)
+        .and_then(|pem| PrivateKeyDer::from_pem_slice(&pem))
+        .map_err(file("private key", path))
 }
 
 /// Reads the CA certificates in a PEM file. Skips certificates that rustls cannot parse, but at
@@ -93,7 +101,8 @@ pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, CertificateErr
 /// # Errors
 /// [`CertificateError`].
 pub fn authorities(path: &Path) -> Result<RootCertStore, CertificateError> {
-    let found = CertificateDer::pem_file_iter(path).map_err(file("CA certificate", path))?;
+    let pem = read_pem(path).map_err(file("CA certificate", path))?;
+    let found = CertificateDer::pem_slice_iter(&pem);
     let mut roots = RootCertStore::empty();
     match roots.add_parsable_certificates(found.filter_map(Result::ok)) {
         (0, _) => Err(CertificateError::unusable(

@@ -1,6 +1,23 @@
-//! Text from users, machines and other servers, made safe for a terminal.
+//! Text from users, machines and other servers: decoded, and made safe for a terminal.
 
 use std::borrow::Cow;
+
+/// Removes a byte order mark, and converts the text to UTF-8 if the mark says UTF-16. Editors on
+/// Windows write UTF-8 with a mark, and PowerShell writes UTF-16. Bytes without a mark are returned
+/// unchecked. Returns `None` for invalid UTF-16.
+#[must_use]
+pub fn without_byte_order_mark(bytes: &[u8]) -> Option<Cow<'_, [u8]>> {
+    let (unit, rest): (fn([u8; 2]) -> u16, _) = match bytes {
+        [0xef, 0xbb, 0xbf, rest @ ..] => return Some(rest.into()),
+        [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
+        [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
+        _ => return Some(bytes.into()),
+    };
+    let (pairs, odd) = rest.as_chunks::<2>();
+    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
+    let text = text.ok().filter(|_| odd.is_empty())?;
+    Some(text.into_bytes().into())
+}
 
 /// Whether a terminal simply displays this character. Other characters can start a control
 /// sequence, break the line, or reverse the text after them.
@@ -62,6 +79,17 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_marked_text_is_read_in_each_encoding(text in "[a:ä𝄞\r\n]{0,8}") {
+            let marked = format!("\u{feff}{text}");
+            let utf16 = |unit: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(unit).collect::<Vec<u8>>();
+            let (little, big) = (utf16(u16::to_le_bytes), utf16(u16::to_be_bytes));
+            for bytes in [text.as_bytes(), marked.as_bytes(), &little[..], &big[..]] {
+                prop_assert_eq!(without_byte_order_mark(bytes), Some(text.as_bytes().into()));
+            }
+            prop_assert_eq!(without_byte_order_mark(&big[..big.len() - 1]).is_none(), !text.is_empty());
+        }
+
         #[test]
         fn only_lines_of_printable_text_are_left(text in ODD, chars_max in 0..30_usize) {
             let safe = for_terminal(&text).replace(['\n', '\t'], "") + &one_line(&text, chars_max);

@@ -6,9 +6,11 @@ use super::query::too_complex;
 use axum::body::Body;
 use axum::http::StatusCode;
 use baton_model::json::{Size, VALUE_BYTES, VALUES_MAX};
+use baton_model::text::without_byte_order_mark;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Body as _;
+use std::borrow::Cow;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -185,21 +187,13 @@ fn too_large(bytes_max: usize) -> ApiError {
     ApiError::guard(StatusCode::PAYLOAD_TOO_LARGE, text)
 }
 
-/// Decodes a body that starts with a byte-order mark. Files made on Windows often do: the editor
-/// writes UTF-8 with a mark, and PowerShell writes UTF-16.
+/// Decodes a body that starts with a byte order mark, as files made on Windows often do.
 fn decoded(body: Bytes) -> Result<Bytes, ApiError> {
-    let unit: fn([u8; 2]) -> u16 = match &body[..] {
-        [0xef, 0xbb, 0xbf, ..] => return Ok(body.slice(3..)),
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return Ok(body),
-    };
-    let (pairs, rest) = body[2..].as_chunks::<2>();
-    let units = pairs.iter().map(|pair| unit(*pair));
-    let text: Result<String, _> = char::decode_utf16(units).collect();
-    let text = text.ok().filter(|_| rest.is_empty());
-    let text = text.ok_or_else(|| ApiError::bad("The request body is not valid UTF-16."))?;
-    Ok(text.into())
+    match without_byte_order_mark(&body) {
+        Some(Cow::Borrowed(text)) => Ok(body.slice_ref(text)),
+        Some(Cow::Owned(text)) => Ok(text.into()),
+        None => Err(ApiError::bad("The request body is not valid UTF-16.")),
+    }
 }
 
 #[cfg(test)]

@@ -234,7 +234,7 @@ async fn load_file(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
     if !metadata.is_file() || metadata.len() > CA_FILE_BYTES_MAX {
         return Err(io::Error::other("not a file of a sensible size"));
     }
-    let text = tokio::fs::read(path).await?;
+    let text = baton_config::text_file::unmarked(&tokio::fs::read(path).await?)?;
     Ok(CertificateDer::pem_slice_iter(&text)
         .filter_map(Result::ok)
         .collect())

@@ -31,8 +31,8 @@ fn read(input: impl Read, source: &str) -> Result<Value, ClientError> {
     if length as u64 > BYTES_MAX {
         return Err(ClientError::new(format!("{source} is larger than 1 MiB")));
     }
-    let text = decode(&bytes).ok_or_else(|| ClientError::new(format!("{source} is not text")))?;
-    let text = text.trim_start_matches('\u{feff}');
+    let text = baton_config::text_file::decode(&bytes);
+    let text = &text.map_err(|_| ClientError::new(format!("{source} is not text")))?;
     let steps = if text.trim_start().starts_with(['[', '{']) {
         serde_json::from_str(text).map_err(ClientError::because(format!("{source} is not JSON")))?
     } else {
@@ -51,17 +51,6 @@ fn read(input: impl Read, source: &str) -> Result<Value, ClientError> {
             "{source} is not a JSON list; put the steps between [ and ]"
         ))),
     }
-}
-
-/// Decodes UTF-8, or UTF-16 with a byte order mark, which Windows PowerShell writes.
-fn decode(bytes: &[u8]) -> Option<String> {
-    let unit = match bytes {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return str::from_utf8(bytes).ok().map(str::to_owned),
-    };
-    let units = bytes.chunks(2).map(|pair| pair.try_into().ok().map(unit));
-    String::from_utf16(&units.collect::<Option<Vec<u16>>>()?).ok()
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(30);
 /// Reads the unmasked `driver_info` of each node. Each line has a UUID, a tab and JSON, as a
 /// database client prints them.
 pub(super) fn secrets(file: &Path) -> Result<BTreeMap<String, Value>, ClientError> {
-    let text = std::fs::read_to_string(file);
+    let text = baton_config::text_file::read(file);
     let what = format!("could not read {}", file.display());
     let text = text.map_err(ClientError::because(what))?;
     let line = |(number, line): (usize, &str)| {

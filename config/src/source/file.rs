@@ -3,6 +3,7 @@
 use super::{OptionAssignment, Value};
 use crate::option::raw::Raw;
 use crate::problem::{ConfigLocation, Problem};
+use crate::text_file;
 use std::io::Read as _;
 use std::path::Path;
 use toml::Spanned;
@@ -19,16 +20,16 @@ pub(crate) fn read(path: &Path) -> Result<String, Problem> {
         reason,
     };
     let file = std::fs::File::open(path).map_err(|error| unreadable(error.to_string()))?;
-    let mut text = String::new();
+    let mut content = Vec::new();
     file.take(FILE_BYTES_MAX + 1)
-        .read_to_string(&mut text)
+        .read_to_end(&mut content)
         .map_err(|error| unreadable(error.to_string()))?;
-    if text.len() as u64 > FILE_BYTES_MAX {
+    if content.len() as u64 > FILE_BYTES_MAX {
         return Err(unreadable(format!(
             "it is larger than {FILE_BYTES_MAX} bytes; is it the right file?"
         )));
     }
-    Ok(text)
+    text_file::decode(&content).map_err(|error| unreadable(error.to_string()))
 }
 
 /// Returns the assignments in `text`, in file order, and the errors. `file` is the file name that

@@ -4,6 +4,13 @@
 //! names may include folders. All other lines, such as comments and signatures, are ignored.
 
 use super::checksum::{Algorithm, Checksum};
+use baton_model::text::without_byte_order_mark;
+
+/// Converts the content of a checksum file to text. Invalid characters are replaced, because they
+/// can be in comments or in the names of other files.
+pub(super) fn decode(content: &[u8]) -> String {
+    String::from_utf8_lossy(&without_byte_order_mark(content).unwrap_or_default()).into_owned()
+}
 
 /// Finds an image's checksum in `text`, the content of a checksum file. `paths` are the paths of
 /// the image; there are several if its URL was redirected.
@@ -106,6 +113,14 @@ mod tests {
 
     fn names(all: &[&str]) -> Vec<String> {
         all.iter().map(|&name| name.to_owned()).collect()
+    }
+
+    #[test]
+    fn a_byte_order_mark_does_not_hide_the_first_line() {
+        let plain = format!("{}  a.raw\n{}  b.raw\n", "ab".repeat(32), "cd".repeat(32));
+        let marked = decode(format!("\u{feff}{plain}").as_bytes());
+        let [marked, plain] = [marked, plain].map(|text| find(&text, &names(&["a.raw"]), None));
+        assert_eq!(marked.unwrap(), plain.unwrap());
     }
 
     #[test]

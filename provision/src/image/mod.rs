@@ -412,7 +412,7 @@ impl Images {
             ChecksumSource::Listed { address, algorithm } => (address, *algorithm),
         };
         let text = self.web.read(address, LISTING_BYTES_MAX).await?;
-        let text = String::from_utf8_lossy(&text);
+        let text = listing::decode(&text);
         let mut found = listing::find(&text, &[spec.source.path()], algorithm);
         if found.is_err()
             && let ImageSource::Web(image) = &spec.source

@@ -190,7 +190,7 @@ impl Users {
             .and_then(|meta| Ok((meta.modified()?, meta.len())))
             .map_err(unreadable)?;
         if known.read != Some(stamp) {
-            let text = std::fs::read_to_string(&self.file).map_err(unreadable)?;
+            let text = baton_config::text_file::read(&self.file).map_err(unreadable)?;
             known.users = parse(&text);
             known.pairs.clear();
             known.read = Some(stamp);
@@ -353,6 +353,15 @@ mod tests {
         std::fs::write(&file, "").unwrap();
         tokio::time::advance(FILE_CHECK_INTERVAL).await;
         assert!(!is_right(&users, "me", "secret", None).await);
+    }
+
+    #[tokio::test]
+    async fn a_byte_order_mark_does_not_hide_the_first_user() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let hash = bcrypt::hash("secret", 4).unwrap();
+        std::fs::write(&file, format!("\u{feff}me:{hash}\r\n")).unwrap();
+        let users = Users::new(file.path().to_owned(), [1, 2, 3, 4]);
+        assert!(is_right(&users, "me", "secret", None).await);
     }
 
     #[test]

@@ -42,9 +42,9 @@ impl Login {
         let wrong = |reason: String| format!("[oci]authentication_config cannot be read: {reason}");
         let text = tokio::fs::read(path)
             .await
+            .and_then(|content| baton_config::text_file::decode(&content))
             .map_err(|error| wrong(error.to_string()))?;
-        let file: Value =
-            serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
+        let file: Value = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
         Ok(entry(&file, image).map(Self::read))
     }
 
