@@ -109,11 +109,11 @@ impl<'de> Deserialize<'de> for Reading {
     }
 }
 
-/// Converts a value of `PowerState` (DSP2046, `Resource.PowerState`). A machine that is `Paused`
-/// has power. Other values give `Unknown`.
+/// Converts a value of `PowerState` (DSP2046, `Resource.PowerState`). Other values give `Unknown`.
 fn reading_of(word: &str) -> PowerReading {
     match word {
-        "On" | "Paused" => PowerReading::On,
+        "On" => PowerReading::On,
+        "Paused" => PowerReading::Paused,
         "Off" => PowerReading::Off,
         "PoweringOn" => PowerReading::PoweringOn,
         "PoweringOff" => PowerReading::PoweringOff,

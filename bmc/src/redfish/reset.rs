@@ -104,7 +104,8 @@ impl Conversation<'_> {
         if reaches(action, reading) {
             return Ok(true);
         }
-        if matches!(reading, PowerReading::On | PowerReading::Off) {
+        let has_power = reading == PowerReading::Paused && action != PowerAction::On;
+        if has_power || matches!(reading, PowerReading::On | PowerReading::Off) {
             return Ok(false);
         }
         Err(BmcError::Declined {

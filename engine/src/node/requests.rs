@@ -123,6 +123,12 @@ impl NodeCore {
                     if let Some(purpose) = purpose_of(&self.record, &request) {
                         out.push(Effect::Log(LogEvent::LockRequested { purpose }));
                     }
+                    if let NodeRequest::Power { request, .. }
+                    | NodeRequest::PacedPower((request, _)) = request
+                        && !request.is_reboot()
+                    {
+                        self.contact.forget_reading_of(request.target());
+                    }
                     self.queue.push_back(QueuedRequest {
                         caller,
                         id,

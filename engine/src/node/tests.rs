@@ -821,6 +821,18 @@ fn a_machine_already_there_is_left_alone() {
 }
 
 #[test]
+fn a_reading_from_before_a_request_does_not_fulfil_it() {
+    let mut world = World::new(|_| {});
+    world.power(1, PowerRequest::On);
+    world.advance(Duration::from_millis(100));
+    assert!(!world.record().is_locked());
+    world.bmc = Ok(PowerReading::Off);
+    world.power(2, PowerRequest::On);
+    world.advance(Duration::from_secs(1));
+    assert_eq!(world.commands, [BmcCommand::Power(PowerAction::On)]);
+}
+
+#[test]
 fn transitional_readings_end_no_wait_and_a_machine_that_does_not_obey_fails_the_request() {
     let mut world = World::new(|_| {});
     world.obeys = false;
@@ -844,6 +856,40 @@ fn transitional_readings_end_no_wait_and_a_machine_that_does_not_obey_fails_the_
         "power_state is left unchanged"
     );
     assert_eq!(world.record().target_power_state, None);
+}
+
+#[test]
+fn a_machine_that_is_still_powering_on_at_the_timeout_counts_as_on() {
+    let mut world = World::new(|node| node.power_state = Some(PowerState::Off));
+    (world.obeys, world.bmc) = (false, Ok(PowerReading::Off));
+    world.power(1, PowerRequest::On);
+    world.bmc = Ok(PowerReading::PoweringOn);
+    world.advance(Duration::from_secs(59));
+    assert!(world.record().is_locked());
+    world.advance(Duration::from_secs(600));
+    assert_eq!(world.record().last_error, None);
+    assert_eq!(world.record().power_state, Some(PowerState::On));
+    assert_eq!(world.commands, [BmcCommand::Power(PowerAction::On)]);
+}
+
+#[test]
+fn a_paused_machine_has_power_and_does_not_fulfil_a_power_on() {
+    let mut world = World::new(|_| {});
+    (world.obeys, world.bmc) = (false, Ok(PowerReading::Paused));
+    world.advance(Duration::from_secs(900));
+    assert!(world.commands.is_empty() && !world.record().maintenance);
+
+    world.power(1, PowerRequest::On);
+    world.advance(Duration::from_secs(65));
+    assert_eq!(world.commands, [BmcCommand::Power(PowerAction::On)]);
+    let error = world.last_error();
+    assert!(error.ends_with("paused: reboot it."), "{error}");
+
+    world.obeys = true;
+    world.power(2, PowerRequest::Reboot);
+    world.advance(Duration::from_secs(5));
+    assert_eq!(world.record().last_error, None);
+    assert_eq!(world.bmc, Ok(PowerReading::On));
 }
 
 /// A machine can power off after the request has timed out, because some operating systems take

@@ -13,6 +13,7 @@ use baton_model::hardware::PowerDriver;
 use baton_model::ids::Ticket;
 use baton_model::machine::{BmcSession, Call, PowerRead, PowerReading};
 use baton_model::node::intent::BmcWrite;
+use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
 use std::time::Duration;
 
@@ -80,6 +81,14 @@ impl Contact {
     /// BMC session has ended.
     pub(crate) fn forget(&mut self) {
         self.last_read = None;
+    }
+
+    /// Drops the cached reading if it would fulfil a new request for `target`. The machine may have
+    /// left that state since the read, and the request would succeed without a command.
+    pub(crate) fn forget_reading_of(&mut self, target: PowerState) {
+        if let Some(seen) = &mut self.last_read {
+            seen.reading.take_if(|reading| target.is_reached(*reading));
+        }
     }
 
     /// Invalidates the cached reading, `detached_read` and the last heartbeat. Called for each

@@ -295,7 +295,9 @@ impl WorkKind for Power {
             return Ok(Next::Done(vec![NodeChange::Correct(fault)]));
         }
         let target = self.request.target();
-        if self.request.is_reboot() || seen != Some(target) {
+        let is_reached =
+            matches!(read.response, CallResponse::Power(read) if target.is_reached(read.power));
+        if self.request.is_reboot() || !is_reached {
             return Ok(self.actions(view, seen));
         }
         let previous = view.node.unfenced.as_ref();

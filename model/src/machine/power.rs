@@ -1,5 +1,6 @@
 //! Power readings and power actions.
 
+use crate::level::Since;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -10,13 +11,17 @@ pub enum PowerReading {
     On,
     /// Off and settled.
     Off,
-    /// In transition to on (Redfish `PoweringOn`). It counts as neither on nor off, so code that
-    /// waits for one of these states keeps waiting.
+    /// In transition to on (Redfish `PoweringOn`). It counts as neither on nor off, unless it lasts
+    /// until the timeout of a power-on.
     PoweringOn,
     /// In transition to off (Redfish `PoweringOff`).
     PoweringOff,
-    /// The BMC responded without a usable state (Redfish `Paused`, null or an unknown value).
+    /// The BMC responded without a usable state (null or an unknown value).
     Unknown,
+    /// The machine has power, but does not run (Redfish `Paused`). It counts as on, but does not
+    /// fulfil a request to power it on.
+    #[serde(serialize_with = "Since::<3>::unit_variant")]
+    Paused,
 }
 
 /// What a command does to a machine's power.

@@ -42,10 +42,19 @@ impl PowerState {
     #[must_use]
     pub const fn from_reading(reading: PowerReading) -> Option<Self> {
         match reading {
-            PowerReading::On => Some(Self::On),
+            PowerReading::On | PowerReading::Paused => Some(Self::On),
             PowerReading::Off => Some(Self::Off),
             PowerReading::PoweringOn | PowerReading::PoweringOff | PowerReading::Unknown => None,
         }
+    }
+
+    /// Whether a request for this state is fulfilled by `reading`.
+    #[must_use]
+    pub const fn is_reached(self, reading: PowerReading) -> bool {
+        matches!(
+            (self, reading),
+            (Self::On, PowerReading::On) | (Self::Off, PowerReading::Off)
+        )
     }
 }
 

@@ -18,6 +18,7 @@ const fn power(reading: PowerReading) -> &'static str {
         PowerReading::Off => "off",
         PowerReading::PoweringOn => "powering-on",
         PowerReading::PoweringOff => "powering-off",
+        PowerReading::Paused => "paused",
         PowerReading::Unknown => "unknown",
     }
 }

@@ -229,7 +229,7 @@ pub(super) fn inside(
 
 fn chassis_status(core: &mut Core, now: Mono) -> CommandResponse {
     let power_on = match core.reported(now) {
-        PowerReading::On | PowerReading::PoweringOff => true,
+        PowerReading::On | PowerReading::PoweringOff | PowerReading::Paused => true,
         PowerReading::Off | PowerReading::PoweringOn => false,
         PowerReading::Unknown => return CommandResponse::code(CompletionCode::INITIALIZING),
     };

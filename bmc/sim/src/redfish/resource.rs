@@ -96,6 +96,7 @@ pub(super) fn power_state(power: PowerReading) -> Value {
         PowerReading::Off => json!("Off"),
         PowerReading::PoweringOn => json!("PoweringOn"),
         PowerReading::PoweringOff => json!("PoweringOff"),
+        PowerReading::Paused => json!("Paused"),
         PowerReading::Unknown => Value::Null,
     }
 }

@@ -139,6 +139,7 @@ impl RedfishService {
             PowerReading::PoweringOn => 3,
             PowerReading::PoweringOff => 4,
             PowerReading::Unknown => 5,
+            PowerReading::Paused => 6,
         };
         format!("{weak}\"{:x}-{number}\"", self.boot_version)
     }
@@ -211,6 +212,7 @@ fn write_system(
         PowerReading::Off => "\"Off\"",
         PowerReading::PoweringOn => "\"PoweringOn\"",
         PowerReading::PoweringOff => "\"PoweringOff\"",
+        PowerReading::Paused => "\"Paused\"",
         PowerReading::Unknown => "null",
     };
     out.push_str(r##"{"@odata.type":"#ComputerSystem.v1_13_0.ComputerSystem","@odata.id":""##);

@@ -26,7 +26,7 @@ fn maps_every_power_state_word() {
         ("Off", PowerReading::Off),
         ("PoweringOn", PowerReading::PoweringOn),
         ("PoweringOff", PowerReading::PoweringOff),
-        ("Paused", PowerReading::On),
+        ("Paused", PowerReading::Paused),
         ("on", PowerReading::Unknown),
         ("", PowerReading::Unknown),
     ] {

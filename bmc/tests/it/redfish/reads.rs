@@ -34,7 +34,7 @@ async fn a_warm_read_is_one_get_on_the_kept_connection() {
         ("Off", PowerReading::Off),
         ("PoweringOn", PowerReading::PoweringOn),
         ("PoweringOff", PowerReading::PoweringOff),
-        ("Paused", PowerReading::On),
+        ("Paused", PowerReading::Paused),
     ] {
         bmc.state().power = json!(word);
         assert_eq!(client.power_state(&target, BUDGET).await, Ok(expected));

@@ -225,15 +225,17 @@ impl Work {
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
         let now = ctx.now();
-        let WorkState::AwaitingPower { state, poll } = &self.state else {
+        let WorkState::AwaitingPower { state, poll, .. } = &self.state else {
             return Transition::Wait;
         };
         let (state, mut poll) = (*state, *poll);
         let pause = poll_delay(now.since(poll.since), poll.took(now));
+        let reading = match &result {
+            Ok(CallResponse::Power(read)) => Some(read.power),
+            _ => None,
+        };
         match result {
-            Ok(CallResponse::Power(read))
-                if PowerState::from_reading(read.power) == Some(state) =>
-            {
+            Ok(_) if reading.is_some_and(|reading| state.is_reached(reading)) => {
                 return self.advance(ctx);
             }
             // A BMC can fail briefly while its machine changes state, so only an error that needs
@@ -262,8 +264,33 @@ impl Work {
             Err(_) => {}
         }
         poll.next = PollNext::At(now + pause);
-        self.state = WorkState::AwaitingPower { state, poll };
+        self.state = WorkState::AwaitingPower {
+            state,
+            poll,
+            last: reading,
+        };
         Transition::Wait
+    }
+
+    /// Ends the wait for a power state at its deadline. `last` is the last reading.
+    pub(super) fn on_power_timeout(
+        &mut self,
+        state: PowerState,
+        last: Option<PowerReading>,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        let mut error = format!("Failed to set node power state to {state}.");
+        match (state, last, &self.retry) {
+            // Some BMCs report `PoweringOn` for minutes, until the machine has booted. Ironic
+            // counts it as on from the start.
+            (PowerState::On, Some(PowerReading::PoweringOn), _) => return self.advance(ctx),
+            (PowerState::On, Some(PowerReading::Paused), _) => {
+                error.push_str(" The BMC reports that the machine is paused: reboot it.");
+            }
+            (_, _, Some(retry)) => error = format!("{error} {}", retry.error),
+            (_, _, None) => {}
+        }
+        self.fail(&error, false, ctx)
     }
 
     fn evaluate_response(

@@ -21,7 +21,7 @@ use crate::timeline::NodeTimeline;
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::{IntentId, RequestId, Ticket};
-use baton_model::machine::{Call, CallResponse, Flow};
+use baton_model::machine::{Call, CallResponse, Flow, PowerReading};
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::{Takeover, Verb};
@@ -114,8 +114,12 @@ enum WorkState {
         poll: Poll,
         reason: Box<str>,
     },
-    /// Polling for a power state.
-    AwaitingPower { state: PowerState, poll: Poll },
+    /// Polling for a power state. `last` is the result of the last poll, unless that has failed.
+    AwaitingPower {
+        state: PowerState,
+        poll: Poll,
+        last: Option<PowerReading>,
+    },
     /// The next command is sent at `at`, but only after it has been announced for an open BMC
     /// session.
     Sending { at: Mono, pending: PendingCommand },
@@ -456,12 +460,8 @@ impl Work {
         }
         match &self.state {
             WorkState::Fencing(fencing) => self.fence(*fencing, ctx),
-            WorkState::AwaitingPower { state, poll } if poll.is_expired(now) => {
-                let mut error = format!("Failed to set node power state to {state}.");
-                if let Some(retry) = &self.retry {
-                    error = format!("{error} {}", retry.error);
-                }
-                self.fail(&error, false, ctx)
+            WorkState::AwaitingPower { state, poll, last } if poll.is_expired(now) => {
+                self.on_power_timeout(*state, *last, ctx)
             }
             WorkState::Calling {
                 call, poll, reason, ..
@@ -600,7 +600,11 @@ impl Work {
             Some(Action::Settle(span)) => self.state = WorkState::Settling(now + span),
             Some(Action::AwaitPower { state, limit }) => {
                 let poll = Poll::new(now, POLL_FIRST, limit);
-                self.state = WorkState::AwaitingPower { state, poll };
+                self.state = WorkState::AwaitingPower {
+                    state,
+                    poll,
+                    last: None,
+                };
             }
             Some(Action::SwitchRelatives {
                 targets,
