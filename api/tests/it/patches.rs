@@ -537,3 +537,29 @@ proptest! {
         });
     }
 }
+
+#[tokio::test]
+async fn network_data_that_an_earlier_version_stored_blocks_no_other_patch() {
+    use baton_model::command::NodeChange;
+    use baton_model::node::{edit::NodeEdit, kept::Kept};
+
+    let world = World::new();
+    let node = world.enroll("one").await;
+    let link = json!({"id": "a", "type": "phy", "ethernet_mac_address": "none"});
+    let data = json!({"links": [link], "networks": [], "services": []});
+    let add = |path: &str, value: &Value| json!([{"op": "add", "path": path, "value": value}]);
+    let refused = patch(&world, add("/network_data", &data)).await.expect(400);
+    assert!(refused.fault().contains("'none' is not a MAC address"));
+
+    let stored = NodeEdit::Keep(Kept::field("network_data", &data));
+    world.cluster.act(node, vec![NodeChange::Edit(stored)]);
+    patch(&world, add("/extra/rack", &json!(7)))
+        .await
+        .expect(200);
+    patch(&world, add("/network_data", &data)).await.expect(200);
+    let mac = "/network_data/links/0/ethernet_mac_address";
+    patch(&world, add(mac, &json!("other"))).await.expect(400);
+    patch(&world, add(mac, &json!("52:54:00:00:00:01")))
+        .await
+        .expect(200);
+}

@@ -6,6 +6,7 @@
 //! [`MAX`](crate::http::version::MAX) to that version.
 
 use super::filters::FILTERS;
+use super::network_data;
 use super::node::Node;
 use crate::cluster::{find_node, node_tenancy};
 use crate::http::call::Call;
@@ -14,7 +15,7 @@ use crate::http::ident::parse_uuid;
 use crate::http::patch::Patch;
 use crate::http::policy::{Access, Action};
 use crate::resource::field::{Field, Show};
-use crate::resource::form::{Form, is_free_name, show, text, wrong_type};
+use crate::resource::form::{Form, is_free_name, show, text};
 use crate::resource::table::{Detail, ItemEdit, Resource, actions};
 use baton_model::driver::passwords;
 use baton_model::hardware::{ConsoleInterface, Slot};
@@ -116,7 +117,7 @@ pub(crate) static NODES: Resource<Node> = Resource {
         Row::own("maintenance_reason", 1, |o, n, _| o.opt_str(n.maintenance_reason.as_deref())),
         Row::own("name", 5, |o, n, _| o.opt_str(n.name.as_deref()))
             .stored(Form::Text(255), |d, v| d.edit(NodeEdit::Name(text_of(v)))).settable(),
-        Row::kept("network_data", 66, Form::Own(network_data)).default("{}").settable().unsortable()
+        Row::kept("network_data", 66, Form::Own(network_data::validate)).default("{}").settable().unsortable()
             .masked_for(|n, access| may(access, "baremetal:node:update:network_data", n)),
         Row::own("owner", 50, |o, n, _| o.opt_str(n.owner.as_deref()))
             .stored(Form::Text(255), |d, v| d.edit(NodeEdit::Owner(text_of(v)))).settable(),
@@ -217,21 +218,6 @@ fn group(_: &Call, name: &str, value: &Value) -> Result<Value, String> {
             show(value)
         ))
     }
-}
-
-/// OpenStack's `network_data.json` has three mandatory lists; an empty object means "none".
-fn network_data(call: &Call, name: &str, value: &Value) -> Result<Value, String> {
-    let data = Form::Object.validate(call, name, value)?;
-    let is_empty = value.as_object().is_some_and(|map| map.is_empty());
-    for key in ["links", "networks", "services"] {
-        match value.get(key) {
-            _ if is_empty => {}
-            None => return Err(format!("'{key}' is a required property")),
-            Some(Value::Array(_)) => {}
-            Some(other) => return Err(wrong_type(key, other, "'array'")),
-        }
-    }
-    Ok(data)
 }
 
 // --- Rules ---------------------------------------------------------------------------------------

@@ -10,6 +10,7 @@ pub(crate) mod history;
 pub(crate) mod indicators;
 pub(crate) mod inventory;
 pub(crate) mod maintenance;
+mod network_data;
 pub(crate) mod node;
 pub(crate) mod passthru;
 pub(crate) mod power;
