@@ -97,6 +97,7 @@ impl Config {
                 service: conductor.service_callback_timeout,
             },
             inspection: self.inspector.options(),
+            enabled: self.enabled(),
             fake_delay: RandomDelay {
                 shortest: self.fake.power_delay.shortest,
                 longest: self.fake.power_delay.longest,

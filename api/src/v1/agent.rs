@@ -359,6 +359,7 @@ async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<N
     let collected = &report::kept(collected(&call.body));
     let evidence = InspectionInput {
         options,
+        enabled: &cluster.options().enabled,
         objects: &rules,
         found,
         collected,

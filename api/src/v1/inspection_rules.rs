@@ -12,7 +12,7 @@ use crate::resource::item::{Editable, Item};
 use crate::resource::list::scan;
 use crate::resource::table::{Detail, ItemEdit, Resource, actions};
 use axum::http::StatusCode;
-use baton_model::inspection_rules::{check_action, check_condition};
+use baton_model::inspection_rules::{check_action, check_condition, level};
 use baton_model::object::Kind;
 use serde_json::{Map, Value};
 
@@ -67,18 +67,14 @@ fn check(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
             "Priority must be between 0 and 9999 for user-defined rules.",
         ));
     }
-    let actions = edit.after.get("actions").and_then(Value::as_array);
-    let mut names = actions
-        .into_iter()
-        .flatten()
-        .filter_map(|action| action["op"].as_str());
-    if edit.cluster.state().level() < 2
-        && let Some(name) =
-            names.find(|name| *name == "api-call" || name.ends_with("-port-attribute"))
-    {
-        return Err(ApiError::bad(format!(
-            "The action {name} can be used once all conductors are upgraded."
-        )));
+    let [conditions, actions] = ["conditions", "actions"].map(|name| {
+        let list = edit.after.get(name).and_then(Value::as_array);
+        list.map_or(&[][..], Vec::as_slice)
+    });
+    if level(conditions, actions) > edit.cluster.state().level() {
+        return Err(ApiError::bad(
+            "The rule has an action, a field or a regular expression that can be used once all conductors are upgraded.",
+        ));
     }
     let is_sensitive =
         |fields: &Map<String, Value>| fields.get("sensitive") == Some(&Value::Bool(true));

@@ -138,6 +138,7 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
     let collected = &report.collected;
     let evidence = InspectionInput {
         options: &options,
+        enabled: &view.context.settings.enabled,
         objects,
         found,
         collected,

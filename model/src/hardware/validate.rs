@@ -9,6 +9,7 @@ use crate::driver::python::is_truthy;
 use crate::driver::{DriverInfoError, ipmi, redfish};
 use crate::machine::BootMode;
 use crate::node::boot::{wanted_mode, wants_secure_boot};
+use crate::node::capabilities;
 use crate::node::ramdisk::{BootMethod, boots_from_volume, boots_iso, is_rescued, named_medium};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
@@ -97,6 +98,14 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
     let interfaces = &node.interfaces;
     let name = slot.implementation(interfaces);
     if let (Slot::Deploy, Err(reason)) = (slot, check_instance_traits(node)) {
+        return Validation::Bad(reason.into());
+    }
+    if slot == Slot::Deploy
+        && name != FAKE
+        && interfaces.deploy != DeployInterface::Noop
+        && let Err(reason) =
+            capabilities::check(node).and_then(|()| super::root_device::check(node))
+    {
         return Validation::Bad(reason.into());
     }
     if slot == Slot::Deploy && wants_secure_boot(node) && !switches_secure_boot(node) {

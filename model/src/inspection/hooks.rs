@@ -1,7 +1,7 @@
 //! The inspection hooks (Ironic's processing steps for inspection data), except those for NICs.
 
 use super::options::{Device, Hook, InspectionOptions};
-use crate::node::boot::set_capability;
+use crate::node::capabilities::set_capability;
 use crate::object::{Kind, Object};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};

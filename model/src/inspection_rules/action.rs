@@ -3,9 +3,11 @@
 use super::Subject;
 use super::call::{self, CALLS_MAX};
 use super::condition::{arguments, items};
+use super::fields;
 use super::template::fill;
 use crate::inspection::ports::check_field;
-use crate::node::boot::set_capability;
+use crate::level::FIRST;
+use crate::node::capabilities::set_capability;
 use serde_json::{Map, Value};
 
 /// The actions with their required arguments. The order of the arguments matters for rules in the
@@ -46,38 +48,35 @@ pub fn check(action: &Value) -> Result<(), String> {
     if op == "api-call" {
         return call::read(&arguments, &Map::new()).map(drop);
     }
-    let path = arguments.get("path").and_then(Value::as_str);
-    match path.filter(|path| op.ends_with("-attribute") && !path.contains('{')) {
-        Some(path) => {
-            let field = path_segments(path).first().copied().unwrap_or_default();
-            if op.ends_with("-port-attribute") {
-                return check_field(field, &Value::Null);
-            }
-            // Accept the field `driver`, although rules cannot change it. Rules written for Ironic
-            // set `driver` on discovered machines, and setting the driver that the node already has
-            // is harmless.
-            if field == "driver" {
-                return Ok(());
-            }
-            super::edit(field, &Value::Null).map(drop).or_else(|error| {
-                // The real value is only known when the rule runs, so null was passed in its place.
-                // Report only errors about the field name, and ignore errors about that null.
-                if error.contains("cannot change") {
-                    Err(error)
-                } else {
-                    Ok(())
-                }
-            })
-        }
+    match changed_field(&op, &arguments) {
+        Some(field) if op.ends_with("-port-attribute") => check_field(field, &Value::Null),
+        Some(field) => fields::check_changeable(field),
         None => Ok(()),
     }
 }
 
-/// Splits a path into segments. `/properties/rack` and `properties.rack` are equivalent.
+/// Returns the feature level at which all conductors can execute an action.
+pub(super) fn level(action: &Value) -> u32 {
+    match arguments(action, ACTIONS, optional(action)) {
+        Ok((op, _)) if op == "api-call" || op.ends_with("-port-attribute") => 2,
+        Ok((op, arguments)) => changed_field(&op, &arguments).map_or(FIRST, fields::level),
+        Err(_) => FIRST,
+    }
+}
+
+/// Returns the field of a node or a port that an action changes, unless a placeholder decides that.
+fn changed_field<'a>(op: &str, arguments: &'a Map<String, Value>) -> Option<&'a str> {
+    let path = arguments.get("path")?.as_str()?;
+    let is_known = op.ends_with("-attribute") && !path.contains('{');
+    is_known.then(|| path_segments(path).first().copied().unwrap_or_default())
+}
+
+/// Splits a path into segments. `/properties/rack` and `properties.rack` are equivalent. After a
+/// slash that follows the field, a dot is part of a key, as in `/extra/eth0.100`.
 fn path_segments(path: &str) -> Vec<&str> {
-    path.split(['/', '.'])
-        .filter(|step| !step.is_empty())
-        .collect()
+    let mut parts = path.trim_start_matches('/').split('/');
+    let first = parts.next().unwrap_or_default().split('.');
+    first.chain(parts).filter(|step| !step.is_empty()).collect()
 }
 
 /// Executes an action, once per item if it has a loop.

@@ -1,8 +1,10 @@
 //! Conditions of inspection rules.
 
+use super::pattern;
 use super::template::{INSERTED_BYTES_MAX, fill};
+use crate::driver::python;
 use crate::inspection::subnet::is_in;
-use regex_lite::Regex;
+use crate::level::FIRST;
 use serde_json::{Map, Value};
 use std::cell::Cell;
 use std::cmp::Ordering;
@@ -22,6 +24,10 @@ const OPERATORS: &[(&str, &[&str])] = &[
     ("is-true", &["value"]),
     ("is-false", &["value"]),
 ];
+
+/// The most bytes that a loop can insert into a regular expression. The items can come from the
+/// machine, and the time of a search grows with the length of the expression.
+const REGEX_INSERTED_BYTES_MAX: usize = 1 << 10;
 
 /// Returns the operator name of an operation (a condition or an action), and a map of its
 /// arguments.
@@ -66,13 +72,20 @@ pub(super) fn arguments(
 pub fn check(condition: &Value) -> Result<(), String> {
     let (_, arguments) = arguments(condition, OPERATORS, &["force_strings"])?;
     match arguments.get("regex").and_then(Value::as_str) {
-        Some(text) => regex(text).map(drop),
+        Some(text) => pattern::compile(text).map(drop),
         None => Ok(()),
     }
 }
 
-fn regex(text: &str) -> Result<Regex, String> {
-    Regex::new(text).map_err(|error| format!("'{text}' is no regular expression: {error}"))
+/// Returns the feature level at which all conductors can evaluate a condition.
+pub(super) fn level(condition: &Value) -> u32 {
+    let (_, arguments) = arguments(condition, OPERATORS, &["force_strings"]).unwrap_or_default();
+    let regex = arguments.get("regex").and_then(Value::as_str);
+    if regex.is_some_and(pattern::needs_translation) {
+        3
+    } else {
+        FIRST
+    }
 }
 
 /// Whether a condition holds for the data in `view`.
@@ -119,61 +132,93 @@ fn holds_once(condition: &Value, view: &Map<String, Value>) -> Result<bool, Stri
         .as_str()
         .is_some_and(|op| op.starts_with('!'));
     let is_about_absence = matches!(&*op, "is-empty" | "is-none" | "is-true" | "is-false");
-    // Do not fill placeholders in the argument `regex`, where braces are part of the regular
-    // expression.
-    for (_, argument) in arguments.iter_mut().filter(|(name, _)| *name != "regex") {
-        *argument = match fill(argument, view, &Cell::new(INSERTED_BYTES_MAX)) {
+    let regex = arguments
+        .get("regex")
+        .and_then(Value::as_str)
+        .unwrap_or_default();
+    let has_item = view.contains_key("item") && regex.contains("{item");
+    let is_about_placeholder = !has_item && pattern::has_literal_brace(regex);
+    for (name, argument) in &mut arguments {
+        let bytes_max = match name.as_str() {
+            "regex" if has_item => REGEX_INSERTED_BYTES_MAX,
+            // Other braces are part of the regular expression.
+            "regex" => continue,
+            _ => INSERTED_BYTES_MAX,
+        };
+        *argument = match fill(argument, view, &Cell::new(bytes_max)) {
             Ok(filled) => filled,
             // A missing value counts as null.
             Err(_) if is_about_absence => Value::Null,
-            // With any other operator, a missing value makes the condition false, or true if it is
-            // negated with `!`.
+            // In Ironic, the placeholder of a missing value stays in the text. Rules use this to
+            // test for a value: they match the placeholder with itself.
+            Err(_) if is_about_placeholder => continue,
+            // Otherwise, a missing value makes the condition false, or true if it is negated with
+            // `!`. So `.+` does not match it, as it would in Ironic.
             Err(_) => return Ok(is_negated),
         };
     }
     let text = |name: &str| as_text(&arguments[name]);
+    let as_strings = arguments
+        .get("force_strings")
+        .is_some_and(python::is_truthy);
+    let search = |regex: &str| {
+        let regex = pattern::compile(regex)?;
+        Ok::<_, String>(
+            spellings(&arguments["value"])
+                .iter()
+                .any(|text| regex.is_match(text)),
+        )
+    };
     let pairs = |fits: fn(Ordering) -> bool| -> Result<bool, String> {
         let values = arguments["values"].as_array();
         let values = values.ok_or("'values' is no list")?;
-        Ok(values.windows(2).all(|two| fits(compare(&two[0], &two[1]))))
+        Ok(values
+            .windows(2)
+            .all(|two| fits(compare(&two[0], &two[1], as_strings))))
     };
     let result = match &*op {
         "eq" => pairs(Ordering::is_eq)?,
         "lt" => pairs(Ordering::is_lt)?,
         "gt" => pairs(Ordering::is_gt)?,
-        "is-empty" => match &arguments["value"] {
-            Value::Null => true,
-            Value::String(text) => text.is_empty(),
-            Value::Array(list) => list.is_empty(),
-            Value::Object(map) => map.is_empty(),
-            Value::Bool(_) | Value::Number(_) => false,
-        },
+        "is-empty" => matches!(
+            &*python::display(&arguments["value"]),
+            "" | "None" | "[]" | "{}"
+        ),
         "is-none" => arguments["value"].is_null(),
         "is-true" => truth(&arguments["value"]) == Some(true),
         "is-false" => truth(&arguments["value"]) == Some(false),
         "one-of" => {
             let values = arguments["values"].as_array();
             let mut values = values.into_iter().flatten();
-            values.any(|one| compare(one, &arguments["value"]).is_eq())
+            values.any(|one| compare(one, &arguments["value"], as_strings).is_eq())
         }
         "in-net" => is_in(&text("address"), &text("subnet"))?,
-        "matches" => regex(&format!("^(?:{})$", text("regex")))?.is_match(&text("value")),
-        _ => regex(&text("regex"))?.is_match(&text("value")),
+        "matches" => search(&format!("^(?:{})$", text("regex")))?,
+        _ => search(&text("regex"))?,
     };
     Ok(result != is_negated)
 }
 
-/// Compares numerically if both values are numbers or numeric strings, and otherwise as text.
-fn compare(one: &Value, other: &Value) -> Ordering {
+/// Compares numerically if one value is a number and the other a number or a numeric string. Two
+/// strings are compared as text, so that the serial numbers `007` and `7` differ.
+fn compare(one: &Value, other: &Value, as_strings: bool) -> Ordering {
     let number = |value: &Value| match value {
         Value::Number(number) => number.as_f64(),
         Value::String(text) => text.trim().parse().ok(),
         _ => None,
     };
+    let is_numeric = !as_strings && (one.is_number() || other.is_number());
     match (number(one), number(other)) {
-        (Some(one), Some(other)) => one.total_cmp(&other),
+        (Some(one), Some(other)) if is_numeric => one.total_cmp(&other),
+        _ if python::display(one) == python::display(other) => Ordering::Equal,
         _ => as_text(one).cmp(&as_text(other)),
     }
+}
+
+/// Returns a value as JSON and as Python write it, such as `true` and `True`. Rules that were
+/// written for Ironic expect the second.
+fn spellings(value: &Value) -> [String; 2] {
+    [as_text(value), python::display(value)]
 }
 
 fn as_text(value: &Value) -> String {

@@ -8,16 +8,18 @@
 mod action;
 mod call;
 mod condition;
+mod fields;
+mod pattern;
 mod template;
 
 use crate::command::PortEdit;
-use crate::driver::passwords;
+use crate::hardware::Enabled;
 use crate::inspection::ports::Ports;
 use crate::json::Json;
+use crate::level::FIRST;
 use crate::machine::WebCall;
-use crate::mask::{Audience, MASK, mask, masked, unmask};
+use crate::mask::{Audience, mask};
 use crate::node::edit::NodeEdit;
-use crate::node::kept::Kept;
 use crate::node::record::NodeRecord;
 use crate::object::{Kind, Object};
 use serde_json::{Map, Value, json};
@@ -27,9 +29,15 @@ use std::sync::Arc;
 pub use action::check as check_action;
 pub use condition::check as check_condition;
 
-/// The maximum total size of the node fields that rules have changed. Without a limit, the fields
-/// could grow with each inspection until they no longer fit into a Raft log entry.
-const CHANGED_BYTES_MAX: usize = 256 << 10;
+/// Returns the feature level at which all conductors can run these conditions and actions.
+#[must_use]
+pub fn level(conditions: &[Value], actions: &[Value]) -> u32 {
+    let levels = conditions.iter().map(condition::level);
+    levels
+        .chain(actions.iter().map(action::level))
+        .max()
+        .unwrap_or(FIRST)
+}
 
 /// The result of applying the inspection rules.
 #[derive(Debug, PartialEq, Eq)]
@@ -47,7 +55,7 @@ pub struct Outcome {
 
 /// A node and its inventory while rules are applied.
 struct Subject {
-    /// The fields that rules may change, by their names in the API.
+    /// The fields of the node, by their names in the API.
     node: Map<String, Value>,
     ports: Ports,
     calls: Vec<WebCall>,
@@ -61,37 +69,11 @@ struct Subject {
 
 impl Subject {
     fn of(node: &NodeRecord, inventory: &Json, ports: Ports) -> Self {
-        let object = |json: &Json| Value::Object(json.to_map());
-        let kept = |name: &str| {
-            let text = node.kept.get(name);
-            text.and_then(|text| serde_json::from_str(text).ok())
-        };
-        let fields = json!({
-            "uuid": node.id,
-            "name": node.name,
-            "driver": node.driver,
-            // Passwords are masked here. So any password that is not masked after the rules have
-            // run was set by a rule.
-            "driver_info": masked(&node.driver_info, Audience::Automation),
-            "properties": object(&node.properties),
-            "instance_info": object(&node.instance_info),
-            "extra": kept("extra").unwrap_or_else(|| json!({})),
-            "description": kept("description"),
-            "resource_class": node.resource_class,
-            "conductor_group": node.conductor_group,
-            "owner": node.owner,
-            "lessee": node.lessee,
-            "automated_clean": node.automated_clean,
-            "traits": node.traits,
-        });
         Self {
-            node: match fields {
-                Value::Object(map) => map,
-                _ => Map::new(),
-            },
+            node: fields::of(node),
             ports,
             calls: Vec::new(),
-            inventory: object(inventory),
+            inventory: Value::Object(inventory.to_map()),
             plugin_data: Map::new(),
             log: Vec::new(),
             left: Cell::new(template::INSERTED_BYTES_MAX),
@@ -114,56 +96,6 @@ impl Subject {
     }
 }
 
-/// Returns the new `driver_info`. `edited` is its masked form after the rules have changed it. A
-/// password that is still masked gets its stored value back, unless the rules have changed where it
-/// would be sent.
-fn driver_info(node: &NodeRecord, edited: &Value) -> Value {
-    let stored = node.driver_info.to_map();
-    let mut new = edited.clone();
-    unmask(&mut new, &Value::Object(stored.clone()));
-    if let Value::Object(new) = &mut new {
-        passwords::edit(&stored, new, |key| edited[key] != MASK);
-    }
-    new
-}
-
-/// Returns the `NodeEdit` that sets the node's field `name` to `value`.
-fn edit(name: &str, value: &Value) -> Result<NodeEdit, String> {
-    let wrong = |wanted: &str| format!("the node's field `{name}` must be {wanted}");
-    let text = || match value {
-        Value::Null => Ok(None),
-        Value::String(text) => Ok(Some(Box::from(text.as_str()))),
-        Value::Number(number) => Ok(Some(number.to_string().into())),
-        _ => Err(wrong("a text")),
-    };
-    let object = || value.as_object().map(Json::from_map);
-    let object = || object().ok_or_else(|| wrong("an object"));
-    Ok(match name {
-        "name" => NodeEdit::Name(text()?),
-        "driver_info" => NodeEdit::DriverInfo(object()?),
-        "properties" => NodeEdit::Properties(object()?),
-        "instance_info" => NodeEdit::InstanceInfo(object()?),
-        "extra" => {
-            object()?;
-            NodeEdit::Keep(Kept::field(name, value))
-        }
-        "description" => NodeEdit::Keep(Kept::field(name, &json!(text()?))),
-        "resource_class" => NodeEdit::ResourceClass(text()?),
-        "conductor_group" => NodeEdit::ConductorGroup(text()?.unwrap_or_default()),
-        "owner" => NodeEdit::Owner(text()?),
-        "lessee" => NodeEdit::Lessee(text()?),
-        "automated_clean" if value.is_boolean() || value.is_null() => {
-            NodeEdit::AutomatedClean(value.as_bool())
-        }
-        "automated_clean" => return Err(wrong("true or false")),
-        "traits" => {
-            let traits = value.as_array().into_iter().flatten();
-            NodeEdit::Traits(traits.filter_map(Value::as_str).map(Box::from).collect())
-        }
-        _ => return Err(format!("rules cannot change the node's field `{name}`")),
-    })
-}
-
 /// Applies the inspection rules among `objects` to an inspected node. `node` has the properties
 /// that the inspection found, and `plugin_data` has its other results.
 ///
@@ -175,10 +107,10 @@ pub(crate) fn apply(
     inventory: &Json,
     plugin_data: Map<String, Value>,
     ports: Ports,
+    enabled: &Enabled,
 ) -> Result<Outcome, String> {
     let mut subject = Subject::of(node, inventory, ports);
     subject.plugin_data = plugin_data;
-    let before = subject.node.clone();
     let mut rules: Vec<_> = objects
         .iter()
         .filter(|object| object.kind == Kind::InspectionRule)
@@ -208,24 +140,7 @@ pub(crate) fn apply(
         let log = std::mem::take(&mut subject.log);
         applied.push(json!({"uuid": id, "description": rule["description"], "log": log}));
     }
-    let changed = subject
-        .node
-        .iter()
-        .filter(|(name, value)| before.get(*name) != Some(*value));
-    let mut bytes = 0;
-    let edits = changed.map(|(name, value)| {
-        bytes += value.to_string().len();
-        if bytes > CHANGED_BYTES_MAX {
-            return Err(format!(
-                "inspection rules make `{name}` of the node too large: more than {CHANGED_BYTES_MAX} bytes change"
-            ));
-        }
-        match name.as_str() {
-            "driver_info" => edit(name, &driver_info(node, value)),
-            _ => edit(name, value),
-        }
-    });
-    let edits = edits.collect::<Result<_, _>>()?;
+    let edits = fields::edits(node, &subject.node, enabled)?;
     if !applied.is_empty() {
         let key = "inspection_rules".to_owned();
         subject.plugin_data.insert(key, applied.into());

@@ -1,6 +1,7 @@
 //! Tests that apply inspection rules to a sample node, one operator or action at a time.
 
 use super::*;
+use crate::hardware::{Interfaces, compose};
 use crate::ids::{NodeId, WallMs};
 use uuid::Uuid;
 
@@ -15,6 +16,8 @@ fn node() -> NodeRecord {
     let json = |value: Value| Json::from_map(value.as_object().expect("an object"));
     node.driver_info = json(json!({"redfish_password": "s3cret", "redfish_address": "old"}));
     node.properties = json(json!({"memory_mb": 65_536}));
+    node.interfaces =
+        compose("redfish", None, &Interfaces::default(), &Enabled::default()).expect("enabled");
     node
 }
 
@@ -35,6 +38,7 @@ fn applied(rules: &[Value]) -> Result<Outcome, String> {
         &inventory(),
         Map::new(),
         Ports::default(),
+        &Enabled::default(),
     )
 }
 
@@ -252,4 +256,195 @@ fn requests_are_few_and_what_a_machine_says_is_encoded_in_them() {
             .unwrap_err()
             .contains("8192 bytes")
     );
+}
+
+fn set(path: &str, value: &str) -> Value {
+    json!({"op": "set-attribute", "args": {"path": path, "value": value}})
+}
+
+/// Validates and applies the rules, and returns the fields of the node.
+fn fields_after(
+    mut node: NodeRecord,
+    rules: &[Value],
+    plugin_data: Value,
+) -> Result<Value, String> {
+    for rule in rules {
+        let list = |name: &str| rule[name].as_array().into_iter().flatten();
+        list("conditions").try_for_each(check_condition)?;
+        list("actions").try_for_each(check_action)?;
+    }
+    let rules: Vec<_> = rules
+        .iter()
+        .zip(1..)
+        .map(|(body, n)| rule(n, body.clone()))
+        .collect();
+    let known = plugin_data.as_object().cloned().unwrap_or_default();
+    let outcome = apply(
+        &rules,
+        &node,
+        &inventory(),
+        known,
+        Ports::default(),
+        &Enabled::everything(),
+    )?;
+    outcome
+        .edits
+        .into_iter()
+        .for_each(|edit| edit.apply(&mut node));
+    Ok(fields::of(&node).into())
+}
+
+#[test]
+fn values_are_compared_as_rules_for_ironic_expect() {
+    for (op, args, expected) in [
+        ("eq", json!(["007", "7"]), false),
+        ("eq", json!(["1.10", "1.1"]), false),
+        ("lt", json!(["10", "9"]), true),
+        (
+            "lt",
+            json!({"values": [10, 9], "force_strings": true}),
+            true,
+        ),
+        ("one-of", json!(["1e3", ["1000"]]), false),
+        ("eq", json!(["{node.maintenance}", "False"]), true),
+        ("eq", json!(["{node.maintenance}", "false"]), true),
+        ("matches", json!(["{node.owner}", "None"]), true),
+        ("is-empty", json!(["None"]), true),
+        ("is-empty", json!([0]), false),
+        ("eq", json!(["{node.power_interface}", "redfish"]), true),
+        ("eq", json!(["{node.provision_state}", "enroll"]), true),
+        ("contains", json!(["S{{7}}", "{[0-9]}\\Z"]), true),
+        ("contains", json!(["{inventory[gpu]}", "^{"]), true),
+        // Ironic would search the placeholder.
+        ("contains", json!(["{inventory[gpu]}", "gpu"]), false),
+    ] {
+        let condition = json!({"op": op, "args": args});
+        assert_eq!(check_condition(&condition), Ok(()));
+        assert_eq!(evaluate(condition.clone()), Ok(expected), "{condition}");
+    }
+    for (makers, expected) in [(["Dell", "AC.E"], true), (["Dell", "item"], false)] {
+        let args = ["{inventory[system_vendor][manufacturer]}", "^{item}"];
+        let condition = json!({"op": "contains", "args": args, "loop": makers});
+        assert_eq!(evaluate(condition), Ok(expected), "{makers:?}");
+    }
+}
+
+/// The rules have the conditions and actions of Kayobe's eight default rules
+/// (`ansible/inventory/group_vars/all/inspector`).
+#[test]
+fn rules_that_copy_only_the_values_that_a_machine_has() {
+    let empty = |op: &str, value: &str| json!({"op": op, "args": {"value": value}});
+    let differs = |value: &str, regex: &str| json!({"op": "!matches", "args": {"value": value, "regex": regex}});
+    let exists = |place: &str| differs(place, &place.replace('[', "\\[").replace(']', "\\]"));
+    let copy = |conditions: Value, path: &str, value: &str| json!({"conditions": conditions, "actions": [set(path, value)]});
+    let (serial, mac) = (
+        "{plugin_data[root_disk][serial]}",
+        "{plugin_data[boot_interface]}",
+    );
+    let port = "{all_interfaces.eth0.lldp_processed.switch_port_description}";
+    let escaped = port
+        .replace('{', "\\{")
+        .replace('.', "\\.")
+        .replace('}', "\\}");
+    let no_hint = empty("is-empty", "{node.properties[root_device]}");
+    let mut rules = vec![
+        copy(
+            json!([no_hint, empty("!is-empty", serial)]),
+            "/properties/root_device/serial",
+            serial,
+        ),
+        copy(json!([exists(mac)]), "/extra/pxe_interface_mac", mac),
+        copy(
+            json!([
+                differs(port, &escaped),
+                differs(port, "^Port-channel ?([0-9/]*)$")
+            ]),
+            "/name",
+            port,
+        ),
+    ];
+    for key in ["deploy_kernel", "deploy_ramdisk"] {
+        let is_unset = empty("is-empty", &format!("{{node.driver_info[{key}]}}"));
+        rules.push(copy(
+            json!([is_unset]),
+            &format!("/driver_info/{key}"),
+            "http://a.test/",
+        ));
+    }
+    for key in ["manufacturer", "serial_number", "product_name"] {
+        let place = format!("{{inventory[system_vendor][{key}]}}");
+        let conditions = json!([exists("{inventory[system_vendor]}"), exists(&place)]);
+        rules.push(copy(
+            conditions,
+            &format!("/extra/system_vendor/{key}"),
+            &place,
+        ));
+    }
+    let vendor = json!({"manufacturer": "ACME Inc.", "serial_number": "S{7}"});
+
+    let bare = fields_after(node(), &rules, json!({})).expect("missing values are no error");
+    assert_eq!(bare["extra"], json!({"system_vendor": vendor}));
+    assert_eq!(bare["properties"].get("root_device"), None);
+    assert_eq!(bare["driver_info"]["deploy_ramdisk"], "http://a.test/");
+    assert_eq!(bare["name"], Value::Null);
+
+    let collected = json!({"root_disk": {"serial": "007"}, "boot_interface": "52:54:00:00:00:01"});
+    let full = fields_after(node(), &rules, collected).expect("valid");
+    assert_eq!(full["extra"]["pxe_interface_mac"], "52:54:00:00:00:01");
+    assert_eq!(full["properties"]["root_device"], json!({"serial": "007"}));
+}
+
+#[test]
+fn a_dot_is_part_of_a_key_in_a_path_with_slashes() {
+    let paths = ["/extra/eth0.100", "extra/a.b/c", "extra.d.e", "/extra.f"];
+    let rule = json!({"actions": paths.map(|path| set(path, "x"))});
+    let extra = json!({"eth0.100": "x", "a.b": {"c": "x"}, "d": {"e": "x"}, "f": "x"});
+    assert_eq!(
+        fields_after(node(), &[rule], json!({})).expect("valid")["extra"],
+        extra
+    );
+}
+
+#[test]
+fn rules_set_the_driver_the_interfaces_and_the_shard() {
+    let after =
+        |node, actions: Value| fields_after(node, &[json!({"actions": actions})], json!({}));
+    let media = set("/boot_interface", "redfish-virtual-media");
+    let mut expected = Value::Object(fields::of(&node()));
+    expected["boot_interface"] = json!("redfish-virtual-media");
+    expected["shard"] = json!("32");
+    let shard = set("/shard", "{inventory[cpu][count]}");
+    assert_eq!(after(node(), json!([media, shard])), Ok(expected));
+
+    let mut old = node();
+    old.interfaces.boot = "pxe".into();
+    let ipmi = after(old, json!([set("/driver", "ipmi")])).expect("valid");
+    assert_eq!(
+        ["driver", "power_interface", "boot_interface"].map(|field| ipmi[field].as_str()),
+        ["ipmi", "ipmitool", "pxe"].map(Some)
+    );
+
+    let mut commanded = node();
+    commanded.driver_info = Json::parse(r#"{"redfish_ssh_command": "reset"}"#).expect("JSON");
+    for (actions, error) in [
+        (
+            json!([set("/driver", "ipmi"), media]),
+            "not supported by hardware type",
+        ),
+        (json!([set("/driver", "ilo")]), "Could not find"),
+        (
+            json!([set("/boot_interface", "{inventory[cpu]}")]),
+            "must be a text",
+        ),
+        (json!([set("/shard", &"a".repeat(256))]), "255 characters"),
+        (json!([set("/maintenance", "true")]), "cannot change"),
+        (json!([set("/{node.driver}", "a")]), "cannot change"),
+        (
+            json!([set("/console_interface", "redfish-ssh")]),
+            "redfish_ssh_command",
+        ),
+    ] {
+        let found = after(commanded.clone(), actions.clone()).expect_err("invalid");
+        assert!(found.contains(error), "{actions}: {found}");
+    }
 }

@@ -1,5 +1,6 @@
 //! Derives the boot device and boot mode of a node from its record. Nothing here contacts a BMC.
 
+use super::capabilities::capability;
 use super::edit::Refused;
 use super::record::NodeRecord;
 use crate::command::NodeChange;
@@ -7,7 +8,7 @@ use crate::driver::python::flag;
 use crate::hardware::{BootInterface, ManagementInterface, PowerDriver};
 use crate::json::Json;
 use crate::machine::{BootDevice, BootMode, BootOrder, BootState};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 /// Returns the boot devices that a management interface supports, in Ironic's order; `None` if the
 /// interface cannot set a boot device at all.
@@ -71,7 +72,7 @@ pub fn check_device(node: &NodeRecord, device: BootDevice) -> Result<(), Refused
     ))
 }
 
-/// Returns the mode that the node should boot in. In order of precedence:
+/// Returns the mode that the node should boot in. In order of precedence: UEFI for secure boot,
 /// `properties/capabilities`, `instance_info/capabilities`, `instance_info/deploy_boot_mode`, the
 /// mode that the BMC last reported, UEFI (Ironic `boot_mode_utils.sync_boot_mode`,
 /// `[deploy]default_boot_mode`).
@@ -98,6 +99,10 @@ fn known_mode(node: &NodeRecord) -> Option<BootMode> {
 
 /// Returns the mode that the node or its instance explicitly requests.
 fn requested_mode(node: &NodeRecord) -> Option<BootMode> {
+    // Secure boot exists only in UEFI, and baton can switch it on only over Redfish.
+    if node.interfaces.management == ManagementInterface::Redfish && wants_secure_boot(node) {
+        return Some(BootMode::Uefi);
+    }
     let instance = node.instance_info.to_map();
     let deploy_mode = instance.get("deploy_boot_mode").and_then(Value::as_str);
     let word = capability(&node.properties.to_map(), "boot_mode")
@@ -123,41 +128,6 @@ pub fn wants_secure_boot(node: &NodeRecord) -> bool {
     node.instance_info.as_str().contains("secure_boot")
         && capability(&node.instance_info.to_map(), "secure_boot")
             .is_some_and(|word| word.eq_ignore_ascii_case("true"))
-}
-
-/// Returns the capability `key` from `map["capabilities"]`, which is an object or a text such as
-/// `boot_mode:uefi,secure_boot:true`.
-pub(super) fn capability(map: &Map<String, Value>, key: &str) -> Option<String> {
-    match map.get("capabilities")? {
-        Value::Object(all) => all.get(key)?.as_str().map(str::to_owned),
-        Value::String(list) => list
-            .split(',')
-            .filter_map(|item| item.split_once(':'))
-            .find(|(name, _)| name.trim() == key)
-            .map(|(_, value)| value.trim().to_owned()),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) => None,
-    }
-}
-
-/// Sets one of the `capabilities` in a node's properties, or removes it if `value` is `None`.
-/// `capabilities` keeps its form: an object or a comma-separated text.
-pub fn set_capability(properties: &mut Map<String, Value>, name: &str, value: Option<&str>) {
-    let all = properties.entry("capabilities").or_insert(Value::Null);
-    if let Value::Object(map) = all {
-        match value {
-            Some(value) => map.insert(name.to_owned(), value.into()),
-            None => map.remove(name),
-        };
-        return;
-    }
-    let list = all.as_str().unwrap_or_default().split(',');
-    let others = list.filter(|item| {
-        let known = item.split(':').next().unwrap_or_default().trim();
-        !known.is_empty() && known != name
-    });
-    let wanted = value.map(|value| format!("{name}:{value}"));
-    let list: Vec<&str> = others.chain(wanted.as_deref()).collect();
-    *all = list.join(",").into();
 }
 
 /// The key in `driver_internal_info` for a boot device that should be persistent, but that the
@@ -293,6 +263,17 @@ mod tests {
         assert_eq!(wanted_mode(&node), BootMode::Bios);
         node.properties = json(json!({"capabilities": "secure_boot:true, boot_mode:uefi"}));
         assert_eq!(wanted_mode(&node), BootMode::Uefi);
+    }
+
+    #[test]
+    fn the_capabilities_that_nova_writes_count() {
+        let mut node = node("redfish", "redfish");
+        node.instance_info = json(json!({"capabilities": r#"{"boot_mode": "bios"}"#}));
+        assert_eq!(wanted_mode(&node), BootMode::Bios);
+        node.boot_mode = Some("bios".into());
+        node.instance_info = json(json!({"capabilities": r#"{"secure_boot": "true"}"#}));
+        assert!(wants_secure_boot(&node));
+        assert_eq!(mode_to_set(&node), Some(BootMode::Uefi));
     }
 
     #[test]

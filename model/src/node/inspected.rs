@@ -1,18 +1,18 @@
 //! Turns the findings of an inspection into changes, for an existing node or for a newly discovered
 //! machine.
 
+use super::capabilities::{capability, set_capability};
 use super::edit::NodeEdit;
 use super::record::NodeRecord;
 use crate::authority::authors::project_controls_inspection;
 use crate::command::{DiscoveredNode, PortEdit};
-use crate::hardware::PowerDriver;
+use crate::hardware::{Enabled, PowerDriver};
 use crate::inspection::cards::Cards;
 use crate::inspection::hooks;
 use crate::inspection::options::InspectionOptions;
 use crate::inspection_rules;
 use crate::json::Json;
 use crate::machine::{FoundPort, Inventory, WebCall};
-use crate::node::boot;
 use crate::object::Object;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -32,6 +32,8 @@ const CHANGES_BYTES_MAX: usize = 896 << 10;
 pub struct InspectionInput<'a> {
     /// `[inspector]`
     pub options: &'a InspectionOptions,
+    /// The drivers and interfaces that rules can set.
+    pub enabled: &'a Enabled,
     /// The rules, and the ports and previous inventory of the node.
     pub objects: &'a [Arc<Object>],
     /// The hardware inventory.
@@ -69,6 +71,7 @@ impl Inspected {
     ) -> Result<Self, String> {
         let InspectionInput {
             options,
+            enabled,
             objects,
             found,
             collected,
@@ -99,7 +102,8 @@ impl Inspected {
         // Rules for discovered machines test this key, as in Ironic.
         known.extend(is_discovered.then(|| ("auto_discovered".to_owned(), Value::Bool(true))));
         let ports = cards.ports(objects);
-        let outcome = inspection_rules::apply(objects, &described, &found.document, known, ports)?;
+        let outcome =
+            inspection_rules::apply(objects, &described, &found.document, known, ports, enabled)?;
         let inventory = Json::from_map(&Map::from_iter([
             ("inventory".to_owned(), document),
             ("plugin_data".to_owned(), outcome.plugin_data.into()),
@@ -218,9 +222,9 @@ fn describe(properties: &mut Map<String, Value>, found: &Inventory) {
     }
     // A boot mode that an operator has set is kept.
     if let Some(mode) = found.boot_mode
-        && boot::capability(properties, "boot_mode").is_none()
+        && capability(properties, "boot_mode").is_none()
     {
-        boot::set_capability(properties, "boot_mode", Some(mode.as_str()));
+        set_capability(properties, "boot_mode", Some(mode.as_str()));
     }
     // Cray EX and NVIDIA GH200 do not report their CPU architecture. Ironic then stores an empty
     // string.
@@ -246,6 +250,7 @@ mod tests {
         found.ports[0].link = Json::parse(r#"{"port_id": "Ethernet7"}"#).expect("JSON");
         let evidence = InspectionInput {
             options: &InspectionOptions::default(),
+            enabled: &Enabled::default(),
             objects: &[],
             found: &found,
             collected: &Json::EMPTY,
@@ -272,6 +277,7 @@ mod tests {
             let found = Inventory::from_agent(&sent).expect("an inventory");
             let evidence = InspectionInput {
                 options: &InspectionOptions::default(),
+                enabled: &Enabled::default(),
                 objects: &[],
                 found: &found,
                 collected: &Json::EMPTY,
@@ -293,6 +299,7 @@ mod tests {
             let found = Inventory::from_agent(&sent).expect("an inventory");
             let evidence = InspectionInput {
                 options: &InspectionOptions::default(),
+                enabled: &Enabled::default(),
                 objects: &[],
                 found: &found,
                 collected: &Json::EMPTY,

@@ -2,6 +2,7 @@
 
 pub mod bios;
 pub mod boot;
+pub mod capabilities;
 pub mod cleanup;
 pub mod detour;
 pub mod edit;

@@ -2,7 +2,7 @@
 
 use super::CleaningRunbooks;
 use crate::corrections::Limit;
-use crate::hardware::Provided;
+use crate::hardware::{Enabled, Provided};
 use crate::inspection::options::InspectionOptions;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -46,6 +46,8 @@ pub struct NodeSettings {
     pub waits: WaitLimits,
     /// `[inspector]`
     pub inspection: InspectionOptions,
+    /// The drivers and interfaces that inspection rules can set.
+    pub enabled: Enabled,
     /// Delay of every call of the fake power interface (`[fake]power_delay`).
     pub fake_delay: RandomDelay,
     /// How many times a change of the boot device is tried, and the pause between attempts.
@@ -222,6 +224,7 @@ impl Default for NodeSettings {
             node_history: true,
             waits: WaitLimits::default(),
             inspection: InspectionOptions::default(),
+            enabled: Enabled::default(),
             fake_delay: RandomDelay::default(),
             boot_tries: BootTries::default(),
             limits: Limits::default(),

@@ -90,6 +90,7 @@ fn inspect(case: &Value) -> Value {
     let mut report = case["report"].as_object().unwrap().clone();
     let evidence = InspectionInput {
         options: &config.inspector.options(),
+        enabled: &config.enabled(),
         objects: &objects,
         found: &Inventory::from_agent(&report.remove("inventory").unwrap()).unwrap(),
         collected: &report.into(),

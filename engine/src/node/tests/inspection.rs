@@ -256,6 +256,7 @@ fn rules_of_users_are_applied_to_what_an_inspection_finds() {
     let body = json!({"actions": [
         {"op": "set-attribute", "args": {"path": "/resource_class", "value": "cpus-{inventory[cpu][count]}"}},
         {"op": "set-attribute", "args": {"path": "/properties/rack", "value": "{node.properties[memory_mb]}"}},
+        {"op": "set-attribute", "args": {"path": "/boot_interface", "value": "{node.inspect_interface}-virtual-media"}},
     ]});
     rule.body = Json::from_map(body.as_object().expect("an object"));
     world.commit(Command::Object(ObjectCommand::Create(Box::new(rule))));
@@ -268,6 +269,10 @@ fn rules_of_users_are_applied_to_what_an_inspection_finds() {
     );
     assert_eq!(world.record().resource_class.as_deref(), Some("cpus-32"));
     assert_eq!(world.properties()["rack"], 65_536);
+    assert_eq!(
+        world.record().interfaces.boot.as_str(),
+        "redfish-virtual-media"
+    );
 }
 
 impl World {

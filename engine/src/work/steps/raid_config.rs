@@ -2,7 +2,7 @@
 
 use baton_model::command::NodeChange;
 use baton_model::json::Json;
-use baton_model::node::boot::set_capability;
+use baton_model::node::capabilities::set_capability;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::record::NodeRecord;
 use serde_json::Value;

@@ -6,7 +6,7 @@ use crate::work::steps::raid_config;
 use baton_model::command::NodeChange;
 use baton_model::json::Json;
 use baton_model::machine::{Controller, Job, Volume};
-use baton_model::node::boot::set_capability;
+use baton_model::node::capabilities::set_capability;
 use baton_model::node::record::NodeRecord;
 use serde_json::{Map, Value, json};
 

@@ -1,0 +1,70 @@
+//! The regular expressions of inspection rules, which are written for Python.
+
+use regex_lite::Regex;
+
+/// Compiles an expression, with Python's meaning if `regex_lite` does not accept it as it is.
+pub(super) fn compile(text: &str) -> Result<Regex, String> {
+    let compiled = Regex::new(text).or_else(|_| Regex::new(&from_python(text)));
+    compiled.map_err(|error| format!("'{text}' is no regular expression: {error}"))
+}
+
+/// Whether the expression can be compiled only with Python's meaning.
+pub(super) fn needs_translation(text: &str) -> bool {
+    Regex::new(text).is_err() && compile(text).is_ok()
+}
+
+/// Whether the expression searches for an opening brace.
+pub(super) fn has_literal_brace(text: &str) -> bool {
+    from_python(text).contains("\\{")
+}
+
+/// Rewrites what only Python accepts: a brace that begins no repetition, a repetition without a
+/// minimum, and `\Z`.
+fn from_python(text: &str) -> String {
+    let mut translated = String::new();
+    let mut characters = text.chars();
+    while let Some(character) = characters.next() {
+        let rest = characters.as_str();
+        match character {
+            '\\' => {
+                translated.push('\\');
+                translated.extend(
+                    characters
+                        .next()
+                        .map(|next| if next == 'Z' { 'z' } else { next }),
+                );
+            }
+            '{' if !is_repetition(rest) => translated.push_str("\\{"),
+            '{' if rest.starts_with(',') => translated.push_str("{0"),
+            _ => translated.push(character),
+        }
+    }
+    translated
+}
+
+/// Whether the text after a `{` continues as in `{2}`, `{2,}`, `{,5}` or `{2,5}`.
+fn is_repetition(text: &str) -> bool {
+    let is_digit = |character: char| character.is_ascii_digit();
+    let rest = text.trim_start_matches(is_digit);
+    let rest = rest
+        .strip_prefix(',')
+        .unwrap_or(rest)
+        .trim_start_matches(is_digit);
+    rest.starts_with('}') && rest.len() < text.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn a_brace_that_repeats_nothing_is_a_character(text in "([aä}]|\\{[aä}]){0,6}\\{?") {
+            let repeated = compile(&format!("^{text}b{{,2}}c{{2}}\\Z")).unwrap();
+            let is_match = |end: &str| repeated.is_match(&format!("{text}{end}"));
+            prop_assert!(is_match("cc") && is_match("bbcc") && !is_match("bbbcc") && !is_match("ccc"));
+            prop_assert_eq!(has_literal_brace(&text), text.contains('{'));
+        }
+    }
+}
