@@ -9,7 +9,8 @@ use baton_actors::conductor::Placement;
 use baton_actors::shared::Lease;
 use baton_actors::{Conductor, Feeds, Parts, Settings};
 use baton_api::{
-    ApiOptions, ApiPorts, Changes, Listeners, MachineFiles, Notifications, export_traces,
+    ApiOptions, ApiPorts, Changes, Listeners, MachineFiles, Notifications, Probes, Startup,
+    export_traces,
 };
 use baton_bmc::client::BmcClient;
 use baton_bmc::ipmi::{IpmiClient, IpmiSettings};
@@ -57,6 +58,8 @@ impl Process {
         let mut sinks = feeds.sinks();
         sinks.push(changes.clone());
         sinks.push(notifications.clone());
+        let startup = Startup::begin(config.admin.listen, certificates, Probes::start());
+        let startup = on(io, async { Ok(startup.await) }).await?;
         let cluster = Box::pin(Cluster::start(options, env.clone(), sinks));
         let cluster = on(io, async { Ok(cluster.await?) }).await?;
         let bmc = start_bmc(config, &env, runtimes.bmc()).await?;
@@ -131,7 +134,7 @@ impl Process {
         };
         let (config, metrics) = (config.clone(), notifications.metrics());
         let listeners =
-            async move { Ok(Listeners::open(&config, certificates, ports, files, metrics).await?) };
+            async move { Ok(Listeners::open(&config, startup, ports, files, metrics).await?) };
         Ok(Self {
             cluster,
             listeners: on(io, listeners).await?,
@@ -169,6 +172,7 @@ impl Process {
 
     async fn end_work(self, drain_timeout: Duration) -> Cluster {
         self.cluster.vitals().stopping();
+        self.listeners.set_stopping();
         self.conductor.drain(drain_timeout).await;
         self.listeners.close().await;
         self.conductor.stop().await;

@@ -29,6 +29,7 @@ mod listen;
 mod listeners;
 mod notifications;
 mod options;
+mod probes;
 mod resource;
 mod traces;
 mod v1;
@@ -45,9 +46,12 @@ pub use http::policy::{Policy, PolicyCase, PolicyError};
 pub use http::service::PublicApi;
 pub use listen::server::{ServeOptions, serve};
 pub use listen::tls::Certificate;
-pub use listeners::{Certificates, ListenError, Listeners, MachineFiles, handle_admin_request};
+pub use listeners::{
+    Certificates, ListenError, Listeners, MachineFiles, Startup, handle_admin_request,
+};
 pub use notifications::Notifications;
 pub use notifications::metrics::NotificationMetrics;
 pub use options::{ApiOptions, Auth};
+pub use probes::Probes;
 pub use traces::export as export_traces;
 pub use v1::routes::compatibility;

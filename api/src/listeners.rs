@@ -17,6 +17,7 @@ use crate::listen::server::{ServeOptions, serve};
 use crate::listen::tls::Certificate;
 use crate::notifications::metrics::NotificationMetrics;
 use crate::options::ApiOptions;
+use crate::probes::Probes;
 use axum::body::{Body, Bytes};
 use axum::response::{IntoResponse as _, Response};
 use baton_config::Config;
@@ -202,6 +203,45 @@ where
     }
 }
 
+/// The listeners of a conductor that is starting: only the admin listener is open, for [`Probes`].
+/// The port of the API stays closed, so that clients and load balancers try another conductor.
+pub struct Startup {
+    certificates: Certificates,
+    probes: Probes,
+    stop: watch::Sender<bool>,
+    admin: Option<(SocketAddr, JoinHandle<()>)>,
+}
+
+impl Startup {
+    /// Opens the admin listener at `address`, on the current runtime.
+    ///
+    /// If that fails, [`Listeners::open`] tries again and returns the error. The usual cause is a
+    /// second process of this conductor, for which the start of the cluster has a better message.
+    pub async fn begin(address: SocketAddr, certificates: Certificates, probes: Probes) -> Self {
+        let mut startup = Self {
+            certificates,
+            probes,
+            stop: watch::Sender::new(false),
+            admin: None,
+        };
+        startup.admin = startup.open_admin(address).await.ok();
+        startup
+    }
+
+    /// Returns the admin listener, and opens it if necessary.
+    async fn open_admin(
+        &mut self,
+        address: SocketAddr,
+    ) -> Result<(SocketAddr, JoinHandle<()>), ListenError> {
+        if let Some(open) = self.admin.take() {
+            return Ok(open);
+        }
+        let (probes, tls) = (self.probes.clone(), self.certificates.admin.clone());
+        let handler = move |request| probes.clone().handle(request);
+        listen(address, "[admin] listen", tls, handler, &self.stop).await
+    }
+}
+
 /// The running listeners of a conductor.
 pub struct Listeners {
     api: PublicApi,
@@ -221,12 +261,19 @@ impl Listeners {
     /// [`ListenError`]
     pub fn open(
         config: &Config,
-        certificates: Certificates,
+        mut startup: Startup,
         ports: ApiPorts,
         files: Option<MachineFiles>,
         notifications: NotificationMetrics,
     ) -> BoxFuture<'_, Result<Self, ListenError>> {
         Box::pin(async move {
+            let (admin, admin_server) = startup.open_admin(config.admin.listen).await?;
+            let Startup {
+                certificates,
+                probes,
+                stop,
+                ..
+            } = startup;
             let audit = match &config.log.audit_file {
                 Some(path) => {
                     let log =
@@ -261,7 +308,6 @@ impl Listeners {
             register_power_metrics(&mut metrics, ports.power.clone());
             let token = AdminToken::of_conductor(config, &*ports.env.entropy);
             let operators = AdminApi::new(ports, token, Arc::new(Mutex::new(metrics)));
-            let stop = watch::Sender::new(false);
             let rollouts = operators.drive_rollouts(api.clone(), audit.clone());
             let shared_api = api.clone();
             let handler = audited(audit.clone(), move |request| {
@@ -274,13 +320,10 @@ impl Listeners {
                 listen(address, option, certificates.public, handler, &stop).await?;
             let is_open = config.default.auth_strategy == AuthStrategy::NoAuth;
             let shared_api = api.clone();
-            let handler = audited(audit, move |request| {
+            let admin_handler = audited(audit, move |request| {
                 let (operators, api) = (operators.clone(), shared_api.clone());
                 async move { handle_admin_request(&operators, &api, is_open, request).await }
             });
-            let (address, option) = (config.admin.listen, "[admin] listen");
-            let (admin, admin_server) =
-                listen(address, option, certificates.admin, handler, &stop).await?;
             let mut servers = vec![public_server, admin_server];
             if let (Some(address), Some(files)) = (config.deploy.listen, files) {
                 let agents = api.clone();
@@ -299,6 +342,7 @@ impl Listeners {
                 let (_, server) = listen(address, "[deploy] listen", None, handler, &stop).await?;
                 servers.push(server);
             }
+            probes.set_started(api.clone(), admin_handler);
             let mut stopping = stop.subscribe();
             servers.push(tokio::spawn(async move {
                 tokio::select! {
@@ -320,6 +364,11 @@ impl Listeners {
     /// Applies reloaded options.
     pub fn set_options(&self, options: ApiOptions) {
         self.api.set_options(options);
+    }
+
+    /// Reports this conductor as not ready from now on. Requests are still served.
+    pub fn set_stopping(&self) {
+        self.api.set_stopping();
     }
 
     /// Stops accepting requests, and waits for those in flight.

@@ -39,6 +39,7 @@ mod oracle;
 mod packages;
 mod page;
 mod partitions;
+mod probes;
 mod rack;
 mod readme;
 mod real_machine;

@@ -27,6 +27,7 @@ use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use std::error::Error;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::time::Instant;
 use tower::ServiceExt;
 
@@ -37,6 +38,10 @@ pub(crate) struct NotRouted;
 
 /// The path for load balancers.
 pub(crate) const HEALTHCHECK: &str = "/healthcheck";
+
+/// Marks a health check that arrives while the conductor shuts down.
+#[derive(Clone, Copy)]
+pub(crate) struct Stopping;
 
 /// The Bare Metal v1 API of one conductor. Cheap to clone.
 #[derive(Clone)]
@@ -51,6 +56,7 @@ struct Inner {
     policy: Policy,
     metrics: Metrics,
     budget: Budget,
+    is_stopping: AtomicBool,
 }
 
 impl PublicApi {
@@ -72,6 +78,7 @@ impl PublicApi {
             entropy,
             metrics: Metrics::default(),
             budget: Budget::default(),
+            is_stopping: AtomicBool::new(false),
         }))
     }
 
@@ -80,6 +87,11 @@ impl PublicApi {
     pub fn set_options(&self, options: ApiOptions) {
         let auth = self.0.options.get().auth.clone();
         self.0.options.set(ApiOptions { auth, ..options });
+    }
+
+    /// Makes the health check fail from now on. All other requests are still served.
+    pub fn set_stopping(&self) {
+        self.0.is_stopping.store(true, Ordering::Relaxed);
     }
 
     /// Returns the current options.
@@ -122,10 +134,13 @@ impl PublicApi {
         let chosen = request.extensions().get::<RequestId>();
         let chosen = chosen.and_then(|id| HeaderValue::from_str(&id.0).ok());
         let id = chosen.unwrap_or_else(|| request_id::generate(&*self.0.entropy));
-        let (parts, body) = request.into_parts();
+        let (mut parts, body) = request.into_parts();
         let body = Unread(Body::new(body));
         // As in Ironic, the health check needs neither a login nor a version.
         if parts.uri.path() == HEALTHCHECK {
+            if self.0.is_stopping.load(Ordering::Relaxed) {
+                parts.extensions.insert(Stopping);
+            }
             return self.0.route(parts).await;
         }
         let method = parts.method.clone();

@@ -2,7 +2,9 @@
 //! Ironic uses, without its HTML page.
 
 use crate::cluster::Handle;
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use crate::http::service::Stopping;
+use axum::http::request::Parts;
+use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use serde_json::json;
 use std::time::Duration;
@@ -13,17 +15,21 @@ use tokio::time::timeout;
 /// balancer configuration in baton's manual.
 const TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Succeeds if this conductor can serve a read, which needs a majority of the cluster.
-pub(super) async fn check(cluster: Handle, method: Method, headers: HeaderMap) -> Response {
-    let (status, reason) = match timeout(TIMEOUT, cluster.fresh()).await {
-        Ok(Ok(())) if method == Method::HEAD => return StatusCode::NO_CONTENT.into_response(),
-        Ok(Ok(())) => (StatusCode::OK, "OK"),
-        Ok(Err(_)) | Err(_) => (
-            StatusCode::SERVICE_UNAVAILABLE,
-            "This conductor does not reach a majority of the cluster.",
-        ),
+/// Succeeds if this conductor can serve a read, which needs a majority of the cluster, and is not
+/// shutting down.
+pub(super) async fn check(cluster: Handle, request: Parts) -> Response {
+    let unavailable = StatusCode::SERVICE_UNAVAILABLE;
+    let (status, reason) = if request.extensions.get::<Stopping>().is_some() {
+        (unavailable, "This conductor is shutting down.")
+    } else if !matches!(timeout(TIMEOUT, cluster.fresh()).await, Ok(Ok(()))) {
+        let reason = "This conductor does not reach a majority of the cluster.";
+        (unavailable, reason)
+    } else if request.method == Method::HEAD {
+        return StatusCode::NO_CONTENT.into_response();
+    } else {
+        (StatusCode::OK, "OK")
     };
-    let accept = headers.get(header::ACCEPT);
+    let accept = request.headers.get(header::ACCEPT);
     let accept = accept
         .and_then(|value| value.to_str().ok())
         .unwrap_or_default();

@@ -5,6 +5,7 @@ use crate::world::World;
 use axum::body::Body;
 use axum::http::{Method, Request};
 use baton_api::Auth;
+use baton_config::sections::KeystoneSection;
 use baton_model::port::cluster::ProposeError;
 use bytes::Bytes;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
@@ -121,4 +122,22 @@ async fn the_health_check_needs_a_majority_and_no_login() {
         .raw(Method::GET, "/v1/nodes", &headers, "")
         .await
         .expect(503);
+}
+
+#[tokio::test]
+async fn the_health_check_needs_no_login_in_any_mode_and_fails_during_the_shutdown() {
+    let dir = tempfile::tempdir().expect("a directory");
+    for (auth, list_status) in [
+        (Auth::NoAuth, 200),
+        (Auth::HttpBasic(users(dir.path(), "secret")), 401),
+        (Auth::Keystone(KeystoneSection::default()), 401),
+    ] {
+        let world = World::with(|options| options.auth = auth);
+        let get = async |path| world.raw(Method::GET, path, &[], "").await;
+        get("/healthcheck").await.expect(200);
+        world.api.set_stopping();
+        let body = get("/healthcheck").await.expect(503).body;
+        assert_eq!(body, "This conductor is shutting down.");
+        get("/v1/nodes").await.expect(list_status);
+    }
 }

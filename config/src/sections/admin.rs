@@ -14,9 +14,10 @@ section! {
 
     /// Address and port to listen on. Port 0 selects a free port.
     listen: SocketAddr = "127.0.0.1:6386", ours;
-    /// Password that every request must contain, as `Authorization: Bearer` or as the HTTP Basic
-    /// password with any user name. Required if `listen` is not a loopback address. `baton cluster`
-    /// also reads this option; set `BATON__ADMIN__TOKEN` to keep the password out of the file.
+    /// Password that every request except `/healthz` and `/readyz` must contain, as
+    /// `Authorization: Bearer` or as the HTTP Basic password with any user name. Required if
+    /// `listen` is not a loopback address. `baton cluster` also reads this option; set
+    /// `BATON__ADMIN__TOKEN` to keep the password out of the file.
     /// Unset: requests need no token, except for backups; with Keystone, requests that change
     /// something need a login. For backups, the conductor then generates a token and stores it in
     /// its data directory, where `baton` commands on the same machine find it.
