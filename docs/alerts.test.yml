@@ -72,7 +72,7 @@ tests:
       - {eval_time: 4m, alertname: BatonCertificateExpires}
       - eval_time: 6m
         alertname: BatonCertificateExpires
-        exp_alerts: [{exp_labels: {severity: warning, instance: c1}, exp_annotations: {summary: "A certificate of this conductor expires within 30 days. Replace it, and restart the conductor.", runbook: docs/how-to/create-a-cluster.md}}]
+        exp_alerts: [{exp_labels: {severity: warning, instance: c1}, exp_annotations: {summary: "A certificate of this conductor expires within 30 days. Replace its files, which needs no restart.", runbook: docs/how-to/create-a-cluster.md}}]
       - {eval_time: 12m, alertname: BatonDiskFills}
       - eval_time: 20m
         alertname: BatonDiskFills

@@ -128,7 +128,7 @@ groups:
         expr: baton_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}
         annotations:
-          summary: A certificate of this conductor expires within 30 days. Replace it, and restart the conductor.
+          summary: A certificate of this conductor expires within 30 days. Replace its files, which needs no restart.
           runbook: docs/how-to/create-a-cluster.md
       # The image store alone leaves 2 GiB free.
       - alert: BatonDiskFills

@@ -24,6 +24,7 @@ mod load;
 mod machine;
 mod option;
 mod problem;
+pub mod reloading;
 mod renamed;
 pub mod sections;
 mod show;

@@ -45,6 +45,7 @@ mod readme;
 mod real_machine;
 mod released;
 mod reload;
+mod renewal;
 mod rolling;
 mod rollouts;
 mod support;

@@ -14,16 +14,17 @@ use std::time::Duration;
 /// Registers the host metrics.
 pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
     let (cluster, api, admin) = (&config.cluster, &config.api, &config.admin);
-    // The certificates for connections between conductors are loaded only at startup, so their
-    // expiry is read once. The HTTP listeners reload their certificates, so those files are read at
-    // each scrape.
-    let files = cluster.cert_file.iter().chain(&cluster.ca_file);
-    let of_cluster = files.filter_map(|file| expiry(file)).min();
-    let listeners = Vec::from_iter(api.cert_file.iter().chain(&admin.cert_file).cloned());
+    // Renewed certificates are loaded at runtime, so the files are read at each scrape.
+    let files = [
+        &cluster.cert_file,
+        &cluster.ca_file,
+        &api.cert_file,
+        &admin.cert_file,
+    ];
+    let files = Vec::from_iter(files.into_iter().flatten().cloned());
     let data = cluster.data_dir.clone();
     on_scrape(registry, move |out| {
-        let expiries = listeners.iter().filter_map(|file| expiry(file));
-        let first = expiries.chain(of_cluster).min();
+        let first = files.iter().filter_map(|file| expiry(file)).min();
         let disk = rustix::fs::statvfs(&data).ok();
         let free = disk.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
         let help = "Earliest expiry time of this conductor's certificates";
@@ -78,5 +79,7 @@ mod tests {
         assert_contains("_seconds 1893456000");
         issue("api", 2050, IsCa::NoCa);
         assert_contains("_seconds 2208988800");
+        issue("ca", 2060, IsCa::Ca(BasicConstraints::Unconstrained));
+        assert_contains("_seconds 2524608000");
     }
 }

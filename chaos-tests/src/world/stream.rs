@@ -43,10 +43,6 @@ impl Transport for SimTransport {
             }) as Box<dyn Listener>)
         })
     }
-
-    fn complete(&self, stream: BoxStream) -> BoxFuture<'_, io::Result<BoxStream>> {
-        Box::pin(async move { Ok(stream) })
-    }
 }
 
 struct SimListener {

@@ -99,7 +99,7 @@ impl Server {
                         let served = tokio::select! {
                             biased;
                             () = serving.stop.cancelled() => Ok(()),
-                            served = serving.serve(stream) => served,
+                            served = serving.serve(&from, stream) => served,
                         };
                         if let Err(error) = served {
                             tracing::debug!(from, %error, "a connection from another conductor ended");
@@ -115,8 +115,8 @@ impl Server {
         }
     }
 
-    async fn serve(&self, stream: BoxStream) -> io::Result<()> {
-        let greeted = tokio::time::timeout(GREETING_LIMIT, self.greet(stream)).await;
+    async fn serve(&self, from: &str, stream: BoxStream) -> io::Result<()> {
+        let greeted = tokio::time::timeout(GREETING_LIMIT, self.greet(from, stream)).await;
         let (stream, caller) = greeted.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         let (reader, writer) = tokio::io::split(stream);
         let mut reader = BufReader::with_capacity(BUFFER, reader);
@@ -163,8 +163,8 @@ impl Server {
         true
     }
 
-    async fn greet(&self, stream: BoxStream) -> io::Result<(BoxStream, Caller)> {
-        let (mut stream, proof) = self.transport.admit(stream).await?;
+    async fn greet(&self, from: &str, stream: BoxStream) -> io::Result<(BoxStream, Caller)> {
+        let (mut stream, proof) = self.transport.admit(from, stream).await?;
         let message = frame::read(&mut stream).await?;
         let hello: Hello = decode_message(&message.body)?;
         let welcome = if let Err(reason) = proof.check(&hello.host) {

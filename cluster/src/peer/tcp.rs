@@ -48,15 +48,15 @@ impl Transport for Tcp {
         })
     }
 
-    fn complete(&self, stream: BoxStream) -> BoxFuture<'_, io::Result<BoxStream>> {
-        Box::pin(async move { Ok(self.admit(stream).await?.0) })
-    }
-
-    fn admit(&self, stream: BoxStream) -> BoxFuture<'_, io::Result<(BoxStream, Proof)>> {
+    fn admit<'a>(
+        &'a self,
+        from: &'a str,
+        stream: BoxStream,
+    ) -> BoxFuture<'a, io::Result<(BoxStream, Proof)>> {
         Box::pin(async move {
             match &self.tls {
                 None => Ok((stream, Proof::None)),
-                Some(tls) => tls.accept(stream).await,
+                Some(tls) => tls.accept(from, stream).await,
             }
         })
     }

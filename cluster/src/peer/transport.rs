@@ -28,17 +28,19 @@ pub trait Transport: Send + Sync {
     /// Listens on `host:port`.
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>>;
 
-    /// Performs the TLS handshake on an accepted stream. It runs in the connection's own task.
-    fn complete(&self, stream: BoxStream) -> BoxFuture<'_, io::Result<BoxStream>>;
-
     /// Like [`Transport::connect`], but also returns the peer's proof of identity.
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<(BoxStream, Proof)>> {
         Box::pin(async move { Ok((self.connect(address).await?, Proof::None)) })
     }
 
-    /// Like [`Transport::complete`], but also returns the peer's proof of identity.
-    fn admit(&self, stream: BoxStream) -> BoxFuture<'_, io::Result<(BoxStream, Proof)>> {
-        Box::pin(async move { Ok((self.complete(stream).await?, Proof::None)) })
+    /// Performs the TLS handshake, if there is one, on a stream that was accepted from the address
+    /// `_from`. Returns the peer's proof of identity. It runs in the connection's own task.
+    fn admit<'a>(
+        &'a self,
+        _from: &'a str,
+        stream: BoxStream,
+    ) -> BoxFuture<'a, io::Result<(BoxStream, Proof)>> {
+        Box::pin(async move { Ok((stream, Proof::None)) })
     }
 }
 

@@ -69,6 +69,7 @@ section! {
     /// `baton cluster certs` creates all three files.
     ca_file: Option<PathBuf> = Nothing, ours;
     /// Certificate of this conductor, PEM. It must be issued for the name in `[DEFAULT] host`.
+    /// baton loads renewed files, also that of the CA, without a restart.
     cert_file: Option<PathBuf> = Nothing, ours;
     /// Private key of this conductor, PEM.
     key_file: Option<PathBuf> = Nothing, ours;
