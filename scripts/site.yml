@@ -15,6 +15,7 @@ nav:
       - how-to/troubleshooting.md
       - Set up a cluster:
           - how-to/create-a-cluster.md
+          - how-to/kubernetes.md
           - how-to/authentication.md
           - how-to/conductor-groups.md
           - how-to/from-ironic.md

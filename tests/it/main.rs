@@ -26,6 +26,7 @@ mod import;
 mod inspection;
 mod interruptions;
 mod keystone;
+mod kubernetes;
 mod limits;
 mod live;
 mod locks;

@@ -20,7 +20,13 @@ fn the_package_and_the_role_make_a_cluster_of_three_hosts() {
     let made = run("scripts/package", BATON);
     let package = made.lines().find(|line| line.ends_with(".deb"));
     assert!(made.contains(".rpm"), "{made}");
-    let printed = run("tests/ansible/run", package.expect("a Debian package"));
+    let package = package.expect("a Debian package");
+    // Without the system's CAs, baton in a minimal image trusts no HTTPS server.
+    let mut field = Command::new("dpkg-deb");
+    let depends = field.arg("--field").arg(root.join(package)).arg("Depends");
+    let depends = depends.output().expect("it starts").stdout;
+    assert!(String::from_utf8_lossy(&depends).contains("ca-certificates"));
+    let printed = run("tests/ansible/run", package);
     assert!(printed.contains("conductors  2 of 3 up"), "{printed}");
 }
 
