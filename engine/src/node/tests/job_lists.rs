@@ -262,8 +262,9 @@ fn staged_firmware_of_the_bmc_gets_a_restart_of_the_bmc() {
     assert_eq!(world.operations(), [FLASH, "restart BMC"]);
 }
 
-#[test]
-fn an_instance_that_was_switched_off_for_a_failed_update_is_started_by_the_abort() {
+/// Aborts the service of an instance after the update of a BIOS with a target of its own has
+/// failed, and returns the commands to the BMC. `tasks` are those that the BMC lists.
+fn abort_after_a_failed_update(tasks: &[(u32, TaskState)]) -> Vec<&'static str> {
     let mut world = World::deployable(|node| {
         node.provision_state = ProvisionState::Active;
         node.interfaces.firmware = "redfish".into();
@@ -272,10 +273,11 @@ fn an_instance_that_was_switched_off_for_a_failed_update_is_started_by_the_abort
     world.has_bios("1");
     world.firmware_inventory.bios_target = Some("/bios_active".into());
     world.task_is(TaskState::Failed, false);
+    world.lists(tasks);
     world
         .verb(Verb::Service, json!({"service_steps": [update()]}))
         .expect("accepted");
-    world.advance(MINUTE);
+    world.advance(MINUTE * 30);
     assert_eq!(world.state(), ProvisionState::ServiceFailed);
     let (on, reason) = (false, None);
     world.act(vec![NodeChange::Edit(
@@ -284,5 +286,15 @@ fn an_instance_that_was_switched_off_for_a_failed_update_is_started_by_the_abort
     world.verb(Verb::Abort, json!({})).expect("accepted");
     world.advance(MINUTE);
     assert_eq!(world.state(), ProvisionState::Active);
-    assert_eq!(world.operations().last(), Some(&"power on"));
+    world.operations()
+}
+
+#[test]
+fn an_instance_that_was_switched_off_for_a_failed_update_is_started_by_the_abort() {
+    assert_eq!(abort_after_a_failed_update(&[]).last(), Some(&"power on"));
+}
+
+#[test]
+fn an_instance_whose_update_only_waited_is_not_restarted_by_the_abort() {
+    assert!(abort_after_a_failed_update(&[(1, TaskState::Running)]).is_empty());
 }
