@@ -195,7 +195,7 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
         Command::BmcSim(args) => return block_on(simulators::bmc_sim(args)),
         Command::Fleet(command) => {
             let running = command.run(&output::print, &output::warn, |config| {
-                let checked = prepare::check(config).and_then(|_| prepare::check_writable(config));
+                let checked = prepare::check(config).and_then(|()| prepare::check_writable(config));
                 checked.map_err(|error| format!("{error:#}"))
             });
             return block_on(async { Ok(running.await?) });
@@ -210,7 +210,8 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
         Command::ComputeSim(args) => return block_on(simulators::compute_sim(args)),
         Command::Config(ConfigCommand::Check { file }) => {
             let config = Config::load(Some(&file), &Environment::of_process())?;
-            let warnings = block_on(async { prepare::check(&config).context(Misconfigured) })?;
+            let warnings =
+                block_on(async { prepare::check_anywhere(&config).context(Misconfigured) })?;
             output::print(&format!("{}: valid", file.display()));
             for warning in warnings {
                 output::print(&format!("warning: {warning}"));

@@ -72,9 +72,8 @@ impl Prepared {
     }
 }
 
-/// Checks what a start reads, and returns the warnings about the configuration. It needs a tokio
-/// runtime, and does not disturb a running conductor.
-pub(crate) fn check(config: &Config) -> anyhow::Result<Vec<String>> {
+/// Checks what a start reads. It needs a tokio runtime, and does not disturb a running conductor.
+pub(crate) fn check(config: &Config) -> anyhow::Result<()> {
     let env = clocks::env();
     logging::parse(&config.log.level)?;
     let prepared = Prepared::new(config, &env)?;
@@ -82,7 +81,21 @@ pub(crate) fn check(config: &Config) -> anyhow::Result<Vec<String>> {
     if config.deploy.listen.is_some() {
         check_deployments(config, &env, prepared.services)?;
     }
-    Ok([&config.warnings()[..], prepared.policy.warnings()].concat())
+    Ok(())
+}
+
+/// The check of `baton config check`, which returns warnings. Pipelines run that command on hosts
+/// without the conductor's keys, so a failure of [`check`] is only a warning.
+pub(crate) fn check_anywhere(config: &Config) -> anyhow::Result<Vec<String>> {
+    ComputeOptions::from_section(&config.nova)?;
+    Switches::open(&config.ironic_networking).map_err(anyhow::Error::msg)?;
+    let mut warnings = [&config.warnings()[..], Policy::load(config)?.warnings()].concat();
+    if let Err(error) = check(config) {
+        warnings.push(format!(
+            "a conductor would not start on this host: {error:#}"
+        ));
+    }
+    Ok(warnings)
 }
 
 /// Checks that this user can create or write the files that a start opens for writing. The data
