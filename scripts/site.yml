@@ -26,6 +26,7 @@ nav:
       - Deploy machines:
           - how-to/deployment.md
           - how-to/images.md
+          - how-to/deploy-interfaces.md
           - how-to/networks.md
           - how-to/switches.md
           - how-to/volumes.md
@@ -44,6 +45,7 @@ nav:
           - how-to/rotate-bmc-passwords.md
       - Connect services:
           - how-to/nova.md
+          - how-to/metal3.md
           - how-to/notifications.md
           - how-to/object-stores.md
       - Maintain the cluster:

@@ -36,10 +36,11 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// The certificates of the public and the admin listener, if configured.
+/// The certificates of the listeners, if configured.
 pub struct Certificates {
     public: Option<Arc<Certificate>>,
     admin: Option<Arc<Certificate>>,
+    deploy: Option<Arc<Certificate>>,
 }
 
 impl Certificates {
@@ -69,6 +70,11 @@ impl Certificates {
         Ok(Self {
             public: public.transpose()?.map(Arc::new),
             admin: load(&config.admin.cert_file, &config.admin.key_file)?,
+            deploy: match &config.deploy.cert_file {
+                _ if config.deploy.tls_listen.is_none() => None,
+                Some(_) => load(&config.deploy.cert_file, &config.deploy.key_file)?,
+                None => load(&config.api.cert_file, &config.api.key_file)?,
+            },
         })
     }
 }
@@ -339,6 +345,11 @@ impl Listeners {
                         (files.0)(peer, request.map(drop)).await
                     }
                 };
+                if let Some(address) = config.deploy.tls_listen {
+                    let (option, tls) = ("[deploy] tls_listen", certificates.deploy);
+                    let (_, server) = listen(address, option, tls, handler.clone(), &stop).await?;
+                    servers.push(server);
+                }
                 let (_, server) = listen(address, "[deploy] listen", None, handler, &stop).await?;
                 servers.push(server);
             }

@@ -236,9 +236,9 @@ const RULES: &[Contradiction] = &[
             ("conductor", "deploy_ramdisk"),
         ],
         find: |config| {
-            if config.auto_discovery.enabled
-                && !(config.deploy.listen.is_some() && config.provided().has_agent())
-            {
+            let conductor = &config.conductor;
+            let has_agent = conductor.deploy_kernel.is_some() && conductor.deploy_ramdisk.is_some();
+            if config.auto_discovery.enabled && !(config.deploy.listen.is_some() && has_agent) {
                 let text = "`auto_discovery.enabled` needs `deploy.listen`, `conductor.deploy_kernel` and `deploy_ramdisk`: \
                             new machines boot from there";
                 return Some(text.to_owned());
@@ -297,6 +297,46 @@ const RULES: &[Contradiction] = &[
                          `.`"
                     )
                 })
+        },
+    },
+    Contradiction {
+        keys: &[("deploy", "cert_file"), ("deploy", "key_file")],
+        find: |config| {
+            let deploy = &config.deploy;
+            (deploy.cert_file.is_some() != deploy.key_file.is_some()).then(|| {
+                "`deploy.cert_file` and `key_file` belong together: set both or none".to_owned()
+            })
+        },
+    },
+    Contradiction {
+        keys: &[
+            ("deploy", "tls_listen"),
+            ("deploy", "listen"),
+            ("deploy", "cert_file"),
+            ("api", "cert_file"),
+        ],
+        find: |config| {
+            let deploy = &config.deploy;
+            let has_certificate = deploy.cert_file.is_some() || config.api.cert_file.is_some();
+            (deploy.tls_listen.is_some() && !(deploy.listen.is_some() && has_certificate)).then(|| {
+                "`deploy.tls_listen` needs `deploy.listen`, and `cert_file` in `[deploy]` or `[api]`".to_owned()
+            })
+        },
+    },
+    Contradiction {
+        keys: &[
+            ("deploy", "external_http_url"),
+            ("deploy", "external_callback_url"),
+        ],
+        find: |config| {
+            let deploy = &config.deploy;
+            let mut urls = deploy
+                .external_http_url
+                .iter()
+                .chain(&deploy.external_callback_url);
+            urls.any(|url| !baton_model::url::is_web_url(url)).then(|| {
+                "`deploy.external_http_url` and `external_callback_url` must begin with http:// or https://".to_owned()
+            })
         },
     },
     Contradiction {

@@ -21,6 +21,10 @@ use baton_model::settings::{
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+fn base_url(url: &str) -> Box<str> {
+    url.trim_end_matches('/').into()
+}
+
 impl Config {
     /// The hardware types and interfaces that nodes may use.
     #[must_use]
@@ -115,6 +119,8 @@ impl Config {
                 concurrent_clean: conductor.max_concurrent_clean,
             },
             files_url: self.files_url(),
+            external_url: self.external_http_url(),
+            serves_isos: self.deploy.ramdisk_image_download_source == DownloadSource::Local,
             provided: self.provided(),
             pauses: self.conductor.allow_provisioning_in_maintenance,
             fast_track: self
@@ -130,9 +136,12 @@ impl Config {
     /// default kernel.
     #[must_use]
     pub fn provided(&self) -> Provided {
+        let conductor = &self.conductor;
         Provided {
-            kernel: self.conductor.deploy_kernel.is_some(),
-            ramdisk: self.conductor.deploy_ramdisk.is_some(),
+            kernel: conductor.deploy_kernel.is_some()
+                || !conductor.deploy_kernel_by_arch.is_empty(),
+            ramdisk: conductor.deploy_ramdisk.is_some()
+                || !conductor.deploy_ramdisk_by_arch.is_empty(),
             images: self.image_login().is_some(),
             networks: self.network_login().is_some() && self.deploy.listen.is_some(),
             volumes: self.volume_login().is_some() && self.deploy.listen.is_some(),
@@ -230,11 +239,20 @@ impl Config {
     #[must_use]
     pub fn files_url(&self) -> Option<Box<str>> {
         let listen = self.deploy.listen?;
-        let url = match &self.deploy.http_url {
-            Some(url) => url.trim_end_matches('/').into(),
-            None => format!("http://{listen}").into(),
-        };
-        Some(url)
+        let url = self.deploy.http_url.as_deref();
+        Some(url.map_or_else(|| format!("http://{listen}").into(), base_url))
+    }
+
+    /// Returns `deploy.external_http_url` without a trailing slash.
+    #[must_use]
+    pub fn external_http_url(&self) -> Option<Box<str>> {
+        self.deploy.external_http_url.as_deref().map(base_url)
+    }
+
+    /// Returns `deploy.external_callback_url` without a trailing slash.
+    #[must_use]
+    pub fn external_callback_url(&self) -> Option<Box<str>> {
+        self.deploy.external_callback_url.as_deref().map(base_url)
     }
 
     fn clean_priorities(&self) -> BTreeMap<Box<str>, u32> {

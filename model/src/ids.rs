@@ -121,3 +121,11 @@ pub struct Session {
     /// The number of the session.
     pub incarnation: Incarnation,
 }
+
+/// Returns the id of the Glance image that `source` names, if any. The id is either the whole text,
+/// as Nova writes it, or comes after `glance://`.
+#[must_use]
+pub fn glance_id(source: &str) -> Option<Uuid> {
+    let id = source.strip_prefix("glance://").unwrap_or(source);
+    Uuid::parse_str(id.trim()).ok()
+}

@@ -24,6 +24,23 @@ pub struct Url<'a> {
     pub query: Option<&'a str>,
 }
 
+fn has_scheme(text: &str, scheme: &str) -> bool {
+    let parts = text.trim().split_once("://");
+    parts.is_some_and(|(found, _)| found.eq_ignore_ascii_case(scheme))
+}
+
+/// Whether `text` begins with `http://` or `https://`.
+#[must_use]
+pub fn is_web_url(text: &str) -> bool {
+    has_scheme(text, "http") || has_scheme(text, "https")
+}
+
+/// Whether `text` begins with `file://`.
+#[must_use]
+pub fn is_file_url(text: &str) -> bool {
+    has_scheme(text, "file")
+}
+
 impl<'a> Url<'a> {
     /// Splits any text.
     #[must_use]

@@ -6,27 +6,31 @@
 
 mod connect;
 mod document;
+mod live;
 mod networks;
+mod ramdisks;
 mod records;
 mod steps;
 mod volumes;
 
 use crate::agent::{Agent, AgentClient, AgentOptions, Command, CommandReport, CommandState};
-use crate::boot::{BootFile, BootPreparer, Loaders};
+use crate::boot::{BootPreparer, Loaders};
 use crate::drive_keeper;
 use crate::image::{DirectDownloads, Glance, ImageRequest, ImageRules, Images, Registries};
 use crate::logs::Logs;
 use crate::objects::ServiceLogin;
-use crate::serve::{Fetch, Files, HttpLoader, Item, Served};
+use crate::serve::{Attempt, Fetch, Files, HttpLoader, Item, Served};
 use crate::store::{Store, StoreOptions};
 use crate::switch::Switches;
 use crate::web::{HostPolicy, Web, WebOptions};
 use baton_config::Config;
 use baton_model::causes::with_causes;
 use baton_model::env::Env;
+use baton_model::hardware::DeployInterface;
 use baton_model::ids::{NodeId, RequestId};
 use baton_model::machine::{AgentCall, CallResponse, ProvisionCall, ProvisionError};
-use baton_model::node::ramdisk::{HASHED_PASSWORD, Ramdisk};
+use baton_model::node::live::Source;
+use baton_model::node::ramdisk::{BootMethod, HASHED_PASSWORD, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use baton_model::port::network::Networks;
@@ -38,6 +42,7 @@ use baton_model::secret::Secret;
 use baton_model::state::StateView;
 use hyper::{Request, Response};
 use networks::Neutron;
+use ramdisks::Ramdisks;
 use records::{Options, Records};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -76,6 +81,7 @@ struct Inner {
     client: AgentClient,
     images: Images,
     direct: DirectDownloads,
+    boots: BootPreparer,
     files: Files,
     loader: HttpLoader,
     /// Fetches config drives.
@@ -169,20 +175,20 @@ impl Deployments {
             Arc::clone(&store),
             rules.clone(),
         );
-        let loaders = Loaders::read(config.conductor.bootloader.as_deref())?;
+        let loaders = Loaders::read(config)?;
         let boots = BootPreparer::new(web.clone(), images.clone(), store, loaders, allowed);
-        let file = |key: &str, value: &Option<String>| {
-            let file = value.as_deref().map(BootFile::parse).transpose();
-            file.map_err(|reason| format!("[conductor]{key}: {reason}"))
-        };
+        let has_bootc = |names: &[String]| names.iter().any(|name| name == "bootc");
         let records = Arc::new(Records {
             state,
             cinder: services.cinder,
             options: Options {
                 files_url,
                 append: config.pxe.kernel_append_params.as_str().into(),
-                kernel: file("deploy_kernel", &config.conductor.deploy_kernel)?,
-                ramdisk: file("deploy_ramdisk", &config.conductor.deploy_ramdisk)?,
+                external_callback_url: config.external_callback_url(),
+                external_http_url: config.external_http_url(),
+                ramdisks: Ramdisks::new(&config.conductor)?,
+                detects_bootc: has_bootc(&config.default.autodetect_deploy_interfaces)
+                    && has_bootc(&config.default.enabled_deploy_interfaces),
                 inspection_append: config.inspector.extra_kernel_params.as_str().into(),
                 discovers: config.auto_discovery.enabled,
                 rules,
@@ -193,7 +199,7 @@ impl Deployments {
         let watch = reporter(nodes, runtime.clone());
         let files = Files::new(
             drives.clone(),
-            boots,
+            boots.clone(),
             images.clone(),
             records.clone(),
             Arc::new(watch),
@@ -213,6 +219,7 @@ impl Deployments {
                 env.clock.clone(),
             ),
             images,
+            boots,
             files,
             loader: HttpLoader::new(&config.pxe),
             drives,
@@ -282,13 +289,15 @@ impl Inner {
     ) -> Result<CallResponse, ProvisionError> {
         match call {
             ProvisionCall::PrepareImage => {
-                if self.direct.find(node).await?.is_none() {
-                    self.images.prepare(node).await?;
-                }
-                let attempt = self.records.attempt(node);
-                let drive = attempt.map_err(ProvisionError::permanent)?.config_drive;
-                let stored = drive_keeper::check_stored(&self.drives, node.id, drive);
-                stored.await.map_err(ProvisionError::permanent)?;
+                self.prepare_instance(node).await?;
+                Ok(CallResponse::Done)
+            }
+            ProvisionCall::PrepareLive { is_served } => {
+                self.prepare_live(node, is_served).await?;
+                Ok(CallResponse::Done)
+            }
+            ProvisionCall::PrepareRamdisk => {
+                self.prepare_boot(node, self.records.attempt(node)).await?;
                 Ok(CallResponse::Done)
             }
             ProvisionCall::Agent(call) => self.call_agent(node, call).await,
@@ -317,6 +326,51 @@ impl Inner {
                 found.map(CallResponse::PhysicalNetworks)
             }
         }
+    }
+
+    /// Fetches and checks what a conductor has to serve for the node's instance.
+    async fn prepare_instance(&self, node: &NodeRecord) -> Result<(), ProvisionError> {
+        let is_container = match node.interfaces.deploy {
+            DeployInterface::CustomAgent => false,
+            DeployInterface::Bootc => true,
+            _ => self.write_arguments(node).await?.is_none(),
+        };
+        if is_container {
+            self.install_arguments(node).await?;
+        }
+        let attempt = self.records.attempt(node);
+        let drive = attempt.map_err(ProvisionError::permanent)?.config_drive;
+        let stored = drive_keeper::check_stored(&self.drives, node.id, drive);
+        stored.await.map_err(ProvisionError::permanent)
+    }
+
+    async fn prepare_live(&self, node: &NodeRecord, is_served: bool) -> Result<(), ProvisionError> {
+        let source = Source::of(node);
+        let source = source.ok_or_else(|| ProvisionError::permanent("the node has no boot_iso"))?;
+        if !is_served {
+            let checked = live::check_direct(&self.web, &source).await;
+            return checked.map_err(ProvisionError::permanent);
+        }
+        let token = String::new();
+        let served = baton_model::node::live::Served { token, source };
+        let attempt = live::attempt(node, served, &self.records.options.append);
+        self.prepare_boot(node, attempt).await
+    }
+
+    /// Fetches the files that the machine will boot. An error is permanent, because the HTTP client
+    /// has already retried.
+    async fn prepare_boot(
+        &self,
+        node: &NodeRecord,
+        attempt: Result<Attempt, String>,
+    ) -> Result<(), ProvisionError> {
+        let attempt = attempt.map_err(ProvisionError::permanent)?;
+        let (image, parameters) = (&attempt.image, &attempt.parameters);
+        let prepared = self.boots.prepare(image, parameters, BootMethod::of(node));
+        let failed = |error| format!("could not prepare the boot files: {error}");
+        prepared
+            .await
+            .map_err(|error| ProvisionError::permanent(failed(error)))
     }
 
     async fn call_agent(

@@ -218,14 +218,17 @@ fn what_ends_a_start_is_found_before_and_reported_once() {
         let (_, printed, _) = host.run("doctor -c baton.toml");
         let mut wrong = printed.lines().filter(|line| line.starts_with("WRONG"));
         assert!(wrong.any(|line| line.contains(cause)), "{text}: {printed}");
-        let commands = ["run -c baton.toml", "config check baton.toml"];
-        for line in commands.iter().take(1 + usize::from(is_checked)) {
-            let (code, _, errors) = host.run(line);
-            assert_eq!(code, Some(78), "{text}: {line}: {errors}");
-            let last = errors.lines().last().unwrap_or_default();
-            assert!(last.contains(cause), "{text}: {line}: {errors}");
-            assert!(!errors.contains("panicked"), "{text}: {errors}");
-        }
+        let (code, _, errors) = host.run("run -c baton.toml");
+        assert_eq!(code, Some(78), "{text}: {errors}");
+        let last = errors.lines().last().unwrap_or_default();
+        assert!(last.contains(cause), "{text}: {errors}");
+        assert!(!errors.contains("panicked"), "{text}: {errors}");
+        // Like the released versions, `config check` fails only for a policy or switch file, so
+        // that it can run on a host without the conductor's keys.
+        let (code, printed, errors) = host.run("config check baton.toml");
+        let fails = text.contains("policy_file") || text.contains("switch_config_file");
+        assert_eq!(code, Some(if fails { 78 } else { 0 }), "{text}: {errors}");
+        assert!(!is_checked || (printed + &errors).contains(cause), "{text}");
     }
 }
 
@@ -235,6 +238,7 @@ auth_strategy = noauth
 host = c1
 my_ip = 127.0.0.1
 rpc_transport = none
+grub_config_path = EFI/centos/grub.cfg
 default_inspect_interface = agent
 default_network_interface = noop
 enabled_hardware_types = ipmi,idrac,fake-hardware,redfish,manual-management
@@ -247,6 +251,10 @@ enabled_power_interfaces = ipmitool,fake,redfish,idrac-redfish
 [conductor]
 verify_step_priority_override = management.clear_job_queue:90
 file_url_allowed_paths = DIR,/templates
+bootloader = file://DIR/c1.pem
+bootloader_by_arch = x86_64:file://DIR/c1.pem,aarch64:file://DIR/ca.pem
+deploy_kernel_by_arch = x86_64:file://DIR/kernel
+deploy_ramdisk_by_arch = x86_64:file://DIR/initramfs
 [deploy]
 erase_devices_priority = 0
 erase_devices_metadata_priority = 10
@@ -304,7 +312,8 @@ enable_proxy_headers_parsing = true
 
 #[test]
 fn the_configurations_of_installers_are_converted_and_start() {
-    let tls = "[api]\nenable_ssl_api = true\n[ssl]\ncert_file = DIR/c1.pem\nkey_file = DIR/c1.key";
+    let tls = "[api]\nenable_ssl_api = true\n[ssl]\ncert_file = DIR/c1.pem\nkey_file = DIR/c1.key\n\
+        [deploy]\nexternal_http_url = https://127.0.0.1:0\n[agent]\napi_ca_file = DIR/ca.pem";
     let proxy = "[api]\nunix_socket = /shared/ironic.sock\nunix_socket_mode = 0666";
     for (text, more, scheme, strategy) in [
         (METAL3, "[api]\nhost_ip = ::", "http", "noauth"),
@@ -322,7 +331,16 @@ fn the_configurations_of_installers_are_converted_and_start() {
         );
         assert!(toml.contains("\nlisten = \"127.0.0.1:0\"\n"), "{toml}");
         host.write("baton.toml", &toml);
-        host.succeeds("config check baton.toml");
+        assert!(
+            !host
+                .succeeds("config check baton.toml")
+                .contains("would not start")
+        );
+        assert_eq!(
+            toml.contains("\ntls_listen = "),
+            scheme == "https",
+            "{toml}"
+        );
         host.succeeds("cluster init -c baton.toml");
         let mut command = host.command("run -c baton.toml");
         let mut baton = Running(command.stdout(Stdio::piped()).spawn().expect("baton runs"));
@@ -334,6 +352,10 @@ fn the_configurations_of_installers_are_converted_and_start() {
             "{first}\n{toml}"
         );
         // The check does not need the image store, which the conductor has locked.
-        host.succeeds("config check baton.toml");
+        assert!(
+            !host
+                .succeeds("config check baton.toml")
+                .contains("would not start")
+        );
     }
 }

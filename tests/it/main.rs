@@ -31,6 +31,7 @@ mod limits;
 mod live;
 mod locks;
 mod manual;
+mod metal3;
 mod neutron;
 mod notifications;
 mod nova;

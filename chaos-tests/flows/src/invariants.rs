@@ -5,7 +5,7 @@
 //! events). They read the node record only for what baton claims, such as that the node is
 //! `available`.
 
-use crate::machine::{Connections, ERASE_STEP, Edge, Event, Machine, System};
+use crate::machine::{Connections, ERASE_STEP, Edge, Event, INSTALL_STEPS, Machine, System};
 use baton_model::hardware::DeployInterface;
 use baton_model::ids::RequestId;
 use baton_model::node::intent::IntentKind;
@@ -187,7 +187,7 @@ impl Checker {
             Event::Step(step) if step == ERASE_STEP => {
                 (self.has_tenant_data, self.has_image) = (false, false);
             }
-            Event::Step(step) if step == "deploy.write_image" => {
+            Event::Step(step) if INSTALL_STEPS.contains(&step.as_str()) => {
                 (self.has_tenant_data, self.has_image) = (true, true);
             }
             Event::Step(_) => {}

@@ -66,6 +66,10 @@ pub const fn disable_power_off(node: &mut NodeRecord) {
 pub fn instance_info(node: &NodeRecord) -> Json {
     object(&match node.interfaces.deploy {
         DeployInterface::Ramdisk => json!({"boot_iso": "http://192.0.2.9/live.iso"}),
+        DeployInterface::Bootc | DeployInterface::Autodetect => {
+            json!({"image_source": "oci://192.0.2.9/bootable"})
+        }
+        DeployInterface::CustomAgent => json!({}),
         _ if node.interfaces.has_volumes() => json!({}),
         _ => json!({"image_source": "file:///image.raw"}),
     })

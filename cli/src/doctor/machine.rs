@@ -7,7 +7,7 @@ use crate::status::display_text;
 use crate::{AdminClient, ClientError, list};
 use baton_config::{Config, VerifyCa};
 use baton_model::causes::with_causes;
-use baton_model::hardware::glance_id;
+use baton_model::ids::glance_id;
 use baton_model::url::Url;
 use hyper::{Method, Uri};
 use serde_json::Value;
@@ -63,15 +63,14 @@ pub(super) async fn examine(
     let verify_ca = config.map(|config| config.default.webserver_verify_ca.clone());
     let verify_ca = verify_ca.unwrap_or_default();
     let conductor = config.map(|config| &config.conductor);
-    let defaults = [
-        ("deploy_kernel", conductor.map(|from| &from.deploy_kernel)),
-        ("deploy_ramdisk", conductor.map(|from| &from.deploy_ramdisk)),
-    ];
+    let arch = node["properties"]["cpu_arch"].as_str().unwrap_or_default();
+    let (kernel, ramdisk) = conductor.map_or((None, None), |from| from.agent_files(arch));
+    let defaults = [("deploy_kernel", kernel), ("deploy_ramdisk", ramdisk)];
     for (key, default) in defaults {
         let own = node["driver_info"][key].as_str();
         // If neither the node nor the configuration names the file, the validation of the boot
         // interface above has already reported that.
-        if let Some(url) = own.or_else(|| default?.as_deref()) {
+        if let Some(url) = own.or(default) {
             found.push(fetch_with(&verify_ca, key, url).await);
         }
     }

@@ -151,6 +151,12 @@ fn certificates_of(config: &Config) -> Vec<CheckResult> {
         ("cluster", &cluster.cert_file, &cluster.key_file, ca),
         ("api", &api.cert_file, &api.key_file, &None),
         ("admin", &admin.cert_file, &admin.key_file, &None),
+        (
+            "deploy",
+            &config.deploy.cert_file,
+            &config.deploy.key_file,
+            &None,
+        ),
     ];
     let mut found = Vec::new();
     for (section, cert, key, ca) in pairs {

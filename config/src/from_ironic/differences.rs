@@ -47,12 +47,20 @@ pub(super) fn value_for(
             None
         }
         ("deploy", "external_http_url" | "external_callback_url") if is_given => {
-            note("check that it leads to `deploy.listen` of this conductor");
+            note("check that it leads to `listen` or `tls_listen` of this conductor");
             own
+        }
+        ("deploy", "tls_listen") if has_tls(values) => {
+            // `tls_listen` needs `listen`.
+            address_in(&values.given("deploy", "http_url")?.text, HTTP)?;
+            let url = values.given("deploy", "external_http_url")?;
+            let address = address_in(&url.text, HTTPS)?;
+            note("from `external_http_url`, with the certificate of the API");
+            Some(with_text(url, &address.to_string()))
         }
         ("deploy", "listen") => {
             let url = values.given("deploy", "http_url")?;
-            let address = address_in(&url.text);
+            let address = address_in(&url.text, HTTP);
             note(match address {
                 Some(_) => {
                     "from `http_url`; if Ironic's web server stays on this host, choose another \
@@ -213,10 +221,15 @@ pub(super) fn find(folders: &[PathBuf], name: impl AsRef<Path>) -> Option<PathBu
     paths.find(|path| path.exists())
 }
 
-/// Returns the address of an `http://` URL whose host is an IP address. A name or `https://` may
-/// belong to a proxy.
-fn address_in(url: &str) -> Option<SocketAddr> {
-    let host = url.strip_prefix("http://")?.split('/').next()?;
-    let address = host.parse().or_else(|_| format!("{host}:80").parse());
+/// The start of a URL, and its default port.
+type Scheme = (&'static str, u16);
+const HTTP: Scheme = ("http://", 80);
+const HTTPS: Scheme = ("https://", 443);
+
+/// Returns the address of a URL with this scheme whose host is an IP address. A name may belong to
+/// a proxy.
+fn address_in(url: &str, (start, port): Scheme) -> Option<SocketAddr> {
+    let host = url.strip_prefix(start)?.split('/').next()?;
+    let address = host.parse().or_else(|_| format!("{host}:{port}").parse());
     address.ok()
 }

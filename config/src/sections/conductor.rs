@@ -178,9 +178,16 @@ section! {
     deploy_kernel: Option<String> = Nothing;
     /// Ramdisk that goes with `deploy_kernel`.
     deploy_ramdisk: Option<String> = Nothing;
-    /// Image of an EFI system partition with a boot loader, for virtual media. Unset: baton builds
-    /// one from the GRUB of this host.
+    /// Kernels by the `cpu_arch` in the properties of a node, such as `aarch64`. An entry replaces
+    /// `deploy_kernel` if `deploy_ramdisk_by_arch` has the architecture too.
+    deploy_kernel_by_arch: BTreeMap<String, String> = Nothing;
+    /// Ramdisks that go with `deploy_kernel_by_arch`.
+    deploy_ramdisk_by_arch: BTreeMap<String, String> = Nothing;
+    /// Path or URL of an image of an EFI system partition with a boot loader, for virtual media.
+    /// Unset: baton builds one for x86-64 from the GRUB of this host.
     bootloader: Option<std::path::PathBuf> = Nothing;
+    /// Replaces `bootloader` for nodes with these values of `cpu_arch`.
+    bootloader_by_arch: BTreeMap<String, String> = Nothing;
 
     // --- History ---------------------------------------------------------------------------------
     /// Keep a history of errors for each node.
@@ -196,4 +203,20 @@ section! {
     node_history_cleanup_batch_count: u32 = 1000, max(100_000), planned;
     /// Write a history entry when a sequence of steps starts and when it ends.
     record_step_flows_in_history: bool = true, planned;
+}
+
+impl ConductorSection {
+    /// Returns the default kernel and ramdisk for nodes with this `cpu_arch`. As in Ironic, the
+    /// options by architecture count only if both have an entry.
+    #[must_use]
+    pub fn agent_files(&self, cpu_arch: &str) -> (Option<&str>, Option<&str>) {
+        let kernel = self.deploy_kernel_by_arch.get(cpu_arch);
+        match kernel.zip(self.deploy_ramdisk_by_arch.get(cpu_arch)) {
+            Some((kernel, ramdisk)) => (Some(kernel), Some(ramdisk)),
+            None => (
+                self.deploy_kernel.as_deref(),
+                self.deploy_ramdisk.as_deref(),
+            ),
+        }
+    }
 }

@@ -72,8 +72,11 @@ section! {
     enabled_storage_interfaces: Vec<String> = ["cinder", "noop"];
     /// Vendor interfaces that nodes can have.
     enabled_vendor_interfaces: Vec<String> = ["ipmitool", "redfish", "no-vendor"];
-    /// Deploy interfaces from which `autodetect` selects. The last one is the fallback.
-    autodetect_deploy_interfaces: Vec<String> = ["ramdisk", "bootc", "direct"], planned;
+    /// Deploy interfaces from which `autodetect` selects. It selects `bootc` for a container, if
+    /// `bootc` is in this list and enabled, and `direct` in all other cases.
+    autodetect_deploy_interfaces: Vec<String> = ["ramdisk", "bootc", "direct"];
+    /// Path in an ISO image at which the GRUB of `conductor.bootloader` expects its configuration.
+    grub_config_path: String = "EFI/BOOT/grub.cfg";
     /// BIOS interface of a new node, unless the request sets one. Unset: the first enabled one that
     /// the hardware type supports.
     default_bios_interface: Option<String> = Nothing;

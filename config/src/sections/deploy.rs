@@ -20,13 +20,13 @@ choice! {
 }
 
 choice! {
-    /// From where a deploy agent downloads its image.
+    /// From where a machine or its BMC downloads an image.
     pub enum DownloadSource {
         /// From a conductor.
         Local = "local",
-        /// From the web server that `image_source` names; other images from a conductor.
+        /// From the web server that the node names; other images from a conductor.
         Http = "http",
-        /// Like `Http`, and an image of Glance from Swift.
+        /// Like `Http`, and a disk image of Glance from Swift.
         Swift = "swift",
     }
 }
@@ -53,9 +53,25 @@ section! {
     /// the deploy agents send their lookups and heartbeats. It serves nothing else. Unset: this
     /// conductor cannot deploy, clean or service machines.
     listen: Option<SocketAddr> = Nothing, ours;
+    /// Address and port that serve the same as `listen`, over TLS.
+    tls_listen: Option<SocketAddr> = Nothing, ours;
+    /// Certificate chain of `tls_listen`, in PEM format. Unset: that of `[api]`.
+    cert_file: Option<PathBuf> = Nothing, ours;
+    /// Private key that goes with `cert_file`.
+    key_file: Option<PathBuf> = Nothing, ours;
     /// URL under which machines and their BMCs reach `listen`. Unset: `http://` followed by the
     /// value of `listen`.
     http_url: Option<String> = Nothing;
+    /// Replaces `http_url` for the ISO images and firmware that BMCs fetch. `external_http_url` in
+    /// the `driver_info` of a node overrides it.
+    external_http_url: Option<String> = Nothing;
+    /// Replaces `http_url` for the lookups and heartbeats of agents that boot from an ISO image.
+    /// If `external_http_url` is set too, these agents fetch images and config drives from there.
+    external_callback_url: Option<String> = Nothing;
+    /// From where a BMC fetches `boot_iso`, `deploy_iso` and `rescue_iso`. `local`: from a
+    /// conductor. `http` or `swift`: from their own URLs, if these are on a web server. For
+    /// `boot_iso`, the same key in the `instance_info` of a node overrides the option.
+    ramdisk_image_download_source: DownloadSource = "http";
     /// The networks in which machines run the deploy agent. Only callers from these networks can
     /// get an agent's token or send inspection data. This applies both at `listen` and at the port
     /// of the API. Empty: callers from any network are accepted; but with Keystone authentication,
@@ -104,6 +120,9 @@ section! {
 
     /// Refuse agents that do not use TLS.
     require_tls: bool = true, live;
+    /// File with the certificates of the authorities that agents trust when they call baton over
+    /// HTTPS. baton puts it into the ISO images that it builds.
+    api_ca_file: Option<PathBuf> = Nothing;
     /// Timeout of one request to an agent.
     command_timeout: Seconds = 60, range(1, 3600);
     /// How many times a request is sent if the agent cannot be reached.

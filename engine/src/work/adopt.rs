@@ -1,10 +1,13 @@
 //! Adoption, which takes a node from `adopting` to `active`. It changes neither the power state nor
 //! the disks of the machine.
 
-use super::{LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
+use super::{LockEntry, Next, NodeView, Rules, WorkKind, agent, by, files};
+use baton_model::command::NodeChange;
 use baton_model::hardware::{DeployInterface, Slot, Validation, fake, validate};
+use baton_model::json::Json;
 use baton_model::machine::{CallResponse, Network};
 use baton_model::node::edit::Refused;
+use baton_model::node::live::{self, Source};
 use baton_model::node::power::PowerCause;
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk;
@@ -19,7 +22,11 @@ impl WorkKind for Adopt {
     }
 
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
-        LockEntry::provision(agent::revoke(view))
+        let mut changes = agent::revoke(view);
+        if live::needs_level(view.node) {
+            changes.extend(NodeChange::require_level(live::LEVEL));
+        }
+        LockEntry::provision(changes)
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
@@ -27,27 +34,36 @@ impl WorkKind for Adopt {
         if let Some(error) = fake::failure(node, Slot::Deploy, "adopt") {
             return Next::Fail(error);
         }
-        // With the deploy interface `ramdisk`, the instance boots from its ISO image each time, so
-        // that image must be valid. Other instances are not validated: they need no boot image
-        // until they are rebuilt or cleaned.
-        if node.interfaces.deploy == DeployInterface::Ramdisk
-            && let Validation::Bad(reason) =
-                validate(node, Slot::Deploy, view.context.settings.provided)
-        {
-            return Next::Fail(reason.trim_end_matches('.').to_owned());
+        let (settings, mut actions) = (view.context.settings, Vec::new());
+        // A live instance needs its files each time the machine starts. Other instances need no
+        // files until they are rebuilt or cleaned.
+        if node.interfaces.deploy == DeployInterface::Ramdisk {
+            if let Validation::Bad(reason) = validate(node, Slot::Deploy, settings.provided) {
+                return Next::Fail(reason.trim_end_matches('.').to_owned());
+            }
+            let prepare = files::prepare_live(view, true);
+            actions.extend(prepare.map(|call| agent::poll_call(view, call)));
         }
         if ramdisk::is_left(node) {
             // Fast track has left the deploy ramdisk running. So eject the ramdisk's virtual
             // medium, and move the machine from the ramdisk's network to that of the instance.
-            let network = agent::connect(view, Network::Instance);
-            return Next::Run(agent::eject(node).into_iter().chain(network).collect());
+            actions.extend(agent::eject(node));
+            actions.extend(agent::connect(view, Network::Instance));
         }
-        self.end(view, None)
+        if actions.is_empty() {
+            return self.end(view, None);
+        }
+        Next::Run(actions)
     }
 
     fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
         let known = view.power(view.node.power_state, PowerCause::Adoption);
-        Next::Done(vec![known, by(Verb::Done)])
+        let live = Source::of(view.node).map(|_| {
+            let mut info = view.node.driver_internal_info.to_map();
+            files::record_live(view, &mut info);
+            NodeChange::InternalInfo(Json::from_map(&info))
+        });
+        Next::Done(live.into_iter().chain([known, by(Verb::Done)]).collect())
     }
 
     fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {

@@ -6,10 +6,10 @@
 //! token from the record, so its agent can no longer be used. *Work* is an operation that holds the
 //! node's lock, and a *flow* is the work of a cleaning, a deployment or a service.
 
-use super::{Action, LockEntry, Next, NodeView, Rules, by};
+use super::{Action, LockEntry, Next, NodeView, Rules, by, files};
 use baton_model::command::NodeChange;
 use baton_model::hardware::{
-    DeployInterface, ManagementInterface, NetworkInterface, PowerDriver, Slot, Validation, validate,
+    ManagementInterface, NetworkInterface, PowerDriver, Slot, Validation, validate,
 };
 use baton_model::inspection::report::is_inspected;
 use baton_model::json::Json;
@@ -20,14 +20,11 @@ use baton_model::node::boot;
 use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
-use baton_model::node::ramdisk::{
-    self, BOOTS_MAX, BootMethod, Ramdisk, boots_from_volume, own_medium,
-};
+use baton_model::node::ramdisk::{self, BOOTS_MAX, BootMethod, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::forget_ramdisk;
 use baton_model::node::unfinished::Unfinished;
 use baton_model::object::Kind;
-use serde_json::Value;
 use std::time::Duration;
 
 /// The time limit of the whole work. Overwriting a disk of 20 TB takes two days.
@@ -146,7 +143,7 @@ pub(super) fn ensure_running(view: NodeView<'_>) -> Option<Next> {
         {
             return Some(Next::Fail(reason.into()));
         }
-        return Some(begin_boot(view, 0));
+        return Some(prepare_boot(view));
     };
     if ramdisk.url.is_some() {
         None
@@ -176,6 +173,17 @@ pub(super) fn after_boot_actions(view: NodeView<'_>) -> Option<Next> {
         let on = view.power(Some(PowerState::On), PowerCause::Step);
         Next::Save(vec![on, by(Verb::Wait)])
     })
+}
+
+/// Has the conductor fetch the boot files, and then begins the first boot. So a missing file fails
+/// the work with its cause while the machine is still untouched.
+pub(super) fn prepare_boot(view: NodeView<'_>) -> Next {
+    let boot = begin_boot(view, 0);
+    if is_unmanaged(view) || !files::serves_ramdisk(view) {
+        return boot;
+    }
+    let prepare = poll_call(view, ProvisionCall::PrepareRamdisk);
+    Next::Run(vec![prepare, Action::Then(boot)])
 }
 
 /// Saves a new boot in the record, so that any conductor can serve its files. `boots` is the number
@@ -242,22 +250,7 @@ fn boot_actions(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Action>, St
              redfish-virtual-media or ipxe"
         )
     })?;
-    let files = view.context.settings.files_url.as_deref();
-    let medium = match (way, files) {
-        (BootMethod::Network, Some(_)) => None,
-        (BootMethod::Media | BootMethod::Http, _) if let Some(url) = own_medium(node) => Some(url),
-        (BootMethod::Media | BootMethod::Http, Some(url)) => Some(format!(
-            "{url}/{}/{}/boot.iso",
-            node.id,
-            ramdisk.files_token()
-        )),
-        (_, None) => {
-            return Err(
-                "machines cannot fetch files from this conductor; set `listen` in [deploy]"
-                    .to_owned(),
-            );
-        }
-    };
+    let medium = files::ramdisk_medium(view, ramdisk)?;
     check_level(view)?;
     let mut settings = Vec::from_iter(connect(view, Network::Ramdisk));
     settings.extend(firmware_settings(node, false));
@@ -327,23 +320,19 @@ fn prefer_http_boot(view: NodeView<'_>, device: BootDevice, persistent: bool) ->
     is_wanted.then_some(Action::TrySend(BmcCommand::SetBootDevice(order)))
 }
 
-/// Returns the actions that boot the instance from its ISO image (`boot_iso`) or its volume, and
-/// make that boot device persistent; `None` if the instance is on a local disk.
-pub(super) fn boot_live(view: NodeView<'_>) -> Option<Vec<Action>> {
+/// Returns the actions that boot an instance which is not on a local disk, and make its boot device
+/// persistent.
+pub(super) fn boot_live(view: NodeView<'_>) -> Result<Vec<Action>, String> {
     let node = view.node;
-    let (device, medium) = if boots_from_volume(node) {
+    let (device, medium) = if ramdisk::instance_boots_from_network(node) {
         (BootDevice::Pxe, None)
     } else {
-        let info = node.instance_info.to_map();
-        let url = info.get("boot_iso").and_then(Value::as_str);
-        let url = url.filter(|_| node.interfaces.deploy == DeployInterface::Ramdisk)?;
-        let way = BootMethod::of(node).filter(|way| *way == BootMethod::Http);
-        let device = way.unwrap_or(BootMethod::Media).device();
-        (device, Some(url.to_owned()))
+        let way = BootMethod::of(node).unwrap_or(BootMethod::Media);
+        (way.device(), Some(files::instance_medium(view)?))
     };
     let mut settings = Vec::from_iter(connect(view, Network::Instance));
     settings.extend(firmware_settings(node, true));
-    Some(restart(view, settings, medium, device, true))
+    Ok(restart(view, settings, medium, device, true))
 }
 
 /// Returns the actions that send a power command and wait for `state`.
@@ -443,8 +432,11 @@ pub(super) fn eject(node: &NodeRecord) -> Option<Action> {
 
 /// Returns the actions that start the instance from its disk, ISO image or volume.
 fn start_instance(view: NodeView<'_>) -> Vec<Action> {
-    let from_disk = || boot_disk(view.node).into_iter().chain(start(view));
-    boot_live(view).unwrap_or_else(|| from_disk().collect())
+    if !ramdisk::is_live(view.node) {
+        return [boot_disk(view.node), start(view)].concat();
+    }
+    // Never fall back to the disk, which does not belong to a live instance.
+    boot_live(view).unwrap_or_else(|reason| vec![Action::Then(Next::Fail(reason))])
 }
 
 /// Ends the ramdisk and starts the instance on its own networks.

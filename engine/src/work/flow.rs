@@ -10,6 +10,7 @@ use super::{
     agent, by, check_maintenance,
 };
 use baton_model::command::{LimitedWork, NodeChange};
+use baton_model::driver::python::is_truthy;
 use baton_model::hardware::{DeployInterface, Slot};
 use baton_model::json::Json;
 use baton_model::level;
@@ -264,7 +265,9 @@ impl WorkKind for FlowWork {
             Verb::Deploy | Verb::Rebuild => {
                 check_maintenance(node, "provisioning")?;
                 let is_live = node.interfaces.deploy == DeployInterface::Ramdisk;
-                if is_live && arguments.to_map().contains_key("configdrive") {
+                // Metal3 sends an empty object in place of a config drive.
+                let drive = arguments.to_map().remove("configdrive");
+                if is_live && drive.as_ref().is_some_and(is_truthy) {
                     let text =
                         "The deploy interface 'ramdisk' does not support a config drive yet.";
                     return Err(Refused::new(400, text));
@@ -367,7 +370,7 @@ impl WorkKind for FlowWork {
         if needs_agent || self.needs_step_list(node) {
             if Ramdisk::of(node).is_none() {
                 // The finished action was `PrepareImage`, so the ramdisk can be booted now.
-                return agent::begin_boot(view, 0);
+                return agent::prepare_boot(view);
             }
             if let Some(next) = agent::after_boot_actions(view) {
                 return next;

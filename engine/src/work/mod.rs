@@ -18,6 +18,7 @@ mod command;
 mod connect;
 mod contact;
 pub mod early_end;
+mod files;
 mod flow;
 mod inspect;
 mod plan;

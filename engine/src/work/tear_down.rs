@@ -11,6 +11,7 @@ use baton_model::hardware::{PowerDriver, Slot, Validation, fake, validate};
 use baton_model::json::Json;
 use baton_model::machine::{BmcCommand, BmcError, Call, CallResponse, Network};
 use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::live::Served;
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::BootMethod;
@@ -23,6 +24,7 @@ pub(super) struct TearDown;
 /// Removes the instance from the record. Cleaning follows under the same lock.
 fn forget_instance(view: NodeView<'_>, state: Option<PowerState>) -> Next {
     let mut info = view.node.driver_internal_info.to_map();
+    Served::forget(&mut info);
     let mut changes = Vec::from_iter(end_lease(&mut info));
     changes.extend(agent::set_shutdown_pending(view, false));
     changes.extend([

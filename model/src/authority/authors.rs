@@ -31,6 +31,16 @@ const IMAGE: &str = "instance_info/image_source";
 const VOLUME: &str = "volume_id";
 const CONNECTOR: &str = "connector_id";
 
+/// The values for which an operator is stored as the author too. If one of them has no author, a
+/// project may have written it with a former version of baton.
+const OF_OPERATORS_TOO: [&str; 5] = [
+    IMAGE,
+    VOLUME,
+    "instance_info/boot_iso",
+    "instance_info/kernel",
+    "instance_info/ramdisk",
+];
+
 /// Keys of `driver_info` that name a network for the ramdisk.
 pub const NETWORK_KEYS: [&str; 5] = [
     "provisioning_network",
@@ -54,10 +64,15 @@ const MACHINE_KEYS: [&str; 6] = [
 const PULL_SECRET: &str = "image_pull_secret";
 
 /// Keys of `instance_info` that decide what the instance boots, or that can contain a login.
-const INSTANCE_KEYS: [&str; 5] = [
+const INSTANCE_KEYS: [&str; 10] = [
     "image_source",
     "image_checksum",
     "boot_iso",
+    "kernel",
+    "ramdisk",
+    "ramdisk_kernel_arguments",
+    "bootc_authorized_keys",
+    "bootc_tpm2_luks",
     "kernel_append_params",
     PULL_SECRET,
 ];
@@ -157,14 +172,13 @@ impl Authors {
         let author = |(path, value): (&String, &Value)| {
             let author = if before.get(path) == Some(value) {
                 self.get(after, path)?.clone()
-            } else if caller.is_some() || path == IMAGE || path == VOLUME {
+            } else if caller.is_some() || OF_OPERATORS_TOO.contains(&path.as_str()) {
                 Author {
                     project: caller.map(Into::into),
                     hash: hash(path, value),
                 }
             } else {
-                // An operator is stored as the author only of an image or a volume. For all other
-                // values, a missing author already means an operator.
+                // For the other values, a missing author already means an operator.
                 return None;
             };
             Some((path.clone(), author))
@@ -204,10 +218,28 @@ fn author_in(node: &NodeRecord, path: &str) -> Option<Author> {
     authors.get(&node_values(node), path).cloned()
 }
 
+fn of_file(node: &NodeRecord, path: &str) -> Tenant {
+    author_in(node, path).map_or_else(|| tenant_without_author(node), |by| tenant(node, &by))
+}
+
 /// Returns the tenant on whose behalf `instance_info/image_source` is fetched.
 #[must_use]
 pub fn of_image(node: &NodeRecord) -> Tenant {
-    author_in(node, IMAGE).map_or_else(|| tenant_without_author(node), |by| tenant(node, &by))
+    of_file(node, IMAGE)
+}
+
+/// Whether no project can have chosen the file that this key of `instance_info` names.
+#[must_use]
+pub fn is_by_operator(node: &NodeRecord, key: &str) -> bool {
+    of_file(node, &format!("instance_info/{key}")).0.is_empty()
+}
+
+/// Whether `instance_info/image_source` may name a container. It runs as root in the ramdisk, which
+/// an owner controls anyway, and a lessee must not.
+#[must_use]
+pub fn may_run_container(node: &NodeRecord) -> bool {
+    let mut projects = of_image(node).0.into_iter();
+    projects.all(|project| node.owner.as_ref() == Some(&project))
 }
 
 /// Returns the projects whose images are searched if `instance_info/image_source` is an image name.
@@ -278,4 +310,26 @@ pub fn project_controls_inspection(node: &NodeRecord) -> bool {
     node.kept.get(INSPECTED_BY_PROJECT).is_some()
         || author_in(node, "driver").is_some()
         || keys.any(|key| author_in(node, &format!("driver_info/{key}")).is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_operator_or_the_owner_chooses_a_container() {
+        for (author, expected) in [(None, true), (Some("red"), true), (Some("blue"), false)] {
+            let mut node = NodeRecord {
+                owner: Some("red".into()),
+                lessee: Some("blue".into()),
+                instance_info: Json::parse(r#"{"image_source": "oci://h/os"}"#).unwrap(),
+                ..NodeRecord::default()
+            };
+            assert!(!may_run_container(&node), "the lessee could be the author");
+            let authors = Authors::default().after(&Values::new(), &node_values(&node), author);
+            node.kept.update(Kept::field(AUTHORS, &json!(authors)));
+            assert_eq!(may_run_container(&node), expected, "{author:?}");
+            assert_eq!(is_by_operator(&node, "image_source"), author.is_none());
+        }
+    }
 }

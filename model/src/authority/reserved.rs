@@ -4,7 +4,8 @@
 
 use super::authors::NETWORK_KEYS;
 use crate::endpoint::MachineKey;
-use crate::hardware::{bmc_target, glance_id};
+use crate::hardware::bmc_target;
+use crate::ids::glance_id;
 use crate::node::record::NodeRecord;
 use crate::object::{Kind, Object, runbook};
 use crate::state::ClusterState;
@@ -78,10 +79,7 @@ fn in_driver_info(old: &NodeRecord, new: &NodeRecord) -> Vec<Reserved> {
 
 /// Whether a value is a `file:` URL.
 fn is_file_url(value: &Value) -> bool {
-    let parts = value
-        .as_str()
-        .and_then(|text| text.trim().split_once("://"));
-    parts.is_some_and(|(scheme, _)| scheme.eq_ignore_ascii_case("file"))
+    value.as_str().is_some_and(crate::url::is_file_url)
 }
 
 fn machine(node: &NodeRecord) -> Option<MachineKey> {

@@ -283,6 +283,10 @@ const ISO: &[(&str, &str)] = &[
         "rescue_iso",
         "URL of an ISO image with the deploy agent for rescue. Optional.",
     ),
+    (
+        "external_http_url",
+        "URL at which this BMC reaches the conductors to fetch ISO images and firmware. Optional.",
+    ),
 ];
 
 const RAMDISK: &[(&str, &str)] = &[

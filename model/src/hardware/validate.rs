@@ -7,19 +7,22 @@ use super::{
 use crate::driver::console::ConsoleTarget;
 use crate::driver::python::is_truthy;
 use crate::driver::{DriverInfoError, ipmi, redfish};
+use crate::ids::glance_id;
 use crate::machine::BootMode;
 use crate::node::boot::{wanted_mode, wants_secure_boot};
-use crate::node::capabilities;
-use crate::node::ramdisk::{BootMethod, boots_from_volume, boots_iso, is_rescued, named_medium};
+use crate::node::ramdisk::{
+    BootMethod, boots_from_volume, boots_iso, external_url, is_rescued, named_medium,
+};
+use crate::node::{capabilities, live};
 use crate::node::record::NodeRecord;
+use crate::url::{is_file_url, is_web_url};
 use serde_json::Value;
-use uuid::Uuid;
 
 /// Which defaults and services the conductor's configuration provides. A node need not set a value
 /// that has a default, and can only use a service that is configured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Provided {
-    /// A default kernel for booting the deploy agent.
+    /// A default kernel for booting the deploy agent, at least for one processor architecture.
     pub kernel: bool,
     /// A default ramdisk with the deploy agent.
     pub ramdisk: bool,
@@ -61,12 +64,6 @@ impl Provided {
         let has_switch =
             self.switches && node.interfaces.network == NetworkInterface::IronicNetworking;
         has_switch || self.has_networks(node) || self.has_volumes(node)
-    }
-
-    /// Whether machines can boot the deploy agent.
-    #[must_use]
-    pub const fn has_agent(self) -> bool {
-        self.kernel && self.ramdisk
     }
 }
 
@@ -145,10 +142,12 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
         Slot::Storage if interfaces.storage == StorageInterface::Noop => Validation::Good,
         Slot::Management if interfaces.management == ManagementInterface::Noop => Validation::Good,
         Slot::Deploy => match interfaces.deploy {
-            Noop => Validation::Good,
+            Noop | CustomAgent => Validation::Good,
             Direct | Autodetect => image(node, provided),
-            Ramdisk => live_medium(node),
-            Anaconda | Ansible | Bootc | CustomAgent => Validation::Bad(
+            Bootc => container(node),
+            Ramdisk => live::check(node)
+                .map_or_else(|why| Validation::Bad(why.into()), |()| Validation::Good),
+            Anaconda | Ansible => Validation::Bad(
                 format!(
                     "The deploy interface '{name}' of node {} is not supported by this version of baton. Set \
                      deploy_interface to direct.",
@@ -246,6 +245,13 @@ fn iso(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation {
         );
         return Validation::Bad(text.into());
     }
+    if external_url(node).is_some_and(|url| !is_web_url(&url)) {
+        let text = format!(
+            "driver_info/external_http_url of node {} must be an http:// or https:// URL.",
+            node.id
+        );
+        return Validation::Bad(text.into());
+    }
     match Validation::of(redfish::parse(node.id, &node.driver_info.to_map())) {
         Validation::Good => ramdisk(node, provided, is_rescue),
         bad @ Validation::Bad(_) => bad,
@@ -256,12 +262,12 @@ fn iso(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation {
 /// and a ramdisk (Ironic `deploy_utils.check_for_missing_params`).
 fn ramdisk(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation {
     if let Some((key, url)) = named_medium(node, is_rescue) {
-        let is_web = url.starts_with("http://") || url.starts_with("https://");
         let text = format!(
-            "driver_info/{key} of node {} must be the URL of an ISO image that the BMC can reach.",
+            "driver_info/{key} of node {} must be the http://, https:// or file:// URL of an ISO \
+             image, or its id in Glance.",
             node.id
         );
-        return if is_web {
+        return if is_web_url(&url) || is_file_url(&url) || glance_id(&url).is_some() {
             Validation::Good
         } else {
             Validation::Bad(text.into())
@@ -291,29 +297,19 @@ fn ramdisk(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation
     }
 }
 
-/// Validates the `ramdisk` deploy interface, which needs the URL of an ISO image and a boot
-/// interface that can boot it.
-fn live_medium(node: &NodeRecord) -> Validation {
-    let info = node.instance_info.to_map();
-    let medium = info.get("boot_iso").and_then(Value::as_str);
-    let is_web =
-        medium.is_some_and(|url| url.starts_with("http://") || url.starts_with("https://"));
-    let reason = if !is_web {
-        "\"boot_iso\", the URL of an ISO image that the BMC can reach, must be provided in instance_info"
-    } else if !boots_iso(node) {
-        "The deploy interface 'ramdisk' needs the boot interface redfish-virtual-media or redfish-https"
-    } else {
+/// Validates the deploy interface `bootc`.
+fn container(node: &NodeRecord) -> Validation {
+    let source = node.instance_info.to_map().remove("image_source");
+    let source = source.as_ref().and_then(Value::as_str);
+    if source.is_some_and(|source| source.starts_with("oci://")) {
         return Validation::Good;
-    };
-    Validation::Bad(format!("{reason} for node {}", node.id).into())
-}
-
-/// Returns the id of the Glance image that `source` names, if any. The id is either the whole text,
-/// as Nova writes it, or comes after `glance://`.
-#[must_use]
-pub fn glance_id(source: &str) -> Option<Uuid> {
-    let id = source.strip_prefix("glance://").unwrap_or(source);
-    Uuid::parse_str(id.trim()).ok()
+    }
+    let text = format!(
+        "\"image_source\", the oci:// address of a bootable container, must be provided in \
+         instance_info for node {}",
+        node.id
+    );
+    Validation::Bad(text.into())
 }
 
 /// Validates the image settings without contacting any service (Ironic `deploy_utils.py` and
@@ -333,7 +329,7 @@ fn image(node: &NodeRecord, provided: Provided) -> Validation {
             return Validation::Bad(text.into());
         }
         Some(source)
-            if (source.starts_with("http://") || source.starts_with("https://"))
+            if is_web_url(source)
                 && !has("image_checksum")
                 && !(has("image_os_hash_algo") && has("image_os_hash_value")) =>
         {

@@ -51,7 +51,7 @@ pub enum AgentCall {
         /// The [`AgentSteps::version`] that the agent returned when it listed its steps.
         version: Json,
     },
-    /// Flush cached writes to the disks, and make the disk with the new image bootable.
+    /// Flush cached writes to the disks, and make the disk bootable if that is still needed.
     FinishDisk,
     /// Shut down the agent's API. This is for a machine that stays powered on while it is connected
     /// to the networks of its instance. It is not an error if the agent is gone already.

@@ -17,6 +17,14 @@ pub enum ProvisionCall {
     Agent(AgentCall),
     /// Make the instance's image ready for the deployment, before anything is done to the machine.
     PrepareImage,
+    /// Fetch the files that `instance_info` names for a live instance, or only check that they
+    /// exist if conductors are not going to serve them.
+    PrepareLive {
+        /// Whether conductors are going to serve the files.
+        is_served: bool,
+    },
+    /// Fetch the files with the deploy agent, before the machine is stopped to boot them.
+    PrepareRamdisk,
     /// Connect the machine to other networks, and to the volumes of its instance.
     Connect(Network),
     /// Return the physical networks in which this VIF can be used, if the tenant may use it.
@@ -34,7 +42,8 @@ impl ProvisionCall {
     pub const fn operation(&self) -> &'static str {
         match self {
             Self::Agent(call) => call.operation(),
-            Self::PrepareImage => "prepare image",
+            Self::PrepareImage | Self::PrepareLive { .. } => "prepare image",
+            Self::PrepareRamdisk => "prepare ramdisk",
             Self::Connect(_) => "connect to networks",
             Self::FindVif(_) => "look up a VIF",
             Self::PrepareFirmware(_) => "fetch and check firmware",

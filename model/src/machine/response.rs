@@ -87,6 +87,10 @@ pub enum CallResponse {
     /// Response to `ReadFirmwareInventory`.
     #[serde(serialize_with = "Since::<3>::variant")]
     FirmwareInventory(Box<FirmwareInventory>),
+    /// Response to `RunStep` with `deploy.write_image`: the step was not started, because the image
+    /// is a bootable container and the deploy interface is `autodetect`.
+    #[serde(serialize_with = "Since::<3>::unit_variant")]
+    Container,
 }
 
 impl CallResponse {

@@ -13,6 +13,7 @@ pub mod inspected;
 pub mod intent;
 pub mod jobs;
 pub mod kept;
+pub mod live;
 pub mod logins;
 mod onsets;
 pub mod power;

@@ -87,6 +87,12 @@ pub fn is_live(node: &NodeRecord) -> bool {
     node.interfaces.deploy == DeployInterface::Ramdisk || boots_from_volume(node)
 }
 
+/// Whether the instance needs an iPXE script each time its machine starts.
+#[must_use]
+pub fn instance_boots_from_network(node: &NodeRecord) -> bool {
+    is_live(node) && BootMethod::of(node) == Some(BootMethod::Network)
+}
+
 /// Whether the machine could still be running a ramdisk: one was booted, and baton has not shut it
 /// down yet.
 pub fn is_left(node: &NodeRecord) -> bool {
@@ -141,7 +147,16 @@ pub fn own_medium(node: &NodeRecord) -> Option<String> {
     named_medium(node, is_rescued(node)).map(|(_, url)| url)
 }
 
-/// Whether an address is that of an ISO image which baton has made: `…/NODE/TOKEN/boot.iso`.
+/// Returns `driver_info/external_http_url`, the URL at which this node's BMC reaches conductors.
+#[must_use]
+pub fn external_url(node: &NodeRecord) -> Option<String> {
+    let url = node.driver_info.to_map().remove("external_http_url")?;
+    let url = url.as_str()?.trim().trim_end_matches('/');
+    (!url.is_empty()).then(|| url.to_owned())
+}
+
+/// Whether an address is that of an ISO image with the deploy agent which baton serves:
+/// `…/NODE/TOKEN/boot.iso`.
 #[must_use]
 pub fn is_medium_url(url: &str) -> bool {
     let node = url
@@ -205,7 +220,7 @@ fn text(info: &Map<String, Value>, key: &str) -> Option<Box<str>> {
     info.get(key)?.as_str().map(Into::into)
 }
 
-fn secret(randomness: &[u64]) -> String {
+pub(super) fn secret(randomness: &[u64]) -> String {
     randomness
         .iter()
         .map(|bits| format!("{bits:016x}"))

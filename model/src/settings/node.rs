@@ -56,6 +56,10 @@ pub struct NodeSettings {
     pub limits: Limits,
     /// Where machines and their BMCs fetch files from this conductor; `None` if they cannot.
     pub files_url: Option<Box<str>>,
+    /// `[deploy]external_http_url`, which replaces `files_url` for BMCs.
+    pub external_url: Option<Box<str>>,
+    /// Whether conductors also serve those ISO images that a BMC could fetch from their own URLs.
+    pub serves_isos: bool,
     /// The services and defaults that the configuration provides.
     pub provided: Provided,
     /// `fast_track`: leave the deploy agent running after cleaning and inspection, and use it again
@@ -229,6 +233,8 @@ impl Default for NodeSettings {
             boot_tries: BootTries::default(),
             limits: Limits::default(),
             files_url: None,
+            external_url: None,
+            serves_isos: false,
             provided: Provided::default(),
             fast_track: None,
             pauses: true,

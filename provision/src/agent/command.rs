@@ -4,6 +4,8 @@
 //! (`ironic_python_agent/extensions/*.py`).
 
 use crate::image::AgentImage;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use baton_model::json::Json;
 use baton_model::machine::{BootMode, Flow};
 use baton_model::secret::Secret;
@@ -229,5 +231,33 @@ impl WriteImage {
         args.insert("image_info".to_owned(), image_info);
         args.insert("configdrive".to_owned(), json!(self.config_drive));
         Json::from_map(&args)
+    }
+}
+
+/// The arguments of the step `deploy.execute_bootc_install`. The agent pulls the container itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InstallContainer {
+    /// The `oci://` address of the container.
+    pub source: Box<str>,
+    /// The login at the registry: `user:password` in base64, as in containers-auth.json(5).
+    pub login: Option<Secret<String>>,
+    /// Where the agent fetches the config drive.
+    pub config_drive: Option<Box<str>>,
+}
+
+impl InstallContainer {
+    /// The `args` of the step.
+    #[must_use]
+    pub fn args(&self) -> Json {
+        // The agent decodes the secret once, and writes the result into the credentials file.
+        let secret = self
+            .login
+            .as_ref()
+            .map(|login| STANDARD.encode(login.expose()));
+        Json::from_map(&Map::from_iter([
+            ("image_source".to_owned(), json!(self.source)),
+            ("configdrive".to_owned(), json!(self.config_drive)),
+            ("oci_pull_secret".to_owned(), json!(secret)),
+        ]))
     }
 }

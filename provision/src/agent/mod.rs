@@ -11,7 +11,7 @@ mod error;
 mod report;
 mod tls;
 
-pub use command::{Command, NodeDocument, WriteImage};
+pub use command::{Command, InstallContainer, NodeDocument, WriteImage};
 pub use error::{AgentError, AgentErrorKind};
 pub use report::{CommandFailure, CommandReport, CommandState};
 

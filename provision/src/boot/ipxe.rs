@@ -89,6 +89,16 @@ fn set(name: &str, value: &str) -> String {
     }
 }
 
+/// Returns the script that boots the ISO image at `url`, which iPXE presents as a CD drive. If that
+/// fails, the machine reboots, because the local disk does not belong to the instance.
+pub(crate) fn iso_script(url: &str) -> String {
+    format!(
+        "#!ipxe\nimgfree\n{}sanboot --no-describe ${{iso:string}} ||\n\
+         echo Could not boot the ISO image; rebooting\nsleep 10\nreboot\n",
+        set("iso", url)
+    )
+}
+
 /// Returns the script that attaches all `volumes` and boots from the first. The booted operating
 /// system finds all of them in the iSCSI Boot Firmware Table (iBFT).
 pub(crate) fn volume_script(initiator: &str, volumes: &[Iscsi]) -> String {

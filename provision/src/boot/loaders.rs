@@ -2,10 +2,14 @@
 //!
 //! Both are read from the conductor's host, either from the configured paths or from where Linux
 //! distributions install them. The EFI system partition is either built here from GRUB (and shim,
-//! if available), or is an image that the operator made for Ironic.
+//! if available), or is an image that the operator made for Ironic. Such an image can also be on a
+//! web server.
 
+use super::BootFile;
 use super::fat::{self, Entry};
+use baton_config::Config;
 use bytes::Bytes;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
@@ -67,7 +71,33 @@ const CHAIN_CONFIG: &str =
 #[derive(Clone, Debug)]
 pub struct Loaders {
     pub(super) isolinux: Option<Isolinux>,
-    pub(super) esp: Option<Bytes>,
+    esp: Option<Esp>,
+    esp_by_arch: BTreeMap<String, Esp>,
+    /// `[DEFAULT]grub_config_path`
+    pub(super) grub_config_path: Box<str>,
+    /// The content of `[agent]api_ca_file`.
+    pub(super) agent_ca: Option<Bytes>,
+}
+
+/// An image of an EFI system partition.
+#[derive(Clone, Debug)]
+pub(super) enum Esp {
+    /// It was read or built when the conductor started.
+    Read(Bytes),
+    /// It is fetched like a kernel.
+    Remote(BootFile),
+}
+
+impl Esp {
+    /// `location` is a path or a URL.
+    fn open(option: &str, location: &Path) -> Result<Self, String> {
+        let file = location.to_str().map(BootFile::parse);
+        match file {
+            Some(Ok(BootFile::File(path))) => read(option, &path).map(Self::Read),
+            Some(Ok(file)) => Ok(Self::Remote(file)),
+            Some(Err(_)) | None => read(option, location).map(Self::Read),
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -78,33 +108,66 @@ pub(super) struct Isolinux {
 
 impl Loaders {
     /// Reads the loaders. Virtual media can boot only in the modes for which a loader is found.
-    /// `bootloader` is `[conductor]bootloader`, an image of an EFI system partition. For `None`,
-    /// and for ISOLINUX, the paths of the distributions are searched.
+    /// ISOLINUX is searched in the paths of the distributions, and so is GRUB if no `bootloader` is
+    /// configured.
     ///
     /// # Errors
-    /// A configured file cannot be used.
-    pub fn read(bootloader: Option<&Path>) -> Result<Self, String> {
+    /// A configured file or path cannot be used.
+    pub fn read(config: &Config) -> Result<Self, String> {
         let mut usual = ISOLINUX.iter();
         let isolinux = usual.find_map(|(loader, module)| isolinux(loader, module));
-        let esp = match bootloader {
-            Some(path) => Some(read(path)?),
-            None => GRUB.iter().find_map(|(grub, shim)| esp(grub, *shim)),
+        let esp = match &config.conductor.bootloader {
+            Some(location) => Some(Esp::open("[conductor]bootloader", location)?),
+            None => GRUB
+                .iter()
+                .find_map(|(grub, shim)| esp(grub, *shim))
+                .map(Esp::Read),
         };
-        Ok(Self { isolinux, esp })
+        let mut esp_by_arch = BTreeMap::new();
+        for (arch, location) in &config.conductor.bootloader_by_arch {
+            let esp = Esp::open("[conductor]bootloader_by_arch", Path::new(location))?;
+            esp_by_arch.insert(arch.clone(), esp);
+        }
+        let grub_config_path = config.default.grub_config_path.trim_start_matches('/');
+        if grub_config_path
+            .split('/')
+            .any(|name| matches!(name, "" | "." | ".."))
+        {
+            return Err("[DEFAULT]grub_config_path must be a path like EFI/BOOT/grub.cfg".into());
+        }
+        let agent_ca = config.agent.api_ca_file.as_deref();
+        let agent_ca = agent_ca.map(|path| read("[agent]api_ca_file", path));
+        Ok(Self {
+            isolinux,
+            esp,
+            esp_by_arch,
+            grub_config_path: grub_config_path.into(),
+            agent_ca: agent_ca.transpose()?,
+        })
+    }
+
+    /// Returns the EFI system partition for machines with this `cpu_arch`.
+    pub(super) fn esp(&self, cpu_arch: Option<&str>) -> Option<&Esp> {
+        let of_arch = cpu_arch.and_then(|arch| self.esp_by_arch.get(arch));
+        of_arch.or(self.esp.as_ref())
     }
 }
 
 fn isolinux(loader: &str, module: &str) -> Option<Isolinux> {
     Some(Isolinux {
-        loader: read(Path::new(loader)).ok()?,
-        module: read(Path::new(module)).ok()?,
+        loader: read_usual(loader)?,
+        module: read_usual(module)?,
     })
+}
+
+/// Reads a file that a distribution may have installed.
+fn read_usual(path: &str) -> Option<Bytes> {
+    read("", Path::new(path)).ok()
 }
 
 /// Builds an EFI system partition with this GRUB.
 fn esp(grub: &str, shim: Option<&str>) -> Option<Bytes> {
-    let grub = read(Path::new(grub)).ok()?;
-    let shim = shim.and_then(|shim| read(Path::new(shim)).ok());
+    let (grub, shim) = (read_usual(grub)?, shim.and_then(read_usual));
     let go_on = Entry::File("GRUB.CFG", CHAIN_CONFIG.as_bytes());
     let files = match &shim {
         // The firmware starts shim, and shim starts the file named `GRUBX64.EFI`.
@@ -119,8 +182,8 @@ fn esp(grub: &str, shim: Option<&str>) -> Option<Bytes> {
     fat::write(&root).map(Bytes::from)
 }
 
-fn read(path: &Path) -> Result<Bytes, String> {
-    let wrong = |reason: &str| format!("boot loader {}: {reason}", path.display());
+fn read(option: &str, path: &Path) -> Result<Bytes, String> {
+    let wrong = |reason: &str| format!("{option}: {}: {reason}", path.display());
     let metadata = fs::metadata(path).map_err(|error| wrong(&error.to_string()))?;
     if !metadata.is_file() || metadata.len() > LOADER_BYTES_MAX {
         return Err(wrong("not a file of a sensible size"));

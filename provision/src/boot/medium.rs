@@ -17,6 +17,10 @@ const LABEL: &str = "VMEDIA_BOOT_ISO";
 /// agent look for it (Ironic `images.py`, `_label`).
 const CONFIG_LABEL: &str = "config-2";
 const NETWORK_DATA: &str = "openstack/latest/network_data.json";
+/// The agent copies these two folders from the medium to its ramdisk
+/// (`ironic_python_agent/utils.py`, `_copy_config_from`).
+const AGENT_CA: &str = "etc/ironic-python-agent/ironic.crt";
+const AGENT_TLS_CONFIG: &str = "etc/ironic-python-agent.d/ironic-tls.conf";
 const ISOLINUX: &str = "isolinux/isolinux.bin";
 const ESP: &str = "boot/grub/efiboot.img";
 /// The paths at which GRUB looks for its configuration. In this order, they are for the GRUB builds
@@ -34,11 +38,12 @@ const PADDING: u32 = 150;
 /// Assembles the ISO image from its files. The error is a message for the user.
 pub(super) fn build(
     loaders: &Loaders,
+    esp: Option<Content>,
     kernel: Arc<Stored>,
     ramdisk: Arc<Stored>,
     parameters: &Parameters,
 ) -> Result<Extents, String> {
-    if loaders.isolinux.is_none() && loaders.esp.is_none() {
+    if loaders.isolinux.is_none() && esp.is_none() {
         return Err("this conductor has no boot loader; install isolinux and grub-efi-amd64-bin (Debian), or syslinux and \
              grub2-efi-x64-cdboot (Fedora), or set `[conductor]bootloader`, and restart it"
             .to_owned());
@@ -67,17 +72,25 @@ pub(super) fn build(
         add("isolinux/ldlinux.c32", isolinux.module.clone().into());
         add("isolinux/isolinux.cfg", config.into_bytes().into());
     }
-    if let Some(esp) = &loaders.esp {
+    if let Some(esp) = &esp {
         let config = format!(
             "search --no-floppy --set=root --label {label}\nlinux /vmlinuz {} --\ninitrd /initrd\nboot\n",
             escaped(&line)
         );
-        add(ESP, esp.clone().into());
-        for path in GRUB_CONFIGS {
+        add(ESP, esp.clone());
+        let configured = &*loaders.grub_config_path;
+        let usual = GRUB_CONFIGS.into_iter();
+        let usual = usual.filter(|path| !path.eq_ignore_ascii_case(configured));
+        for path in usual.chain([configured]) {
             add(path, config.clone().into_bytes().into());
         }
         // Debian's GRUB identifies the CD by this file.
         add(".disk/info", b"baton\n".to_vec().into());
+    }
+    if let (Some(authorities), Some(_)) = (&loaders.agent_ca, &parameters.api_url) {
+        let config = format!("[DEFAULT]\ncafile = /{AGENT_CA}\n");
+        add(AGENT_CA, authorities.clone().into());
+        add(AGENT_TLS_CONFIG, config.into_bytes().into());
     }
     add("vmlinuz", Content::Stored(kernel));
     add("initrd", Content::Stored(ramdisk));
@@ -86,7 +99,7 @@ pub(super) fn build(
         files,
         boot: Some(BootFiles {
             bios: loaders.isolinux.is_some().then_some(ISOLINUX),
-            uefi: loaders.esp.is_some().then_some(ESP),
+            uefi: esp.is_some().then_some(ESP),
         }),
         padding: PADDING,
     };

@@ -1,4 +1,5 @@
-//! Boot files for the ramdisk with the agent, served as a virtual CD (a "medium") or over iPXE.
+//! Boot files of the deploy agent and of live instances, served as a virtual CD (a "medium") or
+//! over iPXE.
 //!
 //! Each version of a kernel or ramdisk is downloaded once per conductor into the store, the
 //! conductor's file cache on disk, regardless of how many machines boot it. A medium refers to the
@@ -13,18 +14,22 @@ mod parameters;
 pub use loaders::Loaders;
 pub use parameters::Parameters;
 
-pub(crate) use ipxe::{FIRST as FIRST_SCRIPT, NOTHING as NOTHING_TO_BOOT, volume_script};
+pub(crate) use ipxe::{
+    FIRST as FIRST_SCRIPT, NOTHING as NOTHING_TO_BOOT, iso_script, volume_script,
+};
 
 use crate::background;
 use crate::flight::Flights;
 use crate::image::{Images, local};
-use crate::iso::Extents;
+use crate::iso::{Content, Extents};
 use crate::signing::sha256_hex;
 use crate::store::{Coding, Draft, Label, Store, Stored};
 use crate::web::{Download, Web, WebAddress, WebError, refetch};
-use baton_model::hardware::glance_id;
+use baton_model::ids::glance_id;
+use baton_model::node::ramdisk::BootMethod;
 use baton_model::port::BoxFuture;
 use data_encoding::HEXLOWER;
+use loaders::Esp;
 use sha2::{Digest as _, Sha256};
 use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
@@ -34,10 +39,13 @@ use uuid::Uuid;
 /// Maximum size of a kernel or ramdisk. Ramdisks have 70 to 600 MiB, and a machine needs twice a
 /// ramdisk's size in memory.
 const FILE_BYTES_MAX: u64 = 2 << 30;
+/// Maximum size of an ISO image: twice that of the largest installation DVDs of Linux
+/// distributions.
+const ISO_BYTES_MAX: u64 = 24 << 30;
 /// Size of the copy buffer.
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// A kernel or ramdisk, as `driver_info` or the configuration names it.
+/// A kernel, ramdisk or ISO image, as a node or the configuration names it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BootFile {
     /// On a web server.
@@ -48,13 +56,20 @@ pub enum BootFile {
     Glance(Uuid),
 }
 
-/// A ramdisk and its kernel.
+/// What a machine boots.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RamdiskFiles {
-    /// `deploy_kernel` or `rescue_kernel`.
-    pub kernel: BootFile,
-    /// `deploy_ramdisk` or `rescue_ramdisk`.
-    pub ramdisk: BootFile,
+pub enum BootImage {
+    /// An ISO image that is served unchanged.
+    Iso(BootFile),
+    /// A kernel with its ramdisk.
+    Kernel {
+        /// The kernel.
+        kernel: BootFile,
+        /// The ramdisk.
+        ramdisk: BootFile,
+        /// `cpu_arch` of the node, which selects the boot loader of a medium.
+        cpu_arch: Option<Box<str>>,
+    },
 }
 
 /// A failure to prepare boot files.
@@ -114,6 +129,7 @@ pub struct BootPreparer {
     store: Arc<Store>,
     loaders: Loaders,
     allowed_paths: Arc<[PathBuf]>,
+    bytes_max: u64,
     flights: Arc<Flights<BootFile, Result<Arc<Stored>, BootError>>>,
 }
 
@@ -134,6 +150,7 @@ impl BootPreparer {
             store,
             loaders,
             allowed_paths: allowed_paths.into(),
+            bytes_max: FILE_BYTES_MAX,
             flights: Arc::default(),
         }
     }
@@ -148,29 +165,75 @@ impl BootPreparer {
         self.flights.join(file.clone(), begin).await
     }
 
-    /// Builds a boot medium.
+    /// Builds a boot medium, or fetches the ISO image that serves as one.
     pub(crate) async fn medium(
         &self,
-        ramdisk: &RamdiskFiles,
+        image: &BootImage,
         parameters: &Parameters,
     ) -> Result<Extents, BootError> {
-        let (kernel, initrd) =
-            tokio::join!(self.file(&ramdisk.kernel), self.file(&ramdisk.ramdisk));
-        medium::build(&self.loaders, kernel?, initrd?, parameters)
+        let (kernel, ramdisk, cpu_arch) = match image {
+            BootImage::Iso(iso) => {
+                let mut for_isos = self.clone();
+                for_isos.bytes_max = ISO_BYTES_MAX;
+                return Ok(Extents::of(Content::Stored(for_isos.file(iso).await?)));
+            }
+            BootImage::Kernel {
+                kernel,
+                ramdisk,
+                cpu_arch,
+            } => (kernel, ramdisk, cpu_arch),
+        };
+        let esp = match self.loaders.esp(cpu_arch.as_deref()) {
+            Some(Esp::Read(bytes)) => Some(bytes.clone().into()),
+            Some(Esp::Remote(file)) => Some(Content::Stored(self.file(file).await?)),
+            None => None,
+        };
+        let (kernel, ramdisk) = tokio::join!(self.file(kernel), self.file(ramdisk));
+        medium::build(&self.loaders, esp, kernel?, ramdisk?, parameters)
             .map_err(|reason| BootError::Medium(reason.into()))
     }
 
-    /// Returns the iPXE script that boots the kernel and ramdisk in `folder`.
-    pub(crate) fn script(folder: &str, parameters: &Parameters) -> Result<String, BootError> {
-        ipxe::script(folder, parameters).map_err(|reason| BootError::Medium(reason.into()))
+    /// Fetches all files of `image`, and checks that a machine could boot them by this `method`.
+    pub(crate) async fn prepare(
+        &self,
+        image: &BootImage,
+        parameters: &Parameters,
+        method: Option<BootMethod>,
+    ) -> Result<(), BootError> {
+        match (image, method) {
+            (
+                BootImage::Kernel {
+                    kernel, ramdisk, ..
+                },
+                Some(BootMethod::Network),
+            ) => {
+                Self::script("", image, parameters)?;
+                tokio::try_join!(self.file(kernel), self.file(ramdisk)).map(drop)
+            }
+            _ => self.medium(image, parameters).await.map(drop),
+        }
+    }
+
+    /// Returns the iPXE script that boots the files of `image` from `folder`.
+    pub(crate) fn script(
+        folder: &str,
+        image: &BootImage,
+        parameters: &Parameters,
+    ) -> Result<String, BootError> {
+        match image {
+            BootImage::Iso(_) => Ok(iso_script(&format!("{folder}/live.iso"))),
+            BootImage::Kernel { .. } => {
+                ipxe::script(folder, parameters).map_err(|reason| BootError::Medium(reason.into()))
+            }
+        }
     }
 
     async fn fetch(&self, file: &BootFile) -> Result<Arc<Stored>, BootError> {
-        let store = Arc::clone(&self.store);
+        let (store, max) = (Arc::clone(&self.store), self.bytes_max);
         let (web, address, known) = match file {
             BootFile::File(path) => {
                 let (path, allowed) = (path.clone(), Arc::clone(&self.allowed_paths));
-                let taken = background::run(move || take_file(&store, &path, &allowed)).await;
+                let taken = background::run(move || take_file(&store, &path, &allowed, max)).await;
                 return taken.map_err(|error| BootError::Medium(error.to_string().into()))?;
             }
             BootFile::Web(address) => (self.web.clone(), address.clone(), None),
@@ -207,9 +270,12 @@ impl BootPreparer {
         {
             return Ok(stored);
         }
-        let name = address.to_string();
+        let (name, max) = (address.to_string(), self.bytes_max);
+        if download.length.is_some_and(|bytes| bytes > max) {
+            return Err(BootError::file(name, wrong_size(max)));
+        }
         download
-            .read_blocking(move |source| keep(&store, &name, key, source))
+            .read_blocking(move |source| keep(&store, &name, key, source, max))
             .await
     }
 }
@@ -228,6 +294,7 @@ fn take_file(
     store: &Arc<Store>,
     path: &Path,
     allowed: &[PathBuf],
+    bytes_max: u64,
 ) -> Result<Arc<Stored>, BootError> {
     let name = path.display().to_string();
     let file = local::open(path, allowed).map_err(|reason| BootError::file(&name, reason))?;
@@ -235,8 +302,12 @@ fn take_file(
     let key: Box<str> = format!("boot-{}", sha256_hex(identity)).into();
     match store.get(&key) {
         Some(stored) => Ok(stored),
-        None => keep(store, &name, key, file),
+        None => keep(store, &name, key, file, bytes_max),
     }
+}
+
+fn wrong_size(bytes_max: u64) -> String {
+    format!("it must have between 1 byte and {} GiB", bytes_max >> 30)
 }
 
 /// Copies a file into the store.
@@ -245,10 +316,11 @@ fn keep(
     name: &str,
     key: Box<str>,
     source: impl Read,
+    bytes_max: u64,
 ) -> Result<Arc<Stored>, BootError> {
     let copy = || -> io::Result<Arc<Stored>> {
         let mut draft: Draft = store.draft()?;
-        let mut source = source.take(FILE_BYTES_MAX + 1);
+        let mut source = source.take(bytes_max + 1);
         let (mut sha256, mut bytes) = (Sha256::new(), 0);
         let mut piece = vec![0; BUFFER_BYTES];
         loop {
@@ -260,10 +332,8 @@ fn keep(
             sha256.update(&piece[..count]);
             draft.write_all(&piece[..count])?;
         }
-        if bytes == 0 || bytes > FILE_BYTES_MAX {
-            return Err(io::Error::other(
-                "a kernel, ramdisk or firmware file has between 1 byte and 2 GiB",
-            ));
+        if bytes == 0 || bytes > bytes_max {
+            return Err(io::Error::other(wrong_size(bytes_max)));
         }
         draft.keep(Label {
             key,

@@ -13,7 +13,7 @@ use baton_model::machine::{BootMode, Flow, Network, ProvisionError, Tenant};
 use baton_model::node::boot::{loads_ipxe_over_http, wanted_mode};
 use baton_model::node::intent::{IntentKind, Rewiring};
 use baton_model::node::provision::ProvisionState;
-use baton_model::node::ramdisk::{BootMethod, boots_from_volume};
+use baton_model::node::ramdisk::{BootMethod, instance_boots_from_network};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::vif::{ports_and_groups, vif_of};
 use baton_model::object::{Kind, Object};
@@ -159,7 +159,7 @@ impl Neutron {
         let flow = Flow::of(node.provision_state);
         let is_flat = node.interfaces.network == NetworkInterface::Flat;
         let (has_instance, boots) = match wanted {
-            Network::Instance => (true, boots_from_volume(node)),
+            Network::Instance => (true, instance_boots_from_network(node)),
             // With the `flat` network interface, the ramdisk uses the instance's Neutron ports
             // during deployment, servicing and rescue (Ironic `network/flat.py`).
             Network::Ramdisk => (

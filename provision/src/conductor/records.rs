@@ -4,9 +4,10 @@
 //! An `Attempt` describes the files for one boot of the agent's ramdisk. The URLs of these files
 //! contain a key, a token that grants access to the files.
 
-use super::{document, volumes};
+use super::ramdisks::Ramdisks;
+use super::{document, live, volumes};
 use crate::agent::NodeDocument;
-use crate::boot::{BootFile, Parameters, RamdiskFiles};
+use crate::boot::Parameters;
 use crate::config_drive::ConfigDrive;
 use crate::image::ImageRules;
 use crate::serve::{Attempt, Attempts};
@@ -17,13 +18,14 @@ use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::machine::{FirmwareFile, FirmwareSource, Flow};
 use baton_model::node::jobs;
+use baton_model::node::live::Served;
 use baton_model::node::provision::ProvisionState;
-use baton_model::node::ramdisk::{BootMethod, Ramdisk, is_rescued, own_medium};
+use baton_model::node::ramdisk::{BootMethod, Ramdisk, boots_iso};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::port::BoxFuture;
 use baton_model::port::volume::Volumes;
-use baton_model::secret::Secret;
+use baton_model::secret::{Secret, is_same};
 use baton_model::state::StateView;
 use data_encoding::HEXLOWER;
 use serde_json::Value;
@@ -39,10 +41,11 @@ const DISCOVERY: &str = "discovery";
 pub(super) struct Options {
     pub(super) files_url: Box<str>,
     pub(super) append: Box<str>,
-    /// The default kernel. `kernel` and `ramdisk` apply to nodes that do not name their own in
-    /// `driver_info`.
-    pub(super) kernel: Option<BootFile>,
-    pub(super) ramdisk: Option<BootFile>,
+    pub(super) external_callback_url: Option<Box<str>>,
+    pub(super) external_http_url: Option<Box<str>>,
+    pub(super) ramdisks: Ramdisks,
+    /// Whether the deploy interface `autodetect` may select `bootc`.
+    pub(super) detects_bootc: bool,
     /// Further kernel parameters for inspection and discovery.
     pub(super) inspection_append: Box<str>,
     /// Whether machines without a node boot the agent for discovery.
@@ -50,6 +53,23 @@ pub(super) struct Options {
     pub(super) rules: ImageRules,
     pub(super) collect: CollectLogs,
     pub(super) deploy: DeploySection,
+}
+
+impl Options {
+    /// Returns the URL at which the node's agent calls the API.
+    fn api_url(&self, node: &NodeRecord) -> &str {
+        let external = self.external_callback_url.as_deref();
+        external
+            .filter(|_| boots_iso(node))
+            .unwrap_or(&self.files_url)
+    }
+
+    /// Returns the URL from which the node's agent fetches images and config drives.
+    pub(super) fn agent_files_url(&self, node: &NodeRecord) -> &str {
+        let is_external = boots_iso(node) && self.external_callback_url.is_some();
+        let external = self.external_http_url.as_deref();
+        external.filter(|_| is_external).unwrap_or(&self.files_url)
+    }
 }
 
 /// A view of the records that provides the boot and deployment data of machines.
@@ -84,26 +104,6 @@ impl Records {
             node.provision_state,
             ProvisionState::Inspecting | ProvisionState::InspectWait
         );
-        let text = |key: &str| info.get(key).and_then(Value::as_str);
-        // The deploy ramdisk can also rescue, so a separate rescue ramdisk is optional.
-        let file = |what: &str, default: &Option<BootFile>| {
-            let rescue = format!("rescue_{what}");
-            let key = if is_rescued(node) && text(&rescue).is_some() {
-                rescue
-            } else {
-                format!("deploy_{what}")
-            };
-            match (text(&key), default) {
-                (None, Some(default)) => Ok(default.clone()),
-                // If the node boots an operator's own ISO image, the image's URL serves as a
-                // placeholder. The image contains kernel and ramdisk, so the machine never fetches
-                // them from this conductor.
-                (text, _) => {
-                    BootFile::parse(text.or(own_medium(node).as_deref()).unwrap_or_default())
-                        .map_err(|reason| format!("driver_info/{key}: {reason}"))
-                }
-            }
-        };
         let (ramdisk, level) = (Ramdisk::of(node), self.state.read().level());
         let append = info.get("kernel_append_params").and_then(Value::as_str);
         let append = append.map(|text| text.replace("%default%", &self.options.append));
@@ -114,23 +114,20 @@ impl Records {
         let drive = node.instance_info.to_map().remove("configdrive");
         let drive = drive.filter(|drive| !drive.is_null());
         let token = ramdisk.as_ref().and_then(|it| it.token_for_medium(node));
+        let api_url = self.options.api_url(node);
         Ok(Attempt {
             node: node.id,
             name: node.name.clone(),
             key: ramdisk.as_ref().map_or("", Ramdisk::files_token).into(),
             agent_keys: agent_keys(node, level),
-            ramdisk: RamdiskFiles {
-                kernel: file("kernel", &self.options.kernel)?,
-                ramdisk: file("ramdisk", &self.options.ramdisk)?,
-            },
+            image: self.options.ramdisks.of(node)?,
             parameters: Parameters {
                 append: append.into(),
-                api_url: self.options.files_url.clone(),
+                api_url: Some(api_url.into()),
                 // Put the node's UUID into the URL, because the node possibly has no ports yet, and
                 // then cannot be found by MAC address.
                 inspection_url: is_inspection.then(|| {
-                    let url = &self.options.files_url;
-                    format!("{url}/v1/continue_inspection?node_uuid={}", node.id).into()
+                    format!("{api_url}/v1/continue_inspection?node_uuid={}", node.id).into()
                 }),
                 token: token.map(|token| Secret::new(token.into())),
                 network_data: network_data(node),
@@ -152,13 +149,10 @@ impl Records {
             name: None,
             key: DISCOVERY.into(),
             agent_keys: Vec::new(),
-            ramdisk: RamdiskFiles {
-                kernel: options.kernel.clone()?,
-                ramdisk: options.ramdisk.clone()?,
-            },
+            image: options.ramdisks.for_discovery()?,
             parameters: Parameters {
                 append: format!("{} {}", options.append, options.inspection_append).into(),
-                api_url: url.clone(),
+                api_url: Some(url.clone()),
                 inspection_url: Some(format!("{url}/v1/continue_inspection").into()),
                 token: None,
                 network_data: Json::EMPTY,
@@ -213,21 +207,31 @@ impl Attempts for Records {
         jobs::offered(&node, key)
     }
 
-    fn volume_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>> {
-        let node = self.node_of(macs);
+    fn instance_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>> {
+        use ProvisionState::{Deploying, Servicing, Unrescuing};
+        let node = self.node_of(macs).filter(|node| {
+            let state = node.provision_state;
+            state.is_deployed() || matches!(state, Deploying | Servicing | Unrescuing)
+        });
         Box::pin(async move {
             let node = node?;
-            volumes::script(self.cinder(&node), &self.state, &node).await
+            match live::script(&node, &self.options.append) {
+                Some(script) => Some(script),
+                None => volumes::script(self.cinder(&node), &self.state, &node).await,
+            }
         })
     }
 
-    fn find(&self, node: NodeId) -> Option<Attempt> {
+    fn find(&self, node: NodeId, key: &str) -> Option<Attempt> {
         if node.0.is_nil() {
             return self.discovery();
         }
-        self.record(node)
-            .filter(|node| Ramdisk::of(node).is_some_and(|it| !it.files_token().is_empty()))
-            .and_then(|node| self.attempt(&node).ok())
+        let node = self.record(node)?;
+        if let Some(served) = Served::of(&node).filter(|served| is_same(key, &served.token)) {
+            return live::attempt(&node, served, &self.options.append).ok();
+        }
+        Ramdisk::of(&node).filter(|ramdisk| !ramdisk.files_token().is_empty())?;
+        self.attempt(&node).ok()
     }
 
     fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>> {

@@ -3,15 +3,20 @@
 //! no step runs twice, even if another conductor takes over the node.
 
 use super::{Inner, agent};
-use crate::agent::{Agent, Command, CommandFailure, CommandReport, CommandState, WriteImage};
-use crate::image::{Image, ImageRequest};
+use crate::agent::{
+    Agent, Command, CommandFailure, CommandReport, CommandState, InstallContainer, NodeDocument,
+    WriteImage,
+};
+use crate::image::{Image, ImageError, ImageRequest};
 use crate::serve::{Files, Item};
 use baton_config::sections::CollectLogs;
+use baton_model::authority::authors;
+use baton_model::hardware::DeployInterface;
 use baton_model::json::Json;
 use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, ProvisionError};
 use baton_model::node::boot::wanted_mode;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::name_of;
+use baton_model::node::steps::{Progress, name, name_of};
 use serde_json::Value;
 
 /// Maximum number of times that a step is started. A step is started again if it fails to download
@@ -22,6 +27,8 @@ const TRIES_MAX: usize = 3;
 
 /// The step that writes an image.
 const WRITE_IMAGE: &str = "deploy.write_image";
+/// The step that installs a bootable container.
+const INSTALL_CONTAINER: &str = "deploy.execute_bootc_install";
 
 /// The agent's error classes for an incomplete image download. The class depends on what the agent
 /// finds at the conductor's address after the download broke off: no server
@@ -104,8 +111,12 @@ fn tries<'a>(
 /// Whether a step failed to download its image or config drive, for example because the serving
 /// conductor died.
 fn is_download_failure(name: &str, failure: &CommandFailure) -> bool {
-    name == WRITE_IMAGE
-        && (DOWNLOAD_ERRORS.contains(&&*failure.kind) || failure.details.contains(NO_CONFIG_DRIVE))
+    let lacks_drive = failure.details.contains(NO_CONFIG_DRIVE);
+    match name {
+        WRITE_IMAGE => lacks_drive || DOWNLOAD_ERRORS.contains(&&*failure.kind),
+        INSTALL_CONTAINER => lacks_drive,
+        _ => false,
+    }
 }
 
 /// Whether `result` belongs to a step other than `name`. The agent names the step in the result,
@@ -120,6 +131,42 @@ fn is_step(report: &CommandReport) -> bool {
     Flow::ALL
         .iter()
         .any(|flow| *report.name == format!("execute_{}_step", flow.as_str()))
+}
+
+fn with_arguments(step: &Json, arguments: &Json) -> Json {
+    let mut step = step.to_map();
+    step.insert("args".to_owned(), Value::Object(arguments.to_map()));
+    Json::from_map(&step)
+}
+
+/// Whether a user has given the step its arguments.
+fn has_image_source(step: &Json) -> bool {
+    !Value::Object(step.to_map())["args"]["image_source"].is_null()
+}
+
+/// Puts the config drive into the document, where it is masked otherwise. A site's own deploy
+/// steps, such as OpenShift's `install_coreos`, read it from there (Ironic `agent_client.py`,
+/// `execute_deploy_step`).
+fn add_config_drive(document: &mut NodeDocument, node: &NodeRecord) {
+    let mut fields = document.node.to_map();
+    let drive = node.instance_info.to_map().remove("configdrive");
+    if let (Some(drive), Some(info)) = (drive, fields.get_mut("instance_info")) {
+        info["configdrive"] = drive;
+        document.node = Json::from_map(&fields);
+    }
+}
+
+/// Whether the step that has installed the instance also makes the disk bootable.
+fn is_bootable_already(node: &NodeRecord) -> bool {
+    match node.interfaces.deploy {
+        DeployInterface::Bootc | DeployInterface::CustomAgent => true,
+        DeployInterface::Autodetect => {
+            let progress = Progress::of(node, Flow::Deploy);
+            let mut begun = progress.split().0.iter();
+            begun.any(|step| name(step) == INSTALL_CONTAINER)
+        }
+        _ => false,
+    }
 }
 
 /// Returns the boot mode that the BMC reported, or else the requested one.
@@ -179,12 +226,30 @@ impl Inner {
             }
             StepDecision::List => return self.list(node, flow).await.map(CallResponse::Steps),
             StepDecision::Begin => {
-                let step = self.with_arguments(node, step).await?;
+                let mut document = self.records.document(node);
+                let step = match (&*name, &node.interfaces.deploy) {
+                    (WRITE_IMAGE, deploy) if *deploy != DeployInterface::CustomAgent => {
+                        let Some(arguments) = self.write_arguments(node).await? else {
+                            return Ok(CallResponse::Container);
+                        };
+                        with_arguments(&step, &arguments)
+                    }
+                    (INSTALL_CONTAINER, DeployInterface::Bootc | DeployInterface::Autodetect)
+                        if !has_image_source(&step) =>
+                    {
+                        with_arguments(&step, &self.install_arguments(node).await?)
+                    }
+                    _ if flow == Flow::Deploy => {
+                        add_config_drive(&mut document, node);
+                        step
+                    }
+                    _ => step,
+                };
                 let command = Command::ExecuteStep {
                     kind: flow,
                     step,
                     version,
-                    document: self.records.document(node),
+                    document,
                 };
                 return match self.client.run(&agent, &command).await {
                     Ok(_) => Ok(is_running()),
@@ -226,37 +291,74 @@ impl Inner {
         }
     }
 
-    /// Adds the URLs of the image and the config drive to the step `deploy.write_image`.
-    async fn with_arguments(&self, node: &NodeRecord, step: Json) -> Result<Json, ProvisionError> {
-        if name_of(&step) != WRITE_IMAGE {
-            return Ok(step);
-        }
-        let attempt = self
-            .records
-            .attempt(node)
-            .map_err(ProvisionError::permanent)?;
-        let url = &self.records.options.files_url;
-        let address = |item, image: Option<&Image>| {
-            format!("{url}{}", Files::path(&attempt, item, image)).into()
-        };
-        let image = if let Some(image) = self.direct.find(node).await? {
-            image
-        } else {
-            let image = self.images.prepare(node).await?;
-            image.served_at(address(Item::Image, Some(&image)))
+    /// Returns the URL at which the agent fetches the image or the config drive from a conductor.
+    fn url_for_agent(
+        &self,
+        node: &NodeRecord,
+        item: Item,
+        image: Option<&Image>,
+    ) -> Result<Option<Box<str>>, ProvisionError> {
+        let attempt = self.records.attempt(node);
+        let attempt = attempt.map_err(ProvisionError::permanent)?;
+        let url = self.records.options.agent_files_url(node);
+        let exists = item != Item::ConfigDrive || attempt.config_drive.is_some();
+        Ok(exists.then(|| format!("{url}{}", Files::path(&attempt, item, image)).into()))
+    }
+
+    /// Returns the arguments of the step `deploy.write_image`, after fetching the image if a
+    /// conductor serves it. Returns `None` for a container that `autodetect` leaves to `bootc`.
+    pub(super) async fn write_arguments(
+        &self,
+        node: &NodeRecord,
+    ) -> Result<Option<Json>, ProvisionError> {
+        // Conductors below feature level 3 could not take over the installation of a container.
+        let detects_bootc = self.records.options.detects_bootc
+            && node.interfaces.deploy == DeployInterface::Autodetect
+            && self.records.state.read().level() >= 3;
+        let image = match self.direct.find(node).await? {
+            Some(image) => image,
+            None => match self.images.prepare(node).await {
+                Ok(image) => {
+                    let url = self.url_for_agent(node, Item::Image, Some(&image))?;
+                    image.served_at(url.unwrap_or_default())
+                }
+                Err(ImageError::Container { .. }) if detects_bootc => return Ok(None),
+                Err(error) => return Err(error.into()),
+            },
         };
         let write = WriteImage {
             id: node.id.to_string().into(),
             image,
-            config_drive: attempt
-                .config_drive
-                .is_some()
-                .then(|| address(Item::ConfigDrive, None)),
+            config_drive: self.url_for_agent(node, Item::ConfigDrive, None)?,
         };
-        let arguments = write.args(&node.id.to_string());
-        let mut step = step.to_map();
-        step.insert("args".to_owned(), Value::Object(arguments.to_map()));
-        Ok(Json::from_map(&step))
+        Ok(Some(write.args(&node.id.to_string())))
+    }
+
+    /// Returns the arguments of the step `deploy.execute_bootc_install`.
+    pub(super) async fn install_arguments(
+        &self,
+        node: &NodeRecord,
+    ) -> Result<Json, ProvisionError> {
+        if !authors::may_run_container(node) {
+            return Err(ProvisionError::permanent(
+                "a container runs as root in the deploy ramdisk, so only an operator or the owner \
+                 of the node can set one as image_source",
+            ));
+        }
+        let ImageRequest::Registry(image, _) = self.image_request(node)? else {
+            return Err(ProvisionError::permanent(
+                "image_source is not an oci:// address",
+            ));
+        };
+        let source = node.instance_info.to_map().remove("image_source");
+        let source = source.as_ref().and_then(Value::as_str).unwrap_or_default();
+        let login = self.images.registries().login_for_agent(&image, node).await;
+        let install = InstallContainer {
+            source: source.trim().into(),
+            login: login.map_err(ProvisionError::permanent)?,
+            config_drive: self.url_for_agent(node, Item::ConfigDrive, None)?,
+        };
+        Ok(install.args())
     }
 
     /// Makes the written disk bootable, and flushes it.
@@ -301,6 +403,9 @@ impl Inner {
         node: &NodeRecord,
         agent: &Agent,
     ) -> Result<Option<Command>, ProvisionError> {
+        if is_bootable_already(node) {
+            return Ok(None);
+        }
         let mode = boot_mode(node);
         // Ask the agent which partitions it wrote instead of looking up the image again, because
         // the image's name or tag could refer to another image by now.
@@ -477,7 +582,9 @@ mod tests {
         let gone = failed(
             "Can't download the configdrive content for node 7 from 'http://a/b'. Got status code 404",
         );
-        assert_eq!(StepDecision::of(&gone, 0, WRITE_IMAGE), StepDecision::Begin);
+        for step in [WRITE_IMAGE, INSTALL_CONTAINER] {
+            assert_eq!(StepDecision::of(&gone, 0, step), StepDecision::Begin);
+        }
         let other = failed("Config drive for node 7 is not base64 encoded");
         assert_eq!(
             StepDecision::of(&other, 0, WRITE_IMAGE),

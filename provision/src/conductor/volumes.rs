@@ -61,12 +61,9 @@ pub(super) async fn script(
     state: &StateView,
     node: &NodeRecord,
 ) -> Option<Result<String, String>> {
-    use ProvisionState::{Deploying, Servicing, Unrescuing};
-    let starts = node.provision_state.is_deployed()
-        || matches!(node.provision_state, Deploying | Servicing | Unrescuing);
     let mut targets = targets(&state.read(), node);
     targets.retain(|target| target.is_iscsi);
-    if !starts || !boots_from_volume(node) || targets.first()?.index != 0 {
+    if !boots_from_volume(node) || targets.first()?.index != 0 {
         return None;
     }
     let exports = match cinder {

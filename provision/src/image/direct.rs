@@ -65,7 +65,7 @@ impl DirectDownloads {
             // network of the ramdisks, and quote the response in an error that the project can
             // read.
             (ImageRequest::Described(spec), DownloadSource::Http | DownloadSource::Swift, _)
-                if authors::of_image(node).0.is_empty() =>
+                if authors::is_by_operator(node, "image_source") =>
             {
                 match &spec.source {
                     ImageSource::Web(url) => self.examine(&self.images.web, url, &spec, node).await,

@@ -62,6 +62,12 @@ pub enum ImageError {
         /// Why the image cannot be used.
         reason: Box<str>,
     },
+    /// An image of a container registry that is no disk image.
+    #[error("image {image} is a container; install it with the deploy interface bootc")]
+    Container {
+        /// Its address.
+        image: Box<str>,
+    },
     /// The checksum file has no usable checksum for the image.
     #[error("checksum file {address}: {reason}")]
     Listing {

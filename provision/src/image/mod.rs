@@ -299,6 +299,11 @@ impl Images {
         }
     }
 
+    /// Returns the client of container registries.
+    pub(crate) const fn registries(&self) -> &Registries {
+        &self.registries
+    }
+
     /// Returns an authenticated client and the URL for a kernel or ramdisk in Glance.
     pub(crate) async fn find_boot_file(&self, id: Uuid) -> Result<(Web, WebAddress), ImageError> {
         // Look up the image without the rights of any particular project, so that only an image

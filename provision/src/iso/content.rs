@@ -72,6 +72,12 @@ pub(crate) struct Extents {
 }
 
 impl Extents {
+    /// Returns the extents that consist of one file.
+    pub(crate) fn of(content: Content) -> Self {
+        let bytes = content.bytes();
+        Self::new(vec![Section::new(0, content)], bytes)
+    }
+
     pub(super) fn new(mut sections: Vec<Section>, bytes: u64) -> Self {
         sections.sort_by_key(|section| section.start);
         let sections = sections.into();

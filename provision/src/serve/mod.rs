@@ -4,9 +4,10 @@
 //! the node's record, so any conductor can respond, including one that has just taken over the
 //! node.
 //!
-//! An attempt is one try to boot and deploy a machine. The URLs of its boot files contain a random
-//! access key. Anybody who knows the machine's MAC address can get that key from the iPXE script,
-//! so the image and the config drive have a separate key, which only the deploy agent gets.
+//! An attempt is one try to boot and deploy a machine, or the life of a live instance. The URLs of
+//! its boot files contain a random access key. Anybody who knows the machine's MAC address can get
+//! that key from the iPXE script, so the image and the config drive have a separate key, which only
+//! the deploy agent gets.
 //!
 //! The progress of each download is reported to the conductor that manages the node, because a
 //! download is the first sign that a machine boots at all.
@@ -21,9 +22,7 @@ mod range;
 pub use body::Served;
 pub(crate) use loader::HttpLoader;
 
-use crate::boot::{
-    BootError, BootPreparer, FIRST_SCRIPT, NOTHING_TO_BOOT, Parameters, RamdiskFiles,
-};
+use crate::boot::{BootError, BootImage, BootPreparer, FIRST_SCRIPT, NOTHING_TO_BOOT, Parameters};
 use crate::config_drive::{self, ConfigDrive};
 use crate::flight::Flights;
 use crate::image::{Image, ImageError, Images};
@@ -71,9 +70,9 @@ pub struct Attempt {
     /// The keys that are valid in the URLs of the image and the config drive. The agent gets the
     /// first key. The list is empty except during a deployment.
     pub agent_keys: Vec<Secret<Box<str>>>,
-    /// The kernel and ramdisk to boot.
-    pub ramdisk: RamdiskFiles,
-    /// The boot parameters of the agent.
+    /// What to boot.
+    pub image: BootImage,
+    /// The parameters for its kernel.
     pub parameters: Parameters,
     /// The config drive, if there is one.
     pub config_drive: Option<ConfigDrive>,
@@ -81,16 +80,17 @@ pub struct Attempt {
 
 /// Looks up in the node records which files a machine is allowed to fetch.
 pub trait Attempts: Send + Sync {
-    /// The running attempt of a node.
-    fn find(&self, node: NodeId) -> Option<Attempt>;
+    /// Returns the node's live instance if `key` belongs to it, and otherwise the running attempt
+    /// to boot the deploy agent. The caller has to check `key`.
+    fn find(&self, node: NodeId, key: &str) -> Option<Attempt>;
     /// The record of a node, which names its image.
     fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>>;
     /// Returns the attempt of the node that has a port with one of these MAC addresses
     /// (`aa:bb:cc:dd:ee:ff`), if that node is currently to boot over the network.
     fn find_by_macs(&self, macs: &[Box<str>]) -> Option<Attempt>;
     /// Returns the iPXE script of the node with one of these addresses, if its instance boots from
-    /// a volume. `Err` has the reason why the script is not available now.
-    fn volume_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
+    /// the network. `Err` has the reason why the script is not available now.
+    fn instance_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
     /// Returns the firmware that the BMC of a node is allowed to fetch with this access key.
     fn firmware(&self, _: NodeId, _key: &str) -> Option<(FirmwareSource, FirmwareFile)> {
         None
@@ -280,22 +280,20 @@ impl Files {
             let file = stored(Item::Firmware, self.firmware(&source, &file).await?, false);
             return Ok(self.send(node, peer, request, file));
         }
-        let attempt = self.attempts.find(node).ok_or_else(gone)?;
+        let attempt = self.attempts.find(node, key).ok_or_else(gone)?;
         let is_boot = is_same(key, &attempt.key);
         let mut agent_keys = attempt.agent_keys.iter();
         let is_agent = agent_keys.any(|known| is_same(key, known.expose()));
         let accepts_gzip = accepts_gzip(request.headers());
-        let file = match name {
-            ["boot.iso"] if is_boot => medium(self.medium(&attempt).await?),
-            ["kernel"] if is_boot => {
-                let file = self.boots.file(&attempt.ramdisk.kernel).await?;
-                stored(Item::Kernel, file, accepts_gzip)
+        let file = match (name, &attempt.image) {
+            (["boot.iso" | "live.iso"], _) if is_boot => medium(self.medium(&attempt).await?),
+            (["kernel"], BootImage::Kernel { kernel, .. }) if is_boot => {
+                stored(Item::Kernel, self.boots.file(kernel).await?, accepts_gzip)
             }
-            ["ramdisk"] if is_boot => {
-                let file = self.boots.file(&attempt.ramdisk.ramdisk).await?;
-                stored(Item::Ramdisk, file, accepts_gzip)
+            (["ramdisk"], BootImage::Kernel { ramdisk, .. }) if is_boot => {
+                stored(Item::Ramdisk, self.boots.file(ramdisk).await?, accepts_gzip)
             }
-            ["config-drive"] if is_agent => {
+            (["config-drive"], _) if is_agent => {
                 let text = self.config_drive(&attempt).await?.ok_or_else(gone)?;
                 let bytes = text.len() as u64;
                 let open = move |start: u64| -> Box<dyn Read + Send> {
@@ -311,7 +309,7 @@ impl Files {
                     open: Box::new(open),
                 }
             }
-            ["images", name] if is_agent => {
+            (["images", name], _) if is_agent => {
                 let record = self.attempts.record(node).ok_or_else(gone)?;
                 let image = self.image(&attempt, record).await?;
                 // The image's name in Glance or its registry tag now refers to a different image
@@ -416,7 +414,7 @@ impl Files {
             .map(|mac| mac.to_ascii_lowercase().replace('-', ":").into())
             .collect();
         let Some(attempt) = self.attempts.find_by_macs(&macs) else {
-            return match self.attempts.volume_script(&macs).await {
+            return match self.attempts.instance_script(&macs).await {
                 None => Ok(text(NOTHING_TO_BOOT)),
                 Some(Ok(script)) => Ok(text(script)),
                 // After this error, the iPXE script `FIRST_SCRIPT` on the machine retries the
@@ -425,7 +423,7 @@ impl Files {
             };
         };
         let folder = format!("{}/{}", attempt.node, attempt.key);
-        let script = BootPreparer::script(&folder, &attempt.parameters)?;
+        let script = BootPreparer::script(&folder, &attempt.image, &attempt.parameters)?;
         let bytes = script.len() as u64;
         let fetch = Fetch {
             node: attempt.node,
@@ -451,7 +449,7 @@ impl Files {
         }
         let medium = self
             .boots
-            .medium(&attempt.ramdisk, &attempt.parameters)
+            .medium(&attempt.image, &attempt.parameters)
             .await?;
         let mut media = self.media();
         let now = Instant::now();

@@ -10,7 +10,7 @@ use baton_model::port::BoxFuture;
 use baton_model::port::service::{Access, NoAccess, Service};
 use baton_model::secret::Secret;
 use baton_model::state::ClusterState;
-use baton_provision::boot::{BootFile, RamdiskFiles};
+use baton_provision::boot::{BootFile, BootImage};
 use baton_provision::image::{Glance, ImageError};
 use baton_provision::serve::{Files, Item};
 use serde_json::{Value, json};
@@ -223,7 +223,8 @@ async fn kernels_and_ramdisks_may_be_images_of_glance() {
         record["visibility"] = json!(visibility);
         let (server, rig) = with(record).await;
         let mut attempt = served::attempt(&server);
-        attempt.ramdisk = RamdiskFiles {
+        attempt.image = BootImage::Kernel {
+            cpu_arch: None,
             kernel: BootFile::parse(&IMAGE.to_string()).unwrap(),
             ramdisk: BootFile::parse(&format!("glance://{IMAGE}")).unwrap(),
         };

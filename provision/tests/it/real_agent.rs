@@ -13,9 +13,9 @@ use baton_model::machine::{BootMode, Flow};
 use baton_model::secret::Secret;
 use baton_provision::agent::{
     Agent, AgentClient, AgentErrorKind, AgentOptions, Command as Ask, CommandReport, CommandState,
-    NodeDocument, WriteImage,
+    InstallContainer, NodeDocument, WriteImage,
 };
-use baton_provision::boot::{BootFile, Parameters, RamdiskFiles};
+use baton_provision::boot::{BootFile, BootImage, Parameters};
 use baton_provision::config_drive::ConfigDrive;
 use baton_provision::serve::{Attempt, Files, Item};
 use baton_provision::web::WebOptions;
@@ -339,6 +339,50 @@ async fn inside() {
     result.unwrap();
 }
 
+/// Has the agent install a bootable container. `tests/agent/podman` stands in for Podman.
+async fn check_container(
+    rig: &Fixture,
+    client: &AgentClient,
+    agent: &Agent,
+    device: &str,
+    document: &NodeDocument,
+    config_drive: &str,
+) {
+    let install = InstallContainer {
+        source: "oci://registry.example/os/fedora:42".into(),
+        login: Some(Secret::new("dXNlcjpwdw==".into())),
+        config_drive: Some(config_drive.into()),
+    };
+    let step =
+        json!({"interface": "deploy", "step": "execute_bootc_install", "args": install.args()});
+    let list = Ask::GetSteps {
+        kind: Flow::Deploy,
+        document: document.clone(),
+    };
+    let listed = client.run(agent, &list).await.unwrap();
+    let command = Ask::ExecuteStep {
+        kind: Flow::Deploy,
+        step: object(&step),
+        version: listed.steps(Flow::Deploy).unwrap().version,
+        document: document.clone(),
+    };
+    client.run(agent, &command).await.unwrap();
+    let done = newest(client, agent).await;
+    assert!(matches!(done.state, CommandState::Succeeded(_)), "{done:?}");
+    let calls = std::fs::read_to_string(rig.dir.path().join("podman.log")).unwrap();
+    for expected in [
+        r#"{"auths": {"registry.example": {"auth": "dXNlcjpwdw=="}}}"#,
+        "registry.example/os/fedora:42 bootc install to-disk",
+    ] {
+        assert!(calls.contains(expected), "{calls}");
+    }
+    let label = sh(
+        rig.dir.path(),
+        &format!("blkid -p -o value -s LABEL {device}p2"),
+    );
+    assert_eq!(label, b"config-2\n");
+}
+
 async fn deploy(rig: Fixture, device: String) {
     let source = rig.dir.path().join("a.raw");
     std::fs::write(&source, disk()).unwrap();
@@ -346,23 +390,13 @@ async fn deploy(rig: Fixture, device: String) {
         .prepare(json!({ "image_source": format!("file://{}", source.display()) }))
         .await
         .unwrap();
-    let nothing = BootFile::File("/nowhere".into());
     let attempt = Attempt {
         node: NODE,
         name: None,
         key: "a-key".into(),
         agent_keys: vec![Secret::new("of-the-agent".into())],
-        ramdisk: RamdiskFiles {
-            kernel: nothing.clone(),
-            ramdisk: nothing,
-        },
-        parameters: Parameters {
-            append: "".into(),
-            api_url: "".into(),
-            inspection_url: None,
-            token: None,
-            network_data: Json::EMPTY,
-        },
+        image: BootImage::Iso(BootFile::File("/nowhere".into())),
+        parameters: Parameters::default(),
         config_drive: Some(ConfigDrive::read(&json!({ "user_data": "hello" })).unwrap()),
     };
     let image_path = Files::path(&attempt, Item::Image, Some(&image));
@@ -503,6 +537,8 @@ async fn deploy(rig: Fixture, device: String) {
     assert!(logs.starts_with(b"\x1f\x8b"));
     let files = format!("http://{}", serving.address);
     check_partition_image(&rig, &client, &agent, &device, &attempt, &files).await;
+    let drive = format!("{files}{drive_path}");
+    check_container(&rig, &client, &agent, &device, &document, &drive).await;
     let stranger = Agent {
         token: Secret::new("wrong".into()),
         ..agent.clone()

@@ -51,6 +51,8 @@ pub(crate) struct Fixture {
     pub(crate) images: Images,
     pub(crate) store: Arc<Store>,
     pub(crate) dir: TempDir,
+    /// The options for boot loaders.
+    pub(crate) config: baton_config::Config,
     /// The node whose image was prepared last.
     pub(crate) record: Arc<Mutex<Arc<NodeRecord>>>,
 }
@@ -112,6 +114,7 @@ impl Fixture {
             images,
             store,
             dir,
+            config: baton_config::Config::default(),
             record: Arc::new(Mutex::new(Arc::new(node(&serde_json::json!({}))))),
         }
     }
@@ -124,7 +127,7 @@ impl Fixture {
 
     /// Serves the files of one attempt on `address`.
     pub(crate) async fn serve(&self, address: &str, attempt: Attempt) -> Serving {
-        let loaders = Loaders::read(None).unwrap();
+        let loaders = Loaders::read(&self.config).unwrap();
         let allowed = vec![self.dir.path().to_owned()];
         let boots = BootPreparer::new(
             self.web.clone(),
@@ -190,11 +193,11 @@ impl Serving {
 struct SingleNode(Attempt, Arc<Mutex<Arc<NodeRecord>>>);
 
 impl Attempts for SingleNode {
-    fn volume_script(&self, _: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>> {
+    fn instance_script(&self, _: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>> {
         Box::pin(async { None })
     }
 
-    fn find(&self, node: NodeId) -> Option<Attempt> {
+    fn find(&self, node: NodeId, _: &str) -> Option<Attempt> {
         let found = node == self.0.node;
         found.then(|| self.0.clone())
     }

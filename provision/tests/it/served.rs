@@ -2,10 +2,10 @@
 
 use super::file_server::{FileServer, Page};
 use super::images::disk;
-use super::rig::{Fixture, NODE, Serving, node, sha256, short_timeouts};
+use super::rig::{Fixture, NODE, Serving, node, sh, sha256, short_timeouts};
 use baton_model::json::Json;
 use baton_model::secret::Secret;
-use baton_provision::boot::{BootFile, Parameters, RamdiskFiles};
+use baton_provision::boot::{BootFile, BootImage, Parameters};
 use baton_provision::config_drive::ConfigDrive;
 use baton_provision::serve::{Attempt, Files, Item};
 use baton_provision::web::WebOptions;
@@ -25,13 +25,14 @@ pub(super) fn attempt(server: &FileServer) -> Attempt {
         name: Some("node-7".into()),
         key: KEY.into(),
         agent_keys: vec![Secret::new(AGENT_KEY.into())],
-        ramdisk: RamdiskFiles {
+        image: BootImage::Kernel {
             kernel: file("/kernel"),
             ramdisk: file("/ramdisk"),
+            cpu_arch: Some("aarch64".into()),
         },
         parameters: Parameters {
             append: "nofb console=ttyS0".into(),
-            api_url: "http://192.0.2.1:6385".into(),
+            api_url: Some("http://192.0.2.1:6385".into()),
             inspection_url: None,
             token: Some(Secret::new(TOKEN.into())),
             network_data: Json::EMPTY,
@@ -137,6 +138,42 @@ async fn a_boot_medium_is_read_in_parts_and_boots_both_kinds_of_firmware() {
              ipa-agent-token={TOKEN} --"
         );
         assert!(config.contains(&line), "{config}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_boot_medium_has_the_loader_of_its_architecture_and_the_authority_for_the_agent() {
+    let server = FileServer::start([
+        ("/kernel", Page::File("kernel".into())),
+        ("/ramdisk", Page::File("ramdisk".into())),
+        ("/arm.img", Page::File("for Arm".into())),
+    ])
+    .await;
+    let mut rig = Fixture::new(short_timeouts());
+    let dir = rig.dir.path().to_owned();
+    sh(&dir, "printf 'for x86' >x86.img; printf authority >ca.pem");
+    rig.config.conductor.bootloader = Some(format!("file://{}/x86.img", dir.display()).into());
+    rig.config.conductor.bootloader_by_arch = [("aarch64".into(), server.url("/arm.img"))].into();
+    rig.config.default.grub_config_path = "EFI/centos/grub.cfg".into();
+    rig.config.agent.api_ca_file = Some(dir.join("ca.pem"));
+    for (arch, loader) in [("aarch64", "for Arm"), ("x86_64", "for x86")] {
+        let mut attempt = attempt(&server);
+        if let BootImage::Kernel { cpu_arch, .. } = &mut attempt.image {
+            *cpu_arch = Some(arch.into());
+        }
+        let path = Files::path(&attempt, Item::Medium, None);
+        let serving = rig.serve("127.0.0.1:0", attempt).await;
+        std::fs::write(dir.join("a.iso"), download(&serving, &path, &[]).await).unwrap();
+        sh(
+            &dir,
+            &format!("xorriso -indev a.iso -osirrox on -extract / {arch}"),
+        );
+        let read = |path: &str| std::fs::read_to_string(dir.join(arch).join(path)).unwrap();
+        assert_eq!(read("boot/grub/efiboot.img"), loader);
+        assert!(read("EFI/centos/grub.cfg").contains("linux /vmlinuz"));
+        assert_eq!(read("etc/ironic-python-agent/ironic.crt"), "authority");
+        let config = read("etc/ironic-python-agent.d/ironic-tls.conf");
+        assert!(config.contains("cafile = /etc/ironic-python-agent/ironic.crt"));
     }
 }
 

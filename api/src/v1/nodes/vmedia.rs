@@ -67,14 +67,15 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     let drives = drives.iter().map(|drive| {
         let mut drive = drive.to_map();
         if let Some(Value::String(image)) = drive.get_mut("image") {
-            // If the medium is the boot ISO that baton serves, its URL is masked, because the ISO
-            // contains the deploy agent's token.
-            let url = match image.split_once(&format!("/{id}/")) {
-                Some((conductor, file)) if file.contains("/boot.iso") => {
-                    format!("{conductor}/{id}/{MASK}/boot.iso")
-                }
-                _ => image.clone(),
-            };
+            // If baton serves the medium, its URL is masked, because the ISO image contains the
+            // deploy agent's token, or can contain secrets of the instance.
+            let parts = image.split_once(&format!("/{id}/"));
+            let served = parts.and_then(|(conductor, file)| {
+                let mut names = ["/boot.iso", "/live.iso"].into_iter();
+                let name = names.find(|name| file.contains(name))?;
+                Some(format!("{conductor}/{id}/{MASK}{name}"))
+            });
+            let url = served.unwrap_or_else(|| image.clone());
             *image = Url::split(&url).to_string();
         }
         Value::Object(drive)

@@ -105,6 +105,17 @@ pub(super) async fn from_network(scripts: &[String], macs: &[String]) -> Result<
     Err(problem)
 }
 
+/// Returns the URL of the ISO image that `script` boots with `sanboot`. baton puts the URL into the
+/// iPXE setting `iso`, as hexadecimal bytes.
+fn iso_of(script: &str) -> Option<String> {
+    let mut lines = script.lines();
+    let bytes = lines.find_map(|line| line.strip_prefix("set iso:hex "))?;
+    let bytes = bytes
+        .split(':')
+        .map(|byte| u8::from_str_radix(byte, 16).ok());
+    String::from_utf8(bytes.collect::<Option<_>>()?).ok()
+}
+
 async fn chained(first: &str, macs: &[String]) -> Result<Kernel, String> {
     let folder = first.rsplit_once('/').map_or(first, |(folder, _)| folder);
     let macs: Vec<String> = macs
@@ -114,6 +125,15 @@ async fn chained(first: &str, macs: &[String]) -> Result<Kernel, String> {
     let url = format!("{folder}/machine.ipxe?{}", macs.join("&"));
     let script = get(&url).await?;
     let script = String::from_utf8_lossy(&script).into_owned();
+    if let Some(iso) = iso_of(&script) {
+        let is_absolute = iso.contains("://");
+        let iso = if is_absolute {
+            iso
+        } else {
+            format!("{folder}/{iso}")
+        };
+        return from_medium(&iso).await;
+    }
     let file = |command: &str| {
         let line = script.lines().find(|line| line.starts_with(command))?;
         // `kernel --name kernel FILE parameters…`

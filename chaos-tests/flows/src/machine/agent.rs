@@ -18,11 +18,20 @@ use serde_json::json;
 /// The step that erases the data of a tenant.
 pub const ERASE_STEP: &str = "deploy.erase_devices";
 
+/// The steps that install an operating system.
+pub const INSTALL_STEPS: [&str; 3] = [
+    "deploy.write_image",
+    "deploy.execute_bootc_install",
+    "deploy.install_coreos",
+];
+
 /// For each step of the agent: its name, its priority in cleaning, and whether it can be aborted.
-const STEPS: [(&str, u32, bool); 5] = [
+const STEPS: [(&str, u32, bool); 7] = [
     ("erase_devices_metadata", 99, true),
     ("erase_devices", 10, true),
     ("write_image", 0, true),
+    ("execute_bootc_install", 0, true),
+    ("install_coreos", 0, true),
     ("burnin_cpu", 0, true),
     ("flash_controller", 0, false),
 ];
@@ -99,8 +108,11 @@ impl Machine {
             ProvisionCall::PrepareFirmware(_) => {
                 return Ok(CallResponse::FirmwareFile(Default::default()));
             }
-            ProvisionCall::PrepareImage | ProvisionCall::FindVif(_) | ProvisionCall::CallWeb(_) => {
-            }
+            ProvisionCall::PrepareImage
+            | ProvisionCall::PrepareLive { .. }
+            | ProvisionCall::PrepareRamdisk
+            | ProvisionCall::FindVif(_)
+            | ProvisionCall::CallWeb(_) => {}
             ProvisionCall::Agent(call) => return self.call_agent(node, call),
         }
         Ok(CallResponse::Done)
@@ -115,6 +127,12 @@ impl Machine {
         match call {
             AgentCall::ListSteps(flow) => {
                 return self.agent(node).map(|_| CallResponse::Steps(steps(*flow)));
+            }
+            AgentCall::RunStep { step, .. }
+                if name_of(step) == "deploy.write_image"
+                    && node.instance_info.as_str().contains("oci://") =>
+            {
+                return self.agent(node).map(|_| CallResponse::Container);
             }
             AgentCall::RunStep { number, step, .. } => {
                 return self.agent(node)?.run(*number, step, step_ends);

@@ -9,12 +9,13 @@ mod bmc;
 mod jobs;
 mod network;
 
-pub use agent::ERASE_STEP;
+pub use agent::{ERASE_STEP, INSTALL_STEPS};
 pub use network::Connections;
 
 use agent::Agent;
 use baton_model::env::Mono;
 use baton_model::machine::{BootDevice, BootOrder};
+use baton_model::node::live::Source;
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk, boots_from_volume, is_medium_url};
 use baton_model::node::record::NodeRecord;
 use jobs::Jobs;
@@ -265,6 +266,7 @@ impl Machine {
             None if is_network && boots_from_volume(node) && self.connections.has_volumes() => {
                 System::Live
             }
+            None if is_network && Source::of(node).is_some() => System::Live,
             None => System::Disk,
         }
     }

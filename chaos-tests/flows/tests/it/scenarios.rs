@@ -5,7 +5,7 @@ use crate::operator::Line;
 use crate::world::NODE;
 use baton_flows::machine::{Durations, Machine};
 use baton_flows::nodes::{self, instance_info};
-use baton_flows::requests::{power, rescue, verb, with_steps};
+use baton_flows::requests::{power, rescue, run_steps, step, verb, with_steps};
 use baton_model::level::LEVEL;
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState as State, Verb};
@@ -198,6 +198,12 @@ pub(crate) fn deployments() -> Vec<Scenario> {
         flow(name, State::Available, verb(Verb::Deploy), State::Available)
             .when(State::Active, verb(Verb::Delete))
     };
+    let served = |mut scenario: Scenario| {
+        scenario.settings.serves_isos = true;
+        scenario
+    };
+    let install = step("deploy.install_coreos", &serde_json::json!({}), 80);
+    let install = run_steps(Verb::Deploy, vec![install]);
     let mut all = over_both(vec![
         deploy(),
         flow("rebuild", State::Active, verb(Verb::Rebuild), State::Active),
@@ -212,6 +218,15 @@ pub(crate) fn deployments() -> Vec<Scenario> {
     ]);
     all.extend([
         whole_life("live medium").node(live),
+        whole_life("live medium from the network")
+            .over_ipmi()
+            .node(live),
+        served(whole_life("live medium from a conductor").node(live)),
+        whole_life("container").node(|node| node.interfaces.deploy = "bootc".into()),
+        whole_life("detected container").node(|node| node.interfaces.deploy = "autodetect".into()),
+        flow("custom agent", State::Available, install, State::Available)
+            .when(State::Active, verb(Verb::Delete))
+            .node(|node| node.interfaces.deploy = "custom-agent".into()),
         whole_life("boot from a volume").over_ipmi().node(volume),
         whole_life("HTTP boot").node(|node| node.interfaces.boot = "redfish-https".into()),
         flow(
@@ -234,6 +249,15 @@ pub(crate) fn free_machines() -> Vec<Scenario> {
         flow("provide", Manageable, verb(Verb::Provide), Available),
         flow("adopt", Manageable, verb(Verb::Adopt), Active)
             .node(|node| node.interfaces.network = "noop".into()),
+        flow(
+            "adopt a live instance",
+            Manageable,
+            verb(Verb::Adopt),
+            Active,
+        )
+        .node(|node| {
+            (node.interfaces.network, node.interfaces.deploy) = ("noop".into(), "ramdisk".into());
+        }),
         clean("clean", &["deploy.burnin_cpu"], Manageable),
         manual_then_automated_cleaning(),
         inspect(),

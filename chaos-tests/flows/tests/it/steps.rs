@@ -27,10 +27,11 @@ fn arguments(name: &str, implementation: &str) -> Option<Value> {
         (
             "deploy.deploy"
             | "deploy.write_image"
+            | "deploy.execute_bootc_install"
             | "deploy.prepare_instance_boot"
             | "deploy.tear_down_agent"
             | "deploy.boot_instance",
-            "direct" | "ramdisk",
+            "direct" | "bootc" | "custom-agent" | "ramdisk",
         ) => return None,
         ("deploy.wait", _) => json!({"seconds": 5}),
         ("bios.apply_configuration", _) => requests::bios_arguments(),

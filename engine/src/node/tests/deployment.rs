@@ -71,10 +71,15 @@ impl Agent {
         call: &ProvisionCall,
     ) -> Result<CallResponse, CallError> {
         match call {
-            ProvisionCall::PrepareImage if self.fails == Some("prepare") => {
+            ProvisionCall::PrepareImage | ProvisionCall::PrepareLive { .. }
+                if self.fails == Some("prepare") =>
+            {
                 return Err(ProvisionError::permanent("no such image").into());
             }
-            ProvisionCall::PrepareImage => self.prepared += 1,
+            ProvisionCall::PrepareImage | ProvisionCall::PrepareLive { .. } => self.prepared += 1,
+            ProvisionCall::PrepareRamdisk if self.fails == Some("ramdisk") => {
+                return Err(ProvisionError::permanent("no such kernel").into());
+            }
             ProvisionCall::Agent(AgentCall::FinishDisk) => self.finished += 1,
             ProvisionCall::Agent(AgentCall::Rescue) => self.rescued += 1,
             ProvisionCall::Connect(_) if now < self.neutron_down_until => {
@@ -83,7 +88,9 @@ impl Agent {
                 return Err(CallError::Provision(ProvisionError { text, is_final }));
             }
             ProvisionCall::Connect(network) => self.connected.push(*network),
-            ProvisionCall::FindVif(_) | ProvisionCall::Agent(AgentCall::LockDown) => {}
+            ProvisionCall::PrepareRamdisk
+            | ProvisionCall::FindVif(_)
+            | ProvisionCall::Agent(AgentCall::LockDown) => {}
             ProvisionCall::CallWeb(_) => {
                 self.web_calls += 1;
                 match self.fails {
@@ -737,6 +744,51 @@ fn a_live_medium_is_booted_from_until_the_instance_is_gone() {
     let mut world = World::deployable(|node| node.interfaces.deploy = "ramdisk".into());
     let refused = world.refused(Verb::Deploy, json!({}));
     assert!(refused.text.contains("boot_iso"), "{}", refused.text);
+}
+
+#[test]
+fn a_live_instance_keeps_its_medium_if_that_of_a_rebuild_is_missing() {
+    let mut world = World::deployable(|node| {
+        node.interfaces.deploy = "ramdisk".into();
+        node.instance_info = object(json!({"boot_iso": "file:///live.iso"}));
+    });
+    world.store(Stored::Level(3));
+    let token = |world: &mut World, verb, state| {
+        assert_eq!(world.verb(verb, json!({})), Ok(NodeResponse::Accepted));
+        world.advance(Duration::from_secs(15));
+        assert_eq!(world.state(), state, "{}", world.last_error());
+        baton_model::node::live::Served::of(world.record()).map(|served| served.token)
+    };
+    let first = token(&mut world, Verb::Deploy, ProvisionState::Active);
+    assert!(first.is_some());
+    world.commands.clear();
+    world.agent.fails = Some("prepare");
+    let kept = token(&mut world, Verb::Rebuild, ProvisionState::DeployFailed);
+    assert_eq!((kept, world.commands.len()), (first, 0));
+}
+
+#[test]
+fn a_missing_kernel_fails_the_work_before_the_machine_is_touched() {
+    let steps = json!({"service_steps": [{"interface": "deploy", "step": "burnin_cpu"}]});
+    for (state, verb, arguments) in [
+        (ProvisionState::Available, Verb::Deploy, json!({})),
+        (ProvisionState::Active, Verb::Service, steps),
+        (ProvisionState::Active, Verb::Rescue, json!({})),
+    ] {
+        let mut world = World::deployable(|node| {
+            (node.provision_state, node.interfaces.rescue) = (state, "agent".into());
+        });
+        world.agent.fails = Some("ramdisk");
+        assert_eq!(world.verb(verb, arguments), Ok(NodeResponse::Accepted));
+        world.advance(Duration::from_secs(5));
+        assert!(world.state().is_failed(), "{verb}");
+        assert!(world.last_error().contains("no such kernel"), "{verb}");
+        assert_eq!(world.commands, [], "{verb}");
+        assert!(
+            !world.record().maintenance && !world.record().unfinished.ramdisk,
+            "{verb}"
+        );
+    }
 }
 
 #[test]

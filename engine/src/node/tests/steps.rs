@@ -367,7 +367,7 @@ fn a_deployment_runs_its_steps_and_undeploy_cleans() {
 fn steps_that_the_node_does_not_have_are_refused_before_anything_happens() {
     let mut world = World::new(|node| {
         node.provision_state = ProvisionState::Manageable;
-        node.interfaces.deploy = "custom-agent".into();
+        node.interfaces.deploy = "anaconda".into();
     });
     let steps = json!({"clean_steps": [{"interface": "deploy", "step": "erase_devices"}]});
     let refused = world.refused(Verb::Clean, steps);

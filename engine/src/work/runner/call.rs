@@ -309,7 +309,14 @@ impl Work {
         let (WorkState::Calling { poll, .. }, Some(kind)) = (&self.state, self.kind.clone()) else {
             return Transition::Wait;
         };
-        if self.is_connecting() {
+        let is_preparing = matches!(
+            self.state,
+            WorkState::Calling {
+                call: Call::Provision(ProvisionCall::PrepareRamdisk),
+                ..
+            }
+        );
+        if is_preparing || self.is_connecting() {
             // The response has no data for the `WorkKind` to evaluate.
             self.retry = None;
             return self.advance(ctx);

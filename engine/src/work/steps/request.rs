@@ -4,10 +4,12 @@ use super::catalog::{progress_keys, resolve, rows_named};
 use super::list;
 use super::step::StepRequest;
 use baton_model::command::NodeChange;
+use baton_model::hardware::DeployInterface;
 use baton_model::json::Json;
 use baton_model::level;
 use baton_model::machine::Flow;
 use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::live;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{LESSEE, LESSEE_IS_AUTOMATIC, Progress, is_for_children, name};
@@ -79,7 +81,7 @@ fn check_step(flow: Flow, request: StepRequest<'_>) -> Result<(), String> {
         }
         None => {
             "is not supported by the interfaces of the node. Steps inside the machine need the \
-             deploy interface direct or ramdisk."
+             deploy interface direct, bootc, custom-agent or ramdisk."
         }
     };
     Err(reason.to_owned())
@@ -97,7 +99,12 @@ pub(in crate::work) fn required_level(
         return level::FIRST;
     };
     let definitions = steps.iter().filter_map(|step| resolve(node, flow, step));
-    definitions.fold(level::FIRST, |level, definition| {
+    let of_interface = match node.interfaces.deploy {
+        DeployInterface::Bootc | DeployInterface::CustomAgent => 3,
+        _ if live::needs_level(node) && flow == Flow::Deploy => live::LEVEL,
+        _ => level::FIRST,
+    };
+    definitions.fold(of_interface, |level, definition| {
         level.max(definition.level)
     })
 }

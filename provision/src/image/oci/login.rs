@@ -15,7 +15,7 @@ use std::path::Path;
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// `user:password` in base64.
-pub(super) struct Login(Secret<String>);
+pub(super) struct Login(pub(super) Secret<String>);
 
 impl Login {
     /// Reads the login from `image_pull_secret` in the node's `instance_info`, or else in its

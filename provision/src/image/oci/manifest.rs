@@ -8,6 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const MEDIA_TYPES: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
 
+/// The media types of a container's configuration.
+const CONTAINER_CONFIGS: [&str; 2] = [
+    "application/vnd.oci.image.config.v1+json",
+    "application/vnd.docker.container.image.v1+json",
+];
+
 /// The values of the annotation `disktype` that Ironic accepts, the preferred one first. `qemu`
 /// means qcow2, and `applehv` means raw.
 const DISK_TYPES: [&str; 4] = ["qcow2", "qemu", "raw", "applehv"];
@@ -18,12 +24,26 @@ pub(super) struct Manifest {
     pub(super) manifests: Option<Vec<Descriptor>>,
     #[serde(default)]
     pub(super) layers: Vec<Descriptor>,
+    config: Option<Descriptor>,
+}
+
+impl Manifest {
+    /// Whether the image is a container. Some disk images have the configuration of a container
+    /// too, but their file is no tar archive.
+    pub(super) fn is_container(&self) -> bool {
+        let config = self.config.as_ref().map(|config| &*config.media_type);
+        let is_archive = |layer: &Descriptor| layer.media_type.contains(".tar");
+        config.is_some_and(|kind| CONTAINER_CONFIGS.contains(&kind))
+            && self.layers.iter().all(is_archive)
+    }
 }
 
 /// Points to a manifest or a file.
 #[derive(Deserialize)]
 pub(super) struct Descriptor {
     pub(super) digest: Box<str>,
+    #[serde(default, rename = "mediaType")]
+    media_type: Box<str>,
     platform: Option<Platform>,
     annotations: Option<BTreeMap<String, String>>,
 }

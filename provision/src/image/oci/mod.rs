@@ -19,6 +19,7 @@ use baton_config::VerifyCa;
 use baton_config::sections::OciSection;
 use baton_model::causes::with_causes;
 use baton_model::node::record::NodeRecord;
+use baton_model::secret::Secret;
 use login::Login;
 use manifest::{MEDIA_TYPES, Manifest};
 use reference::digest;
@@ -70,15 +71,42 @@ impl Registries {
         image: &Reference,
         node: &NodeRecord,
     ) -> Result<Blob, ImageError> {
-        self.walk(image, node)
-            .await
-            .map_err(|reason| ImageError::Registry {
-                image: image.to_string().into(),
-                reason: printable(&reason, REASON_CHARS_MAX).into(),
-            })
+        let found = self.walk(image, node).await;
+        let image = image.to_string().into();
+        match found {
+            Ok(Some(blob)) => Ok(blob),
+            Ok(None) => Err(ImageError::Container { image }),
+            Err(reason) => {
+                let reason = printable(&reason, REASON_CHARS_MAX).into();
+                Err(ImageError::Registry { image, reason })
+            }
+        }
     }
 
-    async fn walk(&self, image: &Reference, node: &NodeRecord) -> Result<Blob, String> {
+    /// Returns the login with which the agent pulls a container. The owner of a node controls its
+    /// ramdisk and could read the login, so it gets none from the operator's file.
+    pub(crate) async fn login_for_agent(
+        &self,
+        image: &Reference,
+        node: &NodeRecord,
+    ) -> Result<Option<Secret<String>>, String> {
+        let login = if node.owner.is_none() {
+            self.login(image, node).await?
+        } else {
+            Login::of_node(node)
+        };
+        Ok(login.map(|login| login.0))
+    }
+
+    async fn login(&self, image: &Reference, node: &NodeRecord) -> Result<Option<Login>, String> {
+        match (Login::of_node(node), &self.options.authentication_config) {
+            (None, Some(path)) => Login::of_file(path, image).await,
+            (login, _) => Ok(login),
+        }
+    }
+
+    /// Returns `None` if the image is a container.
+    async fn walk(&self, image: &Reference, node: &NodeRecord) -> Result<Option<Blob>, String> {
         const NO_DIGEST: &str = "its manifest has a digest that is neither SHA-256 nor SHA-512";
         let properties = node.properties.to_map();
         let cpu_arch = properties.get("cpu_arch").and_then(Value::as_str);
@@ -95,11 +123,12 @@ impl Registries {
                 digest(&version).ok_or(NO_DIGEST)?;
                 continue;
             }
+            if manifest.is_container() {
+                return Ok(None);
+            }
             let [layer] = &manifest.layers[..] else {
                 let count = manifest.layers.len();
-                return Err(format!(
-                    "it has {count} layers, and a disk image has one; containers (bootc) are not supported"
-                ));
+                return Err(format!("it has {count} layers, and a disk image has one"));
             };
             let checksum = digest(&layer.digest).ok_or(NO_DIGEST)?;
             let address = image.address(session.scheme, "blobs", &layer.digest);
@@ -109,11 +138,11 @@ impl Registries {
             {
                 session.web = self.log_in(&address, &challenge, image, node).await?;
             }
-            return Ok(Blob {
+            return Ok(Some(Blob {
                 web: session.web,
                 address,
                 checksum,
-            });
+            }));
         }
         Err("its index leads only to further indexes".to_owned())
     }
@@ -126,10 +155,7 @@ impl Registries {
         image: &Reference,
         node: &NodeRecord,
     ) -> Result<Web, String> {
-        let login = match (Login::of_node(node), &self.options.authentication_config) {
-            (None, Some(path)) => Login::of_file(path, image).await?,
-            (login, _) => login,
-        };
+        let login = self.login(image, node).await?;
         login::authenticate(&self.web, address, challenge, image, login).await
     }
 

@@ -252,6 +252,14 @@ impl Agent {
         let step_name = || step["step"].as_str().unwrap_or_default().to_owned();
         guest.record(Event::StepStarted { step: step_name() });
         sleep(self.step).await;
+        if let Err(details) = install(step, &params["node"]).await {
+            return State::Failed(Failure {
+                kind: "DeploymentError",
+                code: 500,
+                message: "Deploy step failed",
+                details,
+            });
+        }
         let image = &step["args"]["image_info"];
         let result = match image["urls"][0].as_str() {
             Some(url) => match self.write(url).await {
@@ -263,6 +271,11 @@ impl Agent {
                 }),
                 Err(failure) => return State::Failed(failure),
             },
+            // The agent returns the RAID configuration that it has created (`hardware.py`,
+            // `_do_create_configuration`).
+            None if step["step"] == "create_configuration" => {
+                params["node"]["target_raid_config"].clone()
+            }
             None => Value::Null,
         };
         guest.record(Event::StepFinished { step: step_name() });
@@ -305,6 +318,31 @@ impl Agent {
             tries += 1;
             sleep(DOWNLOAD_PAUSE).await;
         }
+    }
+}
+
+/// Imitates how the steps that install CoreOS or a container read their input. The container is not
+/// pulled.
+async fn install(step: &Value, node: &Value) -> Result<(), String> {
+    let args = &step["args"];
+    match step["step"].as_str().unwrap_or_default() {
+        "install_coreos" if node["instance_info"]["configdrive"].is_string() => {
+            Err("the config drive is a text, and JSON data is needed".to_owned())
+        }
+        "execute_bootc_install" => {
+            let needed = ["image_source", "configdrive", "oci_pull_secret"];
+            if let Some(key) = needed.into_iter().find(|key| args.get(key).is_none()) {
+                return Err(format!("TypeError: missing required argument '{key}'"));
+            }
+            let Some(url) = args["configdrive"].as_str() else {
+                return Ok(());
+            };
+            match send_request(Method::GET, url, None, true).await? {
+                (200, _) => Ok(()),
+                (status, _) => Err(format!("Can't download the configdrive: status {status}")),
+            }
+        }
+        _ => Ok(()),
     }
 }
 

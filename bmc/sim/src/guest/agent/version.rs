@@ -93,8 +93,16 @@ impl AgentVersion {
             let number = self.as_str().split('.').next()?.parse::<u32>().ok()?;
             (since.parse::<u32>().ok()? <= number).then_some(shown)
         });
+        // The ramdisk of OpenShift has a second hardware manager (`ironic_coreos_install.py` of
+        // openshift/ironic-agent-image).
+        let install = json!({
+            "interface": "deploy", "step": "install_coreos", "priority": 0, "reboot_requested": false,
+        });
         json!({
-            format!("{flow}_steps"): { "GenericHardwareManager": steps.collect::<Vec<_>>() },
+            format!("{flow}_steps"): {
+                "GenericHardwareManager": steps.collect::<Vec<_>>(),
+                "CoreOSInstallHardwareManager": Vec::from_iter((flow == "deploy").then_some(install)),
+            },
             "hardware_manager_version": self.managers(),
         })
     }

@@ -3,11 +3,12 @@
 use crate::work::steps::raid_config;
 use crate::work::steps::step::{Outcome, Step, StepResult, StepRun, perform};
 use crate::work::{Next, NodeView, agent};
-use baton_model::command::by;
+use baton_model::command::{NodeChange, by};
 use baton_model::json::Json;
 use baton_model::machine::{AgentCall, CallResponse};
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::Ramdisk;
+use baton_model::node::steps::Progress;
 
 /// Moves the node to its waiting provision state (such as `clean wait`), and then polls the agent
 /// until the call is done.
@@ -17,6 +18,18 @@ pub(super) fn call_agent(view: NodeView<'_>, call: AgentCall) -> StepResult {
     } else {
         Ok(Outcome::Pending(Next::Save(vec![by(Verb::Wait)])))
     }
+}
+
+/// Replaces the running step, `write_image`, with the one that installs a bootable container.
+fn install_container_instead(mut run: StepRun<'_>) -> Outcome {
+    run.step["step"] = "execute_bootc_install".into();
+    let shown = NodeChange::Step {
+        flow: run.flow,
+        step: run.step.as_object().map_or(Json::EMPTY, Json::from_map),
+    };
+    let mut changes = Progress::of(run.view.node, run.flow).replace_running(run.step);
+    changes.push(shown);
+    Outcome::Pending(Next::Save(changes))
 }
 
 pub(super) struct AgentStep;
@@ -41,6 +54,7 @@ impl Step for AgentStep {
     fn finish(&self, run: StepRun<'_>, last: Option<CallResponse>) -> StepResult {
         let changes = match last {
             Some(CallResponse::Raid(found)) => raid_config::changed(run.view.node, found),
+            Some(CallResponse::Container) => return Ok(install_container_instead(run)),
             _ => Vec::new(),
         };
         run.done(changes)

@@ -1,11 +1,14 @@
-//! The steps of the deploy interfaces `direct` and `ramdisk` that the conductor runs itself.
+//! The steps of the deploy interfaces that the conductor runs itself.
 //! Source: Ironic `agent.py` and `ramdisk.py`.
 
 use super::agent_step::call_agent;
-use crate::work::agent;
-use crate::work::steps::step::{Step, StepResult, StepRun, perform};
+use crate::work::steps::step::{Outcome, Step, StepProgress, StepResult, StepRun, perform};
+use crate::work::{Next, agent, files};
 use baton_model::machine::{AgentCall, CallResponse, Network};
+use baton_model::node::live::Source;
 use baton_model::node::power::PowerState;
+use baton_model::node::steps::Progress;
+use serde::{Deserialize, Serialize};
 
 /// The step that boots the deploy agent. It has nothing to do itself, because `FlowWork`, which
 /// runs the steps, boots the agent before any step that needs the agent.
@@ -23,7 +26,7 @@ impl Step for BootRamdisk {
     }
 }
 
-/// Makes the disk bootable after the image has been written to it.
+/// Flushes the disks, and makes a disk image bootable that the agent has written.
 pub(super) struct FinishDisk;
 
 impl Step for FinishDisk {
@@ -63,19 +66,48 @@ impl Step for TearDownAgent {
     }
 }
 
-/// Boots the instance from its ISO image (`boot_iso`) or its volume, and makes that boot device
-/// persistent.
+/// Boots an instance that is not on a local disk, and makes its boot device persistent.
 pub(super) struct BootLive;
 
-impl Step for BootLive {
-    type Progress = ();
+/// Whether the files of the instance were fetched or checked.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Prepared(bool);
 
-    fn begin(&self, run: StepRun<'_>) -> StepResult {
-        agent::check_level(run.view)?;
-        perform(agent::boot_live(run.view).ok_or("the instance has no boot_iso")?)
+const PREPARED: &str = "files_prepared";
+
+impl StepProgress for Prepared {
+    const KEY: Option<&'static str> = Some(PREPARED);
+}
+
+fn has_files_to_prepare(run: &StepRun<'_, Prepared>) -> bool {
+    !run.progress.0 && Source::of(run.view.node).is_some()
+}
+
+impl Step for BootLive {
+    type Progress = Prepared;
+
+    fn begin(&self, run: StepRun<'_, Prepared>) -> StepResult {
+        let view = run.view;
+        agent::check_level(view)?;
+        if has_files_to_prepare(&run) {
+            let prepare = files::prepare_live(view, false);
+            return perform(Vec::from_iter(
+                prepare.map(|call| agent::poll_call(view, call)),
+            ));
+        }
+        perform(agent::boot_live(view)?)
     }
 
-    fn finish(&self, run: StepRun<'_>, _: Option<CallResponse>) -> StepResult {
+    /// In a rebuild, the running instance keeps its files until those of the next one are ready.
+    fn finish(&self, mut run: StepRun<'_, Prepared>, _: Option<CallResponse>) -> StepResult {
+        if has_files_to_prepare(&run) {
+            let mut progress = Progress::of(run.view.node, run.flow);
+            files::record_live(run.view, progress.info());
+            run.step[PREPARED] = true.into();
+            return Ok(Outcome::Pending(Next::Save(
+                progress.replace_running(run.step),
+            )));
+        }
         let power = run.power_change(PowerState::On);
         run.done(vec![power])
     }

@@ -11,7 +11,7 @@ use super::{require_power_off, require_redfish};
 use crate::work::steps::job::{JobRun, READY_LIMIT};
 use crate::work::steps::preview::{Machine, PreviewResult};
 use crate::work::steps::step::{Outcome, Step, StepRequest, StepResult, perform};
-use crate::work::{Action, ActionResponse, Next};
+use crate::work::{Action, ActionResponse, Next, files};
 use baton_model::machine::{Call, CallResponse, Findings, FirmwareInventory, Job, ProvisionCall};
 use baton_model::node::bios::findings;
 use baton_model::node::jobs::{Jobs, PlannedJob, Stage, Update, Versions};
@@ -45,7 +45,7 @@ impl Step for UpdateFirmware {
 
     fn begin(&self, run: JobRun<'_>) -> StepResult {
         if !run.has_progress() {
-            files_url(&run)?;
+            files::url_for_bmc(run.view, "", "")?;
             // Fetch all files first, so that a bad last file does not leave the machine half
             // updated.
             return perform(parse_args(&run.step)?.iter().map(fetch).collect());
@@ -138,9 +138,10 @@ fn fetch(update: &Update) -> Action {
     Action::poll(call, READY_LIMIT)
 }
 
-fn files_url<'a>(run: &JobRun<'a>) -> Result<&'a str, &'static str> {
-    let url = run.view.context.settings.files_url.as_deref();
-    url.ok_or("BMCs cannot fetch files from this conductor; set `listen` in [deploy]")
+/// Returns the URL from which the BMC fetches the file.
+fn address(run: &JobRun<'_>, update: &Update) -> Result<String, String> {
+    let name = format!("firmware/{}", file_name(update));
+    files::url_for_bmc(run.view, &run.progress.current.token, &name)
 }
 
 /// Returns the job that makes the BMC fetch the file from this conductor. If the file was uploaded
@@ -150,10 +151,9 @@ fn job(run: &JobRun<'_>, update: &Update) -> Result<Job, String> {
     if let Some(upload) = &current.upload {
         return Ok(Job::FinishUpload(upload.clone()));
     }
-    let (url, node, token) = (files_url(run)?, run.view.node.id, &current.token);
     let bios_target = current.bios_target.clone().map(|path| vec![path]);
     Ok(Job::Flash {
-        address: format!("{url}/{node}/{token}/firmware/{}", file_name(update)).into(),
+        address: address(run, update)?.into(),
         targets: update.targets.clone().or(bios_target),
     })
 }

@@ -30,6 +30,8 @@ use serde_json::Value;
 
 const ANY_FLOW: &[Flow] = &Flow::ALL;
 const DIRECT: &str = DeployInterface::Direct.as_str();
+const BOOTC: &str = DeployInterface::Bootc.as_str();
+const CUSTOM_AGENT: &str = DeployInterface::CustomAgent.as_str();
 const RAMDISK: &str = DeployInterface::Ramdisk.as_str();
 
 /// The steps of the hardware interfaces. Names and priorities are Ironic's.
@@ -37,7 +39,8 @@ const RAMDISK: &str = DeployInterface::Ramdisk.as_str();
 pub(super) static ALL: &[StepDefinition] = &[
     // Ironic's `switch_to_tenant_network` (priority 30) is a part of `tear_down_agent` here.
     deploy_row("deploy.deploy", 100, RamdiskRole::Boot, &deploy::BootRamdisk),
-    deploy_row("deploy.write_image", 80, RamdiskRole::AgentStep, &agent_step::AgentStep),
+    row("deploy.write_image", DIRECT, &[Deploy], &agent_step::AgentStep).priority(80).ramdisk(RamdiskRole::AgentStep),
+    row("deploy.execute_bootc_install", BOOTC, &[Deploy], &agent_step::AgentStep).priority(80).ramdisk(RamdiskRole::AgentStep),
     deploy_row("deploy.prepare_instance_boot", 60, RamdiskRole::AgentCommands, &deploy::FinishDisk),
     deploy_row("deploy.tear_down_agent", 40, RamdiskRole::ShutDown, &deploy::TearDownAgent),
     deploy_row("deploy.boot_instance", 20, RamdiskRole::Unused, &power::BootInstance),
@@ -145,14 +148,15 @@ const fn built_in_row(name: &'static str, step: &'static dyn AnyStep) -> StepDef
     row(name, "", ANY_FLOW, step)
 }
 
-/// Defines a step of the deploy interface `direct`, which writes an image.
+/// Defines a step of the deploy interface `custom-agent`. As in Ironic, `direct` and `bootc` have
+/// these steps too.
 const fn deploy_row(
     name: &'static str,
     priority: u64,
     role: RamdiskRole,
     step: &'static dyn AnyStep,
 ) -> StepDefinition {
-    let row = row(name, DIRECT, &[Deploy], step);
+    let row = row(name, CUSTOM_AGENT, &[Deploy], step);
     row.priority(priority).ramdisk(role)
 }
 
@@ -197,7 +201,9 @@ impl StepDefinition {
 
     /// Whether the node uses the implementation that has this step.
     pub(super) fn is_offered_by(&self, node: &NodeRecord) -> bool {
-        interface_of(node, self.name_parts().0) == self.implementation
+        let used = interface_of(node, self.name_parts().0);
+        used == self.implementation
+            || self.implementation == CUSTOM_AGENT && matches!(used, DIRECT | BOOTC)
     }
 }
 
@@ -271,17 +277,18 @@ pub(super) fn interface_of<'a>(node: &'a NodeRecord, kind: &str) -> &'a str {
         // A boot from a volume writes to no local disk, so it uses the steps of the deploy
         // interface `ramdisk`.
         Some(Slot::Deploy) if boots_from_volume(node) => RAMDISK,
-        // Only whole-disk images are supported, so `autodetect` always means `direct`.
+        // If the image turns out to be a container, `AgentStep` replaces `write_image`.
         Some(Slot::Deploy) if node.interfaces.deploy == DeployInterface::Autodetect => DIRECT,
         Some(slot) => slot.implementation(&node.interfaces),
         None => "",
     }
 }
 
-/// Whether the node's deploy interface uses the deploy agent. Both `direct` and `ramdisk` use it
-/// for cleaning and service, and `direct` also for deployment.
+/// Whether the node's deploy interface uses the deploy agent. `ramdisk` uses it only for cleaning
+/// and service.
 pub(in crate::work) fn uses_agent(node: &NodeRecord) -> bool {
-    matches!(interface_of(node, "deploy"), DIRECT | RAMDISK)
+    let used = interface_of(node, "deploy");
+    matches!(used, DIRECT | BOOTC | CUSTOM_AGENT | RAMDISK)
 }
 
 /// Returns the injected error if the fake interface that has this step is configured to fail.
