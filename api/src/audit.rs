@@ -33,7 +33,7 @@ const BODY_CHARS_MAX: usize = 2000;
 /// a password.
 pub(crate) const KEYSTROKES: &str = "keystrokes";
 /// The paths that load balancers and Prometheus read every few seconds.
-const MONITORING: &[&str] = &["/healthcheck", "/metrics"];
+const MONITORING: &[&str] = &["/healthcheck", "/healthz", "/readyz", "/metrics"];
 /// The `previous` hash of the very first line.
 const FIRST: &str = "none";
 

@@ -17,11 +17,11 @@ type Load<T> = Box<dyn Fn() -> Result<T, CertificateError> + Send + Sync>;
 pub struct Reloading<T> {
     files: Vec<PathBuf>,
     load: Load<T>,
-    state: Mutex<State<T>>,
+    value: Mutex<T>,
+    state: Mutex<State>,
 }
 
-struct State<T> {
-    value: T,
+struct State {
     /// The fingerprint of the files from which `value` was built.
     loaded: u64,
     /// The fingerprint at the last check.
@@ -41,8 +41,8 @@ impl<T: Clone> Reloading<T> {
     ) -> Result<Self, CertificateError> {
         // Taken before `load`, so that the next check finds a change that happens in between.
         let loaded = fingerprint(&files);
+        let value = Mutex::new(load()?);
         let state = State {
-            value: load()?,
             loaded,
             seen: loaded,
             checked_at: now,
@@ -50,6 +50,7 @@ impl<T: Clone> Reloading<T> {
         Ok(Self {
             files,
             load: Box::new(load),
+            value,
             state: Mutex::new(state),
         })
     }
@@ -58,13 +59,17 @@ impl<T: Clone> Reloading<T> {
     /// example because only one of them is written yet, that is the previous value. `report` gets
     /// the result of a reload, and each error only once.
     pub fn current(&self, now: Instant, report: impl FnOnce(Result<(), CertificateError>)) -> T {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        if now.saturating_duration_since(state.checked_at) >= CHECK_INTERVAL {
+        let value = || self.value.lock().unwrap_or_else(PoisonError::into_inner);
+        // If the storage of the files stalls, only the one caller that reads them waits.
+        if let Ok(mut state) = self.state.try_lock()
+            && now.saturating_duration_since(state.checked_at) >= CHECK_INTERVAL
+        {
             let found = fingerprint(&self.files);
             if found != state.loaded {
                 match (self.load)() {
-                    Ok(value) => {
-                        (state.value, state.loaded) = (value, found);
+                    Ok(renewed) => {
+                        *value() = renewed;
+                        state.loaded = found;
                         report(Ok(()));
                     }
                     Err(error) if found != state.seen => report(Err(error)),
@@ -73,7 +78,7 @@ impl<T: Clone> Reloading<T> {
             }
             (state.seen, state.checked_at) = (found, now);
         }
-        state.value.clone()
+        value().clone()
     }
 }
 

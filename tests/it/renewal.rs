@@ -100,6 +100,11 @@ fn renewed_certificates_are_used_without_a_restart_and_expired_ones_are_named() 
         );
     }
 
+    // An expired certificate does not replace one that works.
+    mount(rack.at(3), &expired);
+    connect_until_logged(rack.at(3), "still using the old ones");
+    mount(rack.at(3), &first);
+
     // With a new certificate and the old key, the old pair stays in use.
     let half = issue(dir.path().join("half"), Some(&first), CENTURY);
     for one in &rack.conductors[..2] {

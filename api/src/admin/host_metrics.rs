@@ -2,29 +2,44 @@
 
 use super::scrape::on_scrape;
 use baton_config::Config;
-use baton_config::tls::certificates;
+use baton_config::tls::{certificates, private_key};
 use prometheus_client::registry::Registry;
 use rustls::client::verify_server_cert_signed_by_trust_anchor as verify;
 use rustls::pki_types::UnixTime;
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, Error, RootCertStore};
+use rustls::{CertificateError, Error, RootCertStore, ServerConfig};
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Registers the host metrics.
 pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
     let (cluster, api, admin) = (&config.cluster, &config.api, &config.admin);
-    // Renewed certificates are loaded at runtime, so the files are read at each scrape.
-    let files = [
-        &cluster.cert_file,
-        &cluster.ca_file,
-        &api.cert_file,
-        &admin.cert_file,
+    let (deploy, no_key) = (&config.deploy, &None);
+    let pairs = [
+        (&cluster.cert_file, &cluster.key_file),
+        (&cluster.ca_file, no_key),
+        (&api.cert_file, &api.key_file),
+        (&admin.cert_file, &admin.key_file),
+        (&deploy.cert_file, &deploy.key_file),
     ];
-    let files = Vec::from_iter(files.into_iter().flatten().cloned());
+    let pairs = pairs.into_iter().filter_map(|(file, key)| {
+        let in_use = AtomicU64::new(expiry(file.as_ref()?)?);
+        Some((file.clone()?, key.clone(), in_use))
+    });
+    let pairs = Vec::from_iter(pairs);
     let data = cluster.data_dir.clone();
     on_scrape(registry, move |out| {
-        let first = files.iter().filter_map(|file| expiry(file)).min();
+        // Renewed certificates are loaded at runtime, so the files are read at each scrape. One
+        // that does not fit its key is not loaded, and the former one stays in use.
+        let in_use = pairs.iter().map(|(file, key, in_use)| {
+            let fits = key.as_ref().is_none_or(|key| has_key(file, key));
+            if let Some(renewed) = expiry(file).filter(|_| fits) {
+                in_use.store(renewed, Ordering::Relaxed);
+            }
+            in_use.load(Ordering::Relaxed)
+        });
+        let first = in_use.min();
         let disk = rustix::fs::statvfs(&data).ok();
         let free = disk.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
         let help = "Earliest expiry time of this conductor's certificates";
@@ -32,6 +47,12 @@ pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
         let help = "Free space on the disk of the data directory";
         out.optional_gauge("baton_disk_available_bytes", help, free)
     });
+}
+
+fn has_key(file: &Path, key: &Path) -> bool {
+    let pair = certificates(file).ok().zip(private_key(key).ok());
+    let server = ServerConfig::builder().with_no_client_auth();
+    pair.is_some_and(|(chain, key)| server.with_single_cert(chain, key).is_ok())
 }
 
 /// Returns the expiry time of the first certificate in a file, in Unix seconds. rustls exposes this
@@ -68,6 +89,10 @@ mod tests {
         config.cluster.data_dir = dir.path().into();
         config.cluster.ca_file = issue("ca", 2040, IsCa::Ca(BasicConstraints::Unconstrained));
         config.api.cert_file = issue("api", 2030, IsCa::NoCa);
+        config.admin.cert_file = issue("admin", 2055, IsCa::NoCa);
+        config.admin.key_file = Some(dir.path().join("another key"));
+        let key = KeyPair::generate().unwrap().serialize_pem();
+        std::fs::write(dir.path().join("another key"), key).unwrap();
         let mut registry = Registry::default();
         register_host_metrics(&mut registry, &config);
         let assert_contains = |wanted: &str| {
@@ -81,5 +106,9 @@ mod tests {
         assert_contains("_seconds 2208988800");
         issue("ca", 2060, IsCa::Ca(BasicConstraints::Unconstrained));
         assert_contains("_seconds 2524608000");
+        // A certificate that does not fit its key is not loaded.
+        issue("api", 2070, IsCa::NoCa);
+        issue("admin", 2070, IsCa::NoCa);
+        assert_contains("_seconds 2682374400");
     }
 }

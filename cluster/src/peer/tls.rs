@@ -16,6 +16,7 @@ use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{ClientConfig, ServerConfig};
 use std::io;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -56,9 +57,12 @@ impl Tls {
     pub fn load(files: &TlsFiles) -> Result<Self, CertificateError> {
         let paths = [&files.certificate, &files.key, &files.authority].map(PathBuf::clone);
         let (files, now) = (files.clone(), Instant::now().into_std());
+        let is_running = AtomicBool::new(false);
         Ok(Self {
             certificate: files.certificate.clone(),
-            current: Reloading::new(paths.into(), now, move || read(&files))?,
+            current: Reloading::new(paths.into(), now, move || {
+                read(&files, is_running.swap(true, Ordering::Relaxed))
+            })?,
             own_refused: Mutex::default(),
             other_refused: Mutex::default(),
         })
@@ -132,7 +136,12 @@ impl Tls {
     }
 }
 
-fn read(files: &TlsFiles) -> Result<(TlsConnector, TlsAcceptor), CertificateError> {
+/// With `is_renewal`, a certificate that the other conductors would refuse is an error, so that it
+/// does not replace one that works.
+fn read(
+    files: &TlsFiles,
+    is_renewal: bool,
+) -> Result<(TlsConnector, TlsAcceptor), CertificateError> {
     let chain = certificates(&files.certificate)?;
     let key = private_key(&files.key)?;
     let roots = Arc::new(authorities(&files.authority)?);
@@ -143,6 +152,10 @@ fn read(files: &TlsFiles) -> Result<(TlsConnector, TlsAcceptor), CertificateErro
         let own = ParsedCertificate::try_from(own)?;
         verify_server_cert_signed_by_trust_anchor(&own, &signers, chain, now, algorithms)
     };
+    if let Some((own, rest)) = chain.split_first().filter(|_| is_renewal) {
+        is_signed(own, rest, UnixTime::now())
+            .map_err(|error| CertificateError::unusable(&files.certificate, error))?;
+    }
     let client = ClientConfig::builder()
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(CheckedBy(is_signed)))
