@@ -175,18 +175,23 @@ impl Power {
 
     /// Completes an interrupted reboot. A machine that is off is switched on. A machine that is on
     /// counts as restarted only if the BMC is known to have accepted the command; otherwise the
-    /// result is unknown and the work fails.
+    /// result is unknown and the work fails. It also fails if the machine is paused, for which
+    /// `seen` is on but `is_reached` is false.
     fn after_interruption(
         self,
         view: NodeView<'_>,
         write: &BmcWrite,
         seen: Option<PowerState>,
+        is_reached: bool,
     ) -> Next {
         // A power-on is the second half of a reboot, so the machine was off before it.
         let is_certain = write.accepted || write.command == BmcCommand::Power(PowerAction::On);
         match seen {
             Some(PowerState::Off) => {
                 Next::Run(agent::switch(view, PowerAction::On, PowerState::On))
+            }
+            Some(PowerState::On) if !is_reached => {
+                Next::Fail(format!("the machine is paused after `{}`", write.command))
             }
             Some(PowerState::On) if is_certain => self.done(view, seen),
             _ => Next::Fail(format!(
@@ -288,15 +293,15 @@ impl WorkKind for Power {
 
     fn on_response(&self, view: NodeView<'_>, read: ActionResponse<'_>) -> Result<Next, Box<str>> {
         let seen = read.power();
+        let target = self.request.target();
+        let is_reached =
+            matches!(read.response, CallResponse::Power(read) if target.is_reached(read.power));
         if let Some(write) = self.interrupted(view) {
-            return Ok(self.after_interruption(view, write, seen));
+            return Ok(self.after_interruption(view, write, seen, is_reached));
         }
         if let Some(fault) = self.new_fault(view, read.response) {
             return Ok(Next::Done(vec![NodeChange::Correct(fault)]));
         }
-        let target = self.request.target();
-        let is_reached =
-            matches!(read.response, CallResponse::Power(read) if target.is_reached(read.power));
         if self.request.is_reboot() || !is_reached {
             return Ok(self.actions(view, seen));
         }
@@ -359,9 +364,9 @@ mod tests {
     use baton_model::settings::NodeSettings;
     use uuid::Uuid;
 
-    /// Returns what a conductor decides when it takes over a reboot and finds the machine on.
+    /// Returns what a conductor decides when it takes over a reboot and reads `power`.
     /// `write` is the last command that the previous holder announced.
-    fn resumed(write: BmcWrite) -> Next {
+    fn resumed(write: BmcWrite, power: PowerReading) -> Next {
         let mut node = NodeRecord::new(NodeId(Uuid::nil()), "redfish".into(), WallMs(0));
         node.interfaces.power = "redfish".into();
         node.intent = Some(Intent {
@@ -404,7 +409,7 @@ mod tests {
             taken_over: true,
         };
         let response = CallResponse::Power(PowerRead {
-            power: PowerReading::On,
+            power,
             session: None,
             health: None,
         });
@@ -415,6 +420,20 @@ mod tests {
         };
         let work = Power::new(PowerRequest::Reboot, None, Some(Caller::Operator));
         work.on_response(view, outcome).expect("it decides at once")
+    }
+
+    #[test]
+    fn an_interrupted_reboot_fails_if_the_machine_is_paused() {
+        let write = BmcWrite {
+            session: BmcSession::Unbound,
+            command: BmcCommand::Power(PowerAction::Reset),
+            accepted: true,
+        };
+        let next = resumed(write, PowerReading::Paused);
+        assert!(
+            matches!(&next, Next::Fail(error) if error.contains("paused")),
+            "{next:?}"
+        );
     }
 
     /// The conductor that takes over a reboot reaches a decision for every command that may have
@@ -431,7 +450,7 @@ mod tests {
                     accepted,
                 };
                 let doubt = !write.command.is_repeatable() && !accepted;
-                let in_doubt = matches!(resumed(write), Next::Fail(_));
+                let in_doubt = matches!(resumed(write, PowerReading::On), Next::Fail(_));
                 assert_eq!(in_doubt, doubt, "{action}");
             }
         }

@@ -1,7 +1,7 @@
 //! Validates root device hints, by which the deploy agent chooses the disk for the image. The agent
 //! would refuse invalid hints too, but only after the machine has booted it.
 //!
-//! Sources: Ironic `common/utils.py` (`parse_root_device_hints`), oslo.utils `specs_matcher.py`.
+//! Sources: ironic-python-agent `device_hints.py`, oslo.utils `specs_matcher.py`.
 
 use super::DeployInterface;
 use crate::driver::python::{bool_from_str, display, is_truthy};
@@ -10,7 +10,7 @@ use crate::node::record::NodeRecord;
 use crate::text::one_line;
 use serde_json::Value;
 
-const NAMES: [&str; 11] = [
+const NAMES: [&str; 12] = [
     "size",
     "model",
     "wwn",
@@ -22,6 +22,7 @@ const NAMES: [&str; 11] = [
     "rotational",
     "hctl",
     "by_path",
+    "tran",
 ];
 
 const RANGE: &str = "<range-in>";
@@ -145,6 +146,7 @@ mod tests {
             json!({"size": ">= 100", "rotational": "No", "model": "<in> PERC H7"}),
             json!({"size": "<or> 480 <or> 960", "rotational": 1, "vendor": "ACME Inc."}),
             json!({"size": "<range-in> ( 400 500.5 ]", "serial": "S== 12345678"}),
+            json!({"tran": "nvme"}),
             json!({"size": "=1_000", "by_path": "s== /dev/disk/by-path/pci-0000:00:17.0-ata-2"}),
         ] {
             assert_eq!(check_hints(&valid), Ok(()), "{valid}");

@@ -72,8 +72,16 @@ fn changed_field<'a>(op: &str, arguments: &'a Map<String, Value>) -> Option<&'a 
 }
 
 /// Splits a path into segments. `/properties/rack` and `properties.rack` are equivalent. After a
-/// slash that follows the field, a dot is part of a key, as in `/extra/eth0.100`.
+/// slash that follows the field, a dot is part of a key, as in `/extra/eth0.100`. The exceptions
+/// are `root_device` and `capabilities`, where such a key would be ignored without an error.
 fn path_segments(path: &str) -> Vec<&str> {
+    let all: Vec<&str> = path
+        .split(['/', '.'])
+        .filter(|step| !step.is_empty())
+        .collect();
+    if matches!(all[..], [_, "root_device" | "capabilities", ..]) {
+        return all;
+    }
     let mut parts = path.trim_start_matches('/').split('/');
     let first = parts.next().unwrap_or_default().split('.');
     first.chain(parts).filter(|step| !step.is_empty()).collect()

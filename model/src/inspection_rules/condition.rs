@@ -162,7 +162,11 @@ fn holds_once(condition: &Value, view: &Map<String, Value>) -> Result<bool, Stri
         .get("force_strings")
         .is_some_and(python::is_truthy);
     let search = |regex: &str| {
-        let regex = pattern::compile(regex)?;
+        let regex = if has_item {
+            pattern::compile_within(regex, pattern::FILLED_BYTES_MAX)?
+        } else {
+            pattern::compile(regex)?
+        };
         Ok::<_, String>(
             spellings(&arguments["value"])
                 .iter()

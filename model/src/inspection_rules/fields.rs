@@ -91,7 +91,7 @@ fn is_interface(name: &str) -> bool {
 
 /// Returns the feature level at which rules can name this field in an action.
 pub(super) fn level(name: &str) -> u32 {
-    if name == "shard" || is_interface(name) {
+    if matches!(name, "shard" | "driver") || is_interface(name) {
         3
     } else {
         FIRST
@@ -172,6 +172,10 @@ fn hardware(
     // As in a PATCH, the other interfaces stay even if they are no longer enabled.
     for (slot, name) in unchanged {
         slot.set(&mut interfaces, name.into());
+    }
+    // The open console could no longer be closed by the interface that has opened it.
+    if node.console_enabled && (!keeps_driver || interfaces.console != node.interfaces.console) {
+        return Err("the node's console is enabled; disable it first".to_owned());
     }
     // The command would run with the stored password, which its author may not know. A PATCH has to
     // set the password too.

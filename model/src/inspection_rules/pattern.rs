@@ -1,11 +1,33 @@
 //! The regular expressions of inspection rules, which are written for Python.
 
-use regex_lite::Regex;
+use regex_lite::{Regex, RegexBuilder};
+
+/// The size limit of a compiled expression that an operator has written: the default of
+/// `regex_lite`, which released versions use.
+const WRITTEN_BYTES_MAX: usize = 10 << 20;
+
+/// The size limit of a compiled expression with an item of a loop in it. A machine can send
+/// thousands of items such as `(a{99}){999}`, without a login. A character compiles to about 32
+/// bytes, so this is twice what the longest item needs as plain text.
+pub(super) const FILLED_BYTES_MAX: usize = 64 << 10;
 
 /// Compiles an expression, with Python's meaning if `regex_lite` does not accept it as it is.
 pub(super) fn compile(text: &str) -> Result<Regex, String> {
-    let compiled = Regex::new(text).or_else(|_| Regex::new(&from_python(text)));
-    compiled.map_err(|error| format!("'{text}' is no regular expression: {error}"))
+    compile_within(text, WRITTEN_BYTES_MAX)
+}
+
+/// Like [`compile`], with a limit for the size of the compiled expression.
+pub(super) fn compile_within(text: &str, bytes_max: usize) -> Result<Regex, String> {
+    let build = |text: &str| RegexBuilder::new(text).size_limit(bytes_max).build();
+    let compiled = build(text).or_else(|_| build(&from_python(text)));
+    compiled.map_err(|error| {
+        // The error has no kind to match on.
+        if error.to_string().contains("size limit") {
+            format!("the regular expression '{text}' compiles to more than {bytes_max} bytes")
+        } else {
+            format!("'{text}' is no regular expression: {error}")
+        }
+    })
 }
 
 /// Whether the expression can be compiled only with Python's meaning.

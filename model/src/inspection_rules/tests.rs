@@ -448,3 +448,47 @@ fn rules_set_the_driver_the_interfaces_and_the_shard() {
         assert!(found.contains(error), "{actions}: {found}");
     }
 }
+
+#[test]
+fn a_dot_separates_keys_below_root_device_and_capabilities() {
+    let actions = [
+        set("/properties/root_device.serial", "007"),
+        set("/instance_info/capabilities.boot_mode", "uefi"),
+    ];
+    let after = fields_after(node(), &[json!({"actions": actions})], json!({})).expect("valid");
+    assert_eq!(after["properties"]["root_device"], json!({"serial": "007"}));
+    assert_eq!(after["instance_info"]["capabilities"]["boot_mode"], "uefi");
+}
+
+#[test]
+fn setting_the_driver_needs_a_feature_level() {
+    assert_eq!(level(&[], &[set("/driver", "ipmi")]), 3);
+    assert_eq!(level(&[], &[set("/driver_info/a", "b")]), FIRST);
+}
+
+#[test]
+fn an_enabled_console_keeps_its_driver_and_its_interface() {
+    let after = |path: &str, value: &str| {
+        let mut node = node();
+        node.console_enabled = true;
+        fields_after(node, &[json!({"actions": [set(path, value)]})], json!({}))
+    };
+    for (path, value) in [("/driver", "ipmi"), ("/console_interface", "redfish-ssh")] {
+        let error = after(path, value).expect_err("refused");
+        assert!(error.contains("console is enabled"), "{path}: {error}");
+    }
+    after("/driver", "redfish").expect("no change");
+    after("/boot_interface", "redfish-virtual-media").expect("another interface");
+}
+
+#[test]
+fn an_item_cannot_make_a_regular_expression_large() {
+    let search =
+        |item: &str| evaluate(json!({"op": "contains", "args": ["b", "{item}"], "loop": [item]}));
+    assert_eq!(search(&"a".repeat(1000)), Ok(false));
+    let large = "(a{{99}}){{999}}";
+    let error = search(large).expect_err("too large");
+    assert!(error.contains("more than 65536 bytes"), "{error}");
+    let written = json!({"op": "contains", "args": ["b", "a{5000}"]});
+    assert_eq!(evaluate(written), Ok(false));
+}

@@ -104,7 +104,32 @@ pub fn check(node: &NodeRecord) -> Result<(), String> {
             }
         }
     }
-    Ok(())
+    check_boot_mode(node)
+}
+
+/// Checks that the instance requests no other boot mode than the one in `properties`. A request for
+/// secure boot overrides both (Ironic `boot_mode_utils.get_boot_mode_for_deploy`).
+fn check_boot_mode(node: &NodeRecord) -> Result<(), String> {
+    let instance = node.instance_info.to_map();
+    if capability(&instance, "secure_boot").is_some_and(|word| word.eq_ignore_ascii_case("true")) {
+        return Ok(());
+    }
+    let mode = |fields: &Map<String, Value>| {
+        capability(fields, "boot_mode").filter(|mode| !mode.is_empty())
+    };
+    let deploy_mode = instance
+        .get("deploy_boot_mode")
+        .filter(|mode| is_truthy(mode));
+    let requested =
+        mode(&instance).or_else(|| deploy_mode.and_then(Value::as_str).map(str::to_owned));
+    match (requested, mode(&node.properties.to_map())) {
+        (Some(requested), Some(fixed)) if !requested.eq_ignore_ascii_case(&fixed) => Err(format!(
+            "Node {} boot mode {} violates node properties/capabilities {fixed}",
+            node.id,
+            one_line(&requested, SHOWN_CHARS_MAX)
+        )),
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]
@@ -118,6 +143,35 @@ mod tests {
 
     fn fields(capabilities: Value) -> Map<String, Value> {
         Map::from_iter([(KEY.to_owned(), capabilities)])
+    }
+
+    #[test]
+    fn an_instance_cannot_request_another_boot_mode_than_its_node_has() {
+        let mut node = NodeRecord::new(NodeId(uuid::Uuid::nil()), "ipmi".into(), WallMs(0));
+        node.properties = Json::from_map(&fields(json!("boot_mode:bios")));
+        for (instance, is_refused) in [
+            (json!({"capabilities": r#"{"boot_mode": "uefi"}"#}), true),
+            (json!({"capabilities": {"boot_mode": "uefi"}}), true),
+            (json!({"deploy_boot_mode": "uefi"}), true),
+            (json!({"deploy_boot_mode": "BIOS"}), false),
+            (
+                json!({"capabilities": {"boot_mode": "bios"}, "deploy_boot_mode": "uefi"}),
+                false,
+            ),
+            (
+                json!({"capabilities": {"boot_mode": "uefi", "secure_boot": "true"}}),
+                false,
+            ),
+            (json!({"capabilities": {"boot_mode": ""}}), false),
+        ] {
+            node.instance_info = Json::from_map(instance.as_object().expect("an object"));
+            let error = check(&node).err();
+            assert_eq!(
+                error.map(|error| error.contains("uefi violates")),
+                is_refused.then_some(true),
+                "{instance}"
+            );
+        }
     }
 
     #[test]
