@@ -230,7 +230,11 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
                 taken,
                 left,
                 warnings,
+                policy_file,
             } = from_ironic(&files)?;
+            if let Some(file) = policy_file {
+                Policy::check_from_ironic(&file)?;
+            }
             output::print(&toml);
             output::print_error(&format!(
                 "converted {taken} options; {left} are commented out, each with the reason"

@@ -32,6 +32,8 @@ pub struct FromIronic {
     pub left: usize,
     /// What the operator should check about options that baton has. The file has it as comments.
     pub warnings: Vec<String>,
+    /// Ironic's policy file, if it is on this host.
+    pub policy_file: Option<PathBuf>,
 }
 
 /// The output for one option: its value if it was converted, and a comment unless that is empty.
@@ -131,6 +133,8 @@ fn convert(files: &[(String, String)], folders: &[PathBuf]) -> Result<FromIronic
     }
     let names: Vec<_> = files.iter().map(|(name, _)| name.as_str()).collect();
     result.toml = write(&names.join(", "), sections);
+    let policy_file = config.oslo_policy.policy_file.clone();
+    result.policy_file = policy_file.filter(|file| file.is_file());
     Ok(result)
 }
 
@@ -152,7 +156,14 @@ fn typed(
             }
             return Ok(Some(raw));
         }
-        Err(reason) => reason,
+        // The next line can be another option that is indented by accident, such as a password.
+        Err(reason) => match value.text.split_once('\n') {
+            Some((first, _)) => format!(
+                "{} continues on an indented line, and baton cannot use the whole value",
+                Raw::Text(first.to_owned()).shown(spec.secret)
+            ),
+            None => reason,
+        },
     };
     if protection::protects(spec.key) {
         return Err(protection::lost(&spec.name(), value, &reason));
@@ -189,7 +200,7 @@ fn checked(
         let mut seen = BTreeSet::new();
         items.retain(|item| seen.insert(item.to_string()));
     }
-    let raw = hardware::general(spec, raw, notes);
+    let raw = hardware::general(spec, value, raw, notes);
     if raw == Raw::Unset {
         return Err("baton supports none of its values".to_owned());
     }

@@ -359,3 +359,23 @@ fn the_configurations_of_installers_are_converted_and_start() {
         );
     }
 }
+
+#[test]
+fn a_policy_file_with_the_name_of_a_rule_of_baton_fails_the_conversion() {
+    let host = Host::new();
+    host.write("ironic.conf", KOLLA);
+    for (text, rule) in [
+        ("system_admin: role:admin", "rule system_admin:"),
+        ("baremetal:node:get: rule:system_user", "rule system_user:"),
+    ] {
+        host.write("policy.yaml", text);
+        let (code, printed, errors) = host.run("config from-ironic ironic.conf");
+        assert_eq!((code, printed.as_str()), (Some(78), ""), "{errors}");
+        assert!(errors.contains(rule), "{errors}");
+    }
+    host.write(
+        "policy.yaml",
+        "system_ours: role:admin\nbaremetal:node:get: rule:system_ours",
+    );
+    host.succeeds("config from-ironic ironic.conf");
+}

@@ -5,7 +5,7 @@ use crate::option::Kind as _;
 use crate::option::spec::Spec;
 use baton_model::inspection::options::Hook;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Ironic's options that baton does not have, but whose meaning goes into other options.
 pub(super) const ABSORBED: &[&str] = &[
@@ -105,10 +105,19 @@ pub(super) fn value_for(
         }
         ("oslo_policy", "policy_file") => {
             let own = own?;
-            let mut path = find(folders, &own.text).filter(|path| path.is_file());
+            // `protection` reports a folder that cannot be searched.
+            let found = find(folders, &own.text).unwrap_or_default();
+            let mut path = found.filter(|path| path.is_file());
             if path.is_none() && is_given {
                 note("there is no such file on this host; copy it there");
                 path = folders.first().map(|folder| folder.join(&own.text));
+            } else if path.is_none() {
+                let searched: Vec<_> = folders.iter().map(|at| at.display().to_string()).collect();
+                note(&format!(
+                    "there is no {} in {}; if Ironic has a policy file, set its path",
+                    own.text,
+                    searched.join(" or ")
+                ));
             }
             Some(Value {
                 text: path?.display().to_string(),
@@ -135,7 +144,7 @@ pub(super) fn value_for(
             let is_known = |hook: &&str| Hook::read(&(*hook).into()).is_ok();
             let (known, others): (Vec<_>, Vec<_>) = own.items().partition(is_known);
             for hook in others {
-                note(&format!("baton does not have `{hook}`"));
+                note(&format!("baton does not have {}", own.shown(hook)));
             }
             let text = known.join(",");
             Some(with_text(own, &text))
@@ -155,7 +164,7 @@ pub(super) fn value_for(
                         "instead of `prometheus_exporter`, the admin endpoint serves the sensors \
                          at /metrics",
                     ),
-                    other => note(&format!("baton does not have `{other}`")),
+                    other => note(&format!("baton does not have {}", own.shown(other))),
                 }
             }
             Some(with_text(own, chosen))
@@ -216,9 +225,22 @@ pub(super) fn certificate_section(values: &Values) -> &'static str {
 }
 
 /// Finds a file or directory as oslo.config does: `name` is absolute, or in one of `folders`.
-pub(super) fn find(folders: &[PathBuf], name: impl AsRef<Path>) -> Option<PathBuf> {
-    let mut paths = folders.iter().map(|folder| folder.join(&name));
-    paths.find(|path| path.exists())
+///
+/// # Errors
+/// It is unknown whether the file exists, for example because permission is denied.
+pub(super) fn find(folders: &[PathBuf], name: &str) -> Result<Option<PathBuf>, String> {
+    for folder in folders {
+        let path = folder.join(name);
+        let exists = path.try_exists().map_err(|error| {
+            let path = path.display().to_string();
+            let first_line = path.lines().next().unwrap_or_default();
+            format!("cannot look for {first_line}: {error}")
+        })?;
+        if exists {
+            return Ok(Some(path));
+        }
+    }
+    Ok(None)
 }
 
 /// The start of a URL, and its default port.

@@ -1,5 +1,6 @@
 //! Converts the names of hardware types and interfaces.
 
+use super::values::Value;
 use crate::option::raw::Raw;
 use crate::option::spec::Spec;
 use baton_model::hardware::{HardwareType, Slot, general_interface, general_type, known_interface};
@@ -10,7 +11,7 @@ use baton_model::hardware::{HardwareType, Slot, general_interface, general_type,
 ///
 /// In a list, a vendor-specific name that baton supports also stays, because clients enrol new
 /// nodes with that name.
-pub(super) fn general(spec: &Spec, raw: Raw, notes: &mut Vec<String>) -> Raw {
+pub(super) fn general(spec: &Spec, value: &Value, raw: Raw, notes: &mut Vec<String>) -> Raw {
     let slot = Slot::ALL.into_iter().find(|slot| {
         let name = slot.as_str();
         spec.key == format!("enabled_{name}_interfaces")
@@ -32,7 +33,7 @@ pub(super) fn general(spec: &Spec, raw: Raw, notes: &mut Vec<String>) -> Raw {
         match own.or(found) {
             Some(found) if found == name => {}
             Some(found) => notes.push(format!("`{found}` instead of `{name}`")),
-            None => notes.push(format!("baton does not have `{name}`")),
+            None => notes.push(format!("baton does not have {}", value.shown(name))),
         }
         own.into_iter().chain(found).map(Raw::from)
     };

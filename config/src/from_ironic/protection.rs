@@ -121,6 +121,7 @@ pub(super) fn unsupported(values: &Values, folders: &[PathBuf]) -> Vec<Problem> 
     }
     problems.extend(of_tls(values));
     problems.extend(of_socket(values));
+    problems.extend(of_policy_file(values, folders));
     problems.extend(of_policy_dirs(values, folders));
     problems
 }
@@ -149,18 +150,30 @@ fn of_socket(values: &Values) -> Option<Problem> {
     (is_open && !is_for_all).then(|| lost("api.unix_socket", &socket, reason))
 }
 
+fn of_policy_file(values: &Values, folders: &[PathBuf]) -> Option<Problem> {
+    let file = values.get("oslo_policy", "policy_file");
+    let file = file.filter(|_| has_keystone(values))?;
+    let reason = find(folders, &file.text).err()?;
+    Some(lost("oslo_policy.policy_file", &file, &reason))
+}
+
 fn of_policy_dirs(values: &Values, folders: &[PathBuf]) -> Option<Problem> {
     let dirs = values.get("oslo_policy", "policy_dirs");
     let dirs = dirs.filter(|_| has_keystone(values))?;
-    let may_have_rules = |dir: &&str| match find(folders, dir) {
-        Some(dir) => !dir.read_dir().is_ok_and(|mut files| files.next().is_none()),
-        // Another directory than the default may exist only on the host of Ironic.
-        None => *dir != "policy.d",
-    };
-    let dir = dirs.items().find(may_have_rules)?;
-    let reason = format!(
-        "baton reads one policy file; append the rules in {dir} to `policy_file`, and set \
-         `policy_dirs` to an empty directory"
-    );
+    let reason = dirs.items().find_map(|dir| {
+        let may_have_rules = match find(folders, dir) {
+            Ok(Some(dir)) => !dir.read_dir().is_ok_and(|mut files| files.next().is_none()),
+            // Another directory than the default may exist only on the host of Ironic.
+            Ok(None) => dir != "policy.d",
+            Err(reason) => return Some(reason),
+        };
+        may_have_rules.then(|| {
+            format!(
+                "baton reads one policy file; merge the rules in {} into `policy_file`, replacing \
+                 rules of the same name, and set `policy_dirs` to an empty directory",
+                dirs.shown(dir)
+            )
+        })
+    })?;
     Some(lost("oslo_policy.policy_dirs", &dirs, &reason))
 }

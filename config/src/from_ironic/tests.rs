@@ -307,3 +307,40 @@ fn the_files_beside_ironic_conf_are_found() {
     let errors = from_ironic(&main).expect_err("rules would be lost");
     assert!(errors.to_string().contains("`oslo_policy.policy_dirs`"));
 }
+
+#[test]
+fn a_missing_policy_file_is_a_warning_and_a_failed_search_an_error() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let files = [("a".to_owned(), KEYSTONE.to_owned())];
+    let folders = [folder.path().to_owned()];
+    let converted = super::convert(&files, &folders).expect("converted");
+    let note = format!("no policy.yaml in {}", folder.path().display());
+    assert!(converted.warnings.concat().contains(&note), "{converted:?}");
+    for name in ["policy.yaml", "policy.d"] {
+        // Unlike missing permissions, a link to itself also stops root.
+        let path = folder.path().join(name);
+        std::os::unix::fs::symlink(&path, &path).expect("a link");
+        let errors = super::convert(&files, &folders).expect_err(name);
+        let reason = format!("cannot look for {}", path.display());
+        assert!(errors.to_string().contains(&reason), "{errors}");
+    }
+}
+
+#[test]
+fn only_the_first_line_of_a_rejected_value_is_shown() {
+    for start in [
+        "[conductor]\nsync_power_state_interval = 3",
+        "[conductor]\nautomated_clean = true",
+        "[DEFAULT]\nenabled_hardware_types = redfish,ipmi",
+        "[inspector]\nhooks = ports",
+        "[oslo_messaging_notifications]\ndriver = noop",
+        "[oslo_policy]\npolicy_dirs = rules.d",
+    ] {
+        for password in ["hunter2", "a,hunter2", "a$hunter2"] {
+            let text = format!("{start}\n  password={password}\n");
+            let printed = format!("{:?}", convert(&[("a".to_owned(), text)]));
+            assert!(printed.contains("indented line"), "{printed}");
+            assert!(!printed.contains("hunter2"), "{printed}");
+        }
+    }
+}

@@ -115,6 +115,15 @@ impl Value {
         items.filter(|item| !item.is_empty())
     }
 
+    /// Names an item in a message. Only the first line is shown, because the next one can be
+    /// another option that is indented by accident, such as a password.
+    pub(super) fn shown(&self, item: &str) -> String {
+        match self.text.split_once('\n') {
+            Some((first, _)) if !first.contains(item) => "an item on an indented line".to_owned(),
+            _ => format!("`{item}`"),
+        }
+    }
+
     /// The value as a boolean; `None` if it is none.
     pub(super) fn flag(&self) -> Option<bool> {
         bool::read(&bool::from_text(&self.text)).ok()
@@ -215,6 +224,10 @@ impl Values {
         let place = lines.last().map(|line| line.place.clone());
         let (text, unresolved) = match self.substitute(section, &text, budget) {
             Ok(text) => (text, None),
+            // A name on an indented line can be a part of a password; see `Value::shown`.
+            Err(name) if text.lines().skip(1).any(|line| line.contains(&name)) => {
+                (text, Some("…".to_owned()))
+            }
             Err(name) => (text, Some(name)),
         };
         Some(Value {

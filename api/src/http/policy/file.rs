@@ -8,7 +8,8 @@ use super::rules::{
     ACTIONS, CALLER_ATTRIBUTES, OWN_PREFIXES, RESOURCE_ATTRIBUTES, SERVICE_PROJECT, SHARED, SPLIT,
     STEP_RULE_PREFIX, WITHOUT_EFFECT,
 };
-use baton_config::{Config, nearest};
+use baton_config::{Config, nearest, text_file};
+use serde_saphyr::options::DuplicateKeyPolicy;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -43,6 +44,17 @@ impl Default for Policy {
 /// The rules of a policy file, as text. `None` is a rule without a value.
 type Given = BTreeMap<Box<str>, Option<String>>;
 
+fn parse_file(text: &str) -> Result<Given, String> {
+    // As in PyYAML, with which Ironic reads the file.
+    let options = serde_saphyr::options! {
+        duplicate_keys: DuplicateKeyPolicy::LastWins,
+    };
+    // A file that has only comments parses as `None`, and is treated as an empty file.
+    let given: Option<Given> =
+        serde_saphyr::from_str_with_options(text, options).map_err(|error| error.to_string())?;
+    Ok(given.unwrap_or_default())
+}
+
 fn built_in() -> Rules {
     let read = |text| parse(text).expect("a test reads all built-in rules");
     let shared = SHARED
@@ -66,11 +78,25 @@ impl Policy {
     /// The file cannot be read, or one of its rules cannot be applied.
     pub fn load(config: &Config) -> Result<Self, PolicyError> {
         let file = config.oslo_policy.policy_file.as_deref();
-        let text = file.map_or(Ok(String::new()), std::fs::read_to_string);
+        let text = file.map_or(Ok(String::new()), text_file::read);
         let text = text.map_err(|error| error.to_string());
         text.and_then(|text| Self::new(&text, config))
             .map_err(|reason| PolicyError {
                 file: file.unwrap_or(Path::new("")).display().to_string().into(),
+                reason,
+            })
+    }
+
+    /// Checks that a policy file of Ironic does not use the name of a rule that only baton has.
+    /// With such a name, baton can allow more than Ironic does.
+    ///
+    /// # Errors
+    /// The file cannot be read, or it defines or refers to such a rule.
+    pub fn check_from_ironic(file: &Path) -> Result<(), PolicyError> {
+        let text = text_file::read(file).map_err(|error| error.to_string());
+        text.and_then(|text| check_own_names(&text))
+            .map_err(|reason| PolicyError {
+                file: file.display().to_string().into(),
                 reason,
             })
     }
@@ -90,10 +116,7 @@ impl Policy {
 
     /// Returns the built-in rules, overridden by the rules in a YAML text.
     pub(super) fn new(text: &str, config: &Config) -> Result<Self, String> {
-        // A file that has only comments parses as `None`, and is treated as an empty file.
-        let given: Option<Given> =
-            serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
-        let mut given = given.unwrap_or_default();
+        let mut given = parse_file(text)?;
         let mut rules = built_in();
         let is_elevated = config.default.rbac_service_role_elevated_access;
         let project = Some(config.default.rbac_service_project_name.as_str());
@@ -130,8 +153,8 @@ impl Policy {
             }
             of_file.insert(name, check);
         }
-        rules.extend(inherited(&of_file));
-        rules.extend(of_file);
+        rules.extend(of_file.clone());
+        inherit(&mut rules, &of_file);
         let mut known = BTreeMap::new();
         for name in rules.keys() {
             measure(&rules, name, &mut Vec::new(), &mut known)?;
@@ -175,38 +198,61 @@ impl Policy {
     }
 }
 
-/// Returns the rules that finer actions take from the general ones in a file, as
+fn check_own_names(text: &str) -> Result<(), String> {
+    let (mut given, built_in) = (parse_file(text)?, built_in());
+    remove_other_services(&mut given, &built_in);
+    let names = given.keys().map(|name| &**name).collect();
+    let used = reachable(|name| parsed(&given, name), names);
+    let own = used.iter().find(|name| {
+        built_in.contains_key(*name) && OWN_PREFIXES.iter().any(|start| name.starts_with(start))
+    });
+    own.map_or(Ok(()), |name| {
+        Err(format!(
+            "rule {name}: baton has a built-in rule of this name and Ironic does not, so baton \
+             could allow more than Ironic; rename it everywhere in the file, or write `!` for \
+             `rule:{name}` if the file does not define it"
+        ))
+    })
+}
+
+/// Passes the general rules of a file on to the finer actions that the file does not set, as
 /// `_handle_deprecated_rule` of oslo.policy does. A general rule that only repeats its former
-/// default, or that refers to the finer rule, is not passed on.
-fn inherited(of_file: &Rules) -> Rules {
-    let mut rules = Rules::new();
+/// default, or that refers to the finer rule, directly or not, is not passed on.
+fn inherit(rules: &mut Rules, of_file: &Rules) {
     for (general, former_default, finer) in SPLIT {
-        let check = of_file.get(&action(general));
+        let general = action(general);
+        let check = of_file.get(&general);
         let Some(check) = check.filter(|check| parse(former_default).as_ref() != Ok(*check)) else {
             continue;
         };
+        let reached = reachable(|name| rules.get(name).cloned(), vec![&*general]);
         let finer = finer.iter().map(|name| action(name));
-        let finer = finer.filter(|name| *check != Check::Rule(name.clone()));
+        let finer = finer.filter(|name| !of_file.contains_key(name) && !reached.contains(name));
         rules.extend(finer.map(|name| (name, check.clone())));
     }
-    rules
 }
 
 /// Removes the actions of other services, such as `introspection:start`, and the rules that only
 /// they refer to. Those may ask for attributes that baton does not know. Returns a warning if
 /// there were any.
 fn remove_other_services(given: &mut Given, built_in: &Rules) -> Option<String> {
-    // A misspelled `baremetal:` is not another service.
+    // A misspelled or missing `baremetal:` is not another service.
     let is_foreign = |name: &&str| {
         let service = name.split_once(':');
+        let full = action(name);
         service.is_some_and(|(service, _)| nearest(service, ["baremetal"]).is_none())
+            && !built_in.contains_key(&full)
+            && !is_of_step(&full)
     };
     let names = || given.keys().map(|name| &**name);
-    let of_others = reachable(given, names().filter(is_foreign).collect());
+    let of_others = reachable(
+        |name| parsed(given, name),
+        names().filter(is_foreign).collect(),
+    );
     let is_own = |name: &&str| {
         !of_others.contains(*name) || built_in.contains_key(*name) || is_of_step(name)
     };
-    let needed = reachable(given, names().filter(is_own).collect());
+    let needed = reachable(|name| parsed(given, name), names().filter(is_own).collect());
     let count = given.len();
     let first = names().find(|name| !needed.contains(*name))?.to_owned();
     given.retain(|name, _| needed.contains(name));
@@ -216,14 +262,18 @@ fn remove_other_services(given: &mut Given, built_in: &Rules) -> Option<String> 
     ))
 }
 
+/// Returns a rule of the file, if it is there and valid.
+fn parsed(given: &Given, name: &str) -> Option<Check> {
+    parse(given.get(name)?.as_deref()?).ok()
+}
+
 /// Returns these names, and those of all rules that they refer to, directly or not.
-fn reachable(given: &Given, from: Vec<&str>) -> BTreeSet<Box<str>> {
+fn reachable(rule: impl Fn(&str) -> Option<Check>, from: Vec<&str>) -> BTreeSet<Box<str>> {
     let mut pending: Vec<Box<str>> = from.into_iter().map(Into::into).collect();
     let mut found = BTreeSet::new();
     while let Some(name) = pending.pop() {
-        let text = given.get(&name).and_then(Option::as_deref);
-        if found.insert(name)
-            && let Some(Ok(check)) = text.map(parse)
+        if found.insert(name.clone())
+            && let Some(check) = rule(&name)
         {
             check.each(&mut |part| {
                 if let Check::Rule(other) = part {
@@ -361,6 +411,8 @@ mod tests {
                 "baremental:node:delete: '!'",
                 "baton has no such action; did you mean baremetal:node:delete?",
             ),
+            ("node:delete: '!'", "rule node:delete: baton has no such"),
+            ("step:execute:deploy.erase_devices: '!'", "no such action"),
             ("baremetal:step:execute:erase: '!'", "baton has no such"),
             (
                 "a: role:member and not user_name:eve",
@@ -380,6 +432,37 @@ mod tests {
         ] {
             let error = Policy::with(text).expect_err(text);
             assert!(error.contains(reason), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_file_can_be_utf16_and_the_last_rule_of_a_name_counts() {
+        let text = "\u{feff}baremetal:node:delete: '@'\nbaremetal:node:delete: '!'\n";
+        let content: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let file = tempfile::NamedTempFile::new().expect("a temporary file");
+        std::fs::write(file.path(), content).expect("written");
+        let mut config = Config::default();
+        config.oslo_policy.policy_file = Some(file.path().to_owned());
+        let policy = Policy::load(&config).expect("valid");
+        assert_eq!(
+            policy.rules.get("baremetal:node:delete"),
+            parse("!").ok().as_ref()
+        );
+    }
+
+    #[test]
+    fn a_finer_rule_that_the_general_one_reaches_keeps_its_default() {
+        let name = "baremetal:node:update:name";
+        for text in [
+            format!("baremetal:node:update: role:admin or rule:{name}"),
+            format!("baremetal:node:update: rule:a\na: rule:{name}"),
+        ] {
+            let rules = Policy::with(&text).expect(&text).rules;
+            assert_eq!(rules.get(name), Policy::default().rules.get(name));
+            assert_eq!(
+                rules.get("baremetal:node:update:owner"),
+                rules.get("baremetal:node:update")
+            );
         }
     }
 
