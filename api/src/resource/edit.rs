@@ -65,8 +65,9 @@ pub(crate) async fn delete<T: Editable>(
     Ok(Reply::done(None))
 }
 
-/// `POST` to the collection. With `dry_run=true`, an addition of baton, only validates the body: it
-/// is not compared with other records, so the item's node need not exist yet.
+/// `POST` to the collection. With `dry_run=true`, an addition of baton, only validates the body and
+/// the caller's permissions. The item's node need not exist yet, unless the caller is limited to a
+/// project.
 pub(crate) async fn create<T: Editable>(
     cluster: &Cluster,
     call: &Call,
@@ -75,11 +76,11 @@ pub(crate) async fn create<T: Editable>(
     call.query.only(&["dry_run"])?;
     let draft = draft(cluster, call, resource).await?;
     let (ident, mut change) = T::create(cluster, call, draft)?;
+    check_nodes(cluster, call, resource, &change)?;
+    authorize(cluster, call, &mut change)?;
     if call.query.flag("dry_run")? == Some(true) {
         return Ok(Reply::done(None));
     }
-    check_nodes(cluster, call, resource, &change)?;
-    authorize(cluster, call, &mut change)?;
     let what = format!("{} {ident}", resource.word);
     cluster.propose(what, &change).await?;
     // If the item was deleted in the meantime, the response is 404.

@@ -134,6 +134,19 @@ fn target(node: NodeId, volume: &str, index: u8) -> Value {
 }
 
 #[tokio::test]
+async fn a_dry_run_refuses_what_the_caller_may_not_create() {
+    let site = Site::new().await;
+    let node = site.machine(1, "owner", "red").await;
+    let path = "ports?dry_run=true";
+    let mut port = json!({"node_uuid": node.id, "address": mac(2)});
+    site.post(RED, path, port.clone()).await.expect(204);
+    site.post(BLUE, path, port.clone()).await.expect(404);
+    port["local_link_connection"] = cable(2);
+    site.post(RED, path, port.clone()).await.expect(403);
+    site.post(ADMIN, path, port).await.expect(204);
+}
+
+#[tokio::test]
 async fn a_value_has_the_authority_of_its_author_at_every_feature_level() {
     for level in 1..=LEVEL {
         let site = Site::with("{}", level).await;
