@@ -320,13 +320,15 @@ impl FleetCommand {
                 } => {
                     let secrets = driver_info.as_deref().map(secrets).transpose()?;
                     let config = load(admin.config.as_deref())?;
+                    let serves_files = config.files_url().is_some();
                     let (provided, conductor) = (config.provided(), config.conductor);
+                    let verify_ca = config.default.webserver_verify_ca;
                     for (key, url) in [
                         ("deploy_kernel", conductor.deploy_kernel),
                         ("deploy_ramdisk", conductor.deploy_ramdisk),
                     ] {
                         if let Some(url) = url.filter(|_| !undo)
-                            && let Err(missing) = crate::doctor::fetch(key, &url).await
+                            && let Err(missing) = doctor::fetch_with(&verify_ca, key, &url).await
                         {
                             warn(&format!("[conductor] {missing}"));
                         }
@@ -336,6 +338,8 @@ impl FleetCommand {
                         baton: admin.operator()?.waiting_for_locks(),
                         secrets: secrets.unwrap_or_default(),
                         provided,
+                        serves_files,
+                        verify_ca,
                         at_once,
                         skips_confirmation: yes,
                         print,

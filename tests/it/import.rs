@@ -305,6 +305,8 @@ fn every_field_of_every_record_is_imported() {
         both.import(&["--move", "full"], 1)
             .contains("move its parent")
     );
+    both.import(&["--move", "parent"], 0);
+    assert!(both.baton.node("full").is_some());
     both.import(&["--move"], 0);
     both.baton.assert_has(&before);
     assert!(
@@ -360,6 +362,10 @@ fn what_is_not_imported_is_reported() {
     assert!(
         both.import(&["--move"], 1)
             .contains("one: active; copied, but differs in colour\n")
+    );
+    assert!(
+        both.import(&["--move"], 0)
+            .contains("one: colour differs in baton")
     );
     both.hook(|_, _, _| None);
 
@@ -451,7 +457,7 @@ fn an_import_that_is_interrupted_after_any_change_can_be_run_again() {
             both.baton.assert_has(&before);
             assert_eq!(
                 both.ironic.node("one").unwrap()["maintenance_reason"],
-                "moved to baton"
+                "moved to baton; before: a fan"
             );
         } else {
             both.ironic.assert_has(&before);
@@ -489,4 +495,35 @@ fn protection_survives_an_undo_of_an_import_whether_it_fails_or_not() {
     both.hook(|_, _, _| None);
     both.import(&["--undo"], 0);
     both.ironic.assert_has(&before);
+    both.import(&["--move"], 0);
+    both.baton.set("one", "/protected", false.into());
+    both.import(&["--undo"], 0);
+    assert_eq!(both.ironic.node("one").unwrap()["protected"], false);
+}
+
+#[test]
+fn an_import_keeps_what_others_do_while_it_runs() {
+    let both = Both::start();
+    both.ironic.instance("one", json!({}));
+    both.hook(|port, line, body| {
+        if line.starts_with("GET /v1/chassis?") {
+            // An operator sets a maintenance after the nodes were listed.
+            forward(
+                port,
+                "PUT /v1/nodes/one/maintenance",
+                r#"{"reason": "a fan"}"#,
+            )
+            .unwrap();
+        } else if line == "POST /v1/nodes" {
+            // Another import creates the node first.
+            forward(port, line, body).unwrap();
+        }
+        None
+    });
+    assert!(both.import(&["--move"], 1).contains("another import"));
+    assert!(both.baton.node("one").is_some());
+    assert_eq!(
+        both.ironic.node("one").unwrap()["maintenance_reason"],
+        "being moved to baton; before: a fan"
+    );
 }

@@ -9,8 +9,10 @@ use baton_model::hardware::{
 };
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
+use baton_model::node::live::{self, Source};
 use baton_model::node::record::NodeRecord;
 use serde_json::{Map, Value};
+use std::collections::BTreeSet;
 
 /// The network interfaces that reconfigure the switch ports of a machine.
 pub(super) const SWITCHED: [&str; 2] = ["neutron", "ironic-networking"];
@@ -49,11 +51,23 @@ impl Draft {
             return Err("Ironic masks its passwords; use --driver-info".to_owned());
         }
         if let Some(secrets) = secrets.filter(|_| !is_redacted) {
-            for path in differences(shown, secrets, "driver_info") {
-                notes.push(format!(
-                    "{path} is as in the file of --driver-info, not as in Ironic"
+            // An old address or port could select another machine.
+            let mut stale = BTreeSet::from_iter(differences(shown, secrets, "driver_info"));
+            stale.extend(differences(secrets, shown, "driver_info"));
+            if !stale.is_empty() {
+                let keys = Vec::from_iter(stale).join(", ");
+                return Err(format!(
+                    "the file of --driver-info differs from Ironic in {keys}; create it again"
                 ));
             }
+        }
+        if info
+            .get("external_http_url")
+            .is_some_and(|url| !is_empty(url))
+        {
+            let note =
+                "driver_info/external_http_url must lead to baton, not to Ironic's web server";
+            notes.push(note.to_owned());
         }
         let named = text(node, "driver");
         let driver = general_driver(named, &mut info)?;
@@ -123,11 +137,12 @@ pub(super) fn check_masked_volume(node: &Value) -> Result<(), &'static str> {
 
 /// Makes the checks of an adoption that need only the converted `node`. Returns the key and URL of
 /// each file that the adoption will fetch. Only an instance of the deploy interface `ramdisk` has
-/// such files, since it boots them at each start.
+/// such files, since it boots them at each start. `serves_files` says that `deploy.listen` is set.
 pub(super) fn files_to_adopt(
     node: &Value,
     provided: Provided,
-) -> Result<Vec<(&str, &str)>, String> {
+    serves_files: bool,
+) -> Result<Vec<(&'static str, String)>, String> {
     if node["provision_state"] != "active" || node["deploy_interface"] != "ramdisk" {
         return Ok(Vec::new());
     }
@@ -146,15 +161,14 @@ pub(super) fn files_to_adopt(
     if let Validation::Bad(reason) = validate(&record, Slot::Deploy, provided) {
         return Err(format!("its adoption would fail: {reason}"));
     }
-    let info = &node["instance_info"];
-    let keys: &[&str] = match info["boot_iso"] {
-        Value::Null => &["kernel", "ramdisk"],
-        _ => &["boot_iso"],
-    };
-    let files = keys
-        .iter()
-        .filter_map(|key| Some((*key, info[key].as_str()?)));
-    Ok(files.collect())
+    if !serves_files && !live::needs_level(&record) {
+        return Ok(Vec::new());
+    }
+    Ok(match Source::of(&record) {
+        Some(Source::Iso(iso)) => vec![("boot_iso", iso)],
+        Some(Source::Kernel(kernel, ramdisk)) => vec![("kernel", kernel), ("ramdisk", ramdisk)],
+        None => Vec::new(),
+    })
 }
 
 /// Returns baton's hardware type for Ironic's type `named`, and renames the vendor's keys in `info`
@@ -284,13 +298,20 @@ mod tests {
             "provision_state": "active", "driver": "redfish", "deploy_interface": "direct",
             "boot_interface": "redfish-virtual-media", "driver_info": {"redfish_address": "https://a"},
         });
-        assert_eq!(files_to_adopt(&node, Provided::default()), Ok(Vec::new()));
+        assert_eq!(
+            files_to_adopt(&node, Provided::default(), true),
+            Ok(Vec::new())
+        );
         node["deploy_interface"] = "ramdisk".into();
-        let refused = files_to_adopt(&node, Provided::default());
+        let refused = files_to_adopt(&node, Provided::default(), true);
         assert!(refused.is_err_and(|text| text.contains("boot_iso")));
-        node["instance_info"] = json!({"boot_iso": "http://a/b.iso"});
-        let files = files_to_adopt(&node, Provided::default());
-        assert_eq!(files, Ok(vec![("boot_iso", "http://a/b.iso")]));
+        node["instance_info"] = json!({"boot_iso": " http://a/b.iso "});
+        assert_eq!(
+            files_to_adopt(&node, Provided::default(), false),
+            Ok(Vec::new())
+        );
+        let files = files_to_adopt(&node, Provided::default(), true);
+        assert_eq!(files, Ok(vec![("boot_iso", "http://a/b.iso".to_owned())]));
     }
 
     #[test]
@@ -302,15 +323,21 @@ mod tests {
         node["instance_info"] = json!({"configdrive": MASK, "image_source": "a"});
         node["raid_interface"] = "agent".into();
         node["target_raid_config"] = json!({"logical_disks": []});
-        let stale = json!({"ipmi_address": "old", "ipmi_password": "p"});
-        let mut draft = Draft::of(&node, Some(&stale)).expect("fine");
+        let stale = json!({"ipmi_address": "old", "ipmi_port": 1, "ipmi_password": "p"});
+        let refused = Draft::of(&node, Some(&stale)).expect_err("stale");
+        let keys = "in driver_info/ipmi_address, driver_info/ipmi_port;";
+        assert!(refused.contains(keys), "{refused}");
+        node["driver_info"]["external_http_url"] = "http://a".into();
+        let mut secrets = node["driver_info"].clone();
+        secrets["ipmi_password"] = "p".into();
+        let mut draft = Draft::of(&node, Some(&secrets)).expect("fine");
         draft.compose(&node, &json!({"default_raid_interface": "no-raid"}));
         assert_eq!(draft.node["instance_info"], json!({"image_source": "a"}));
         assert_eq!(draft.node.get("target_raid_config"), None);
         let notes = draft.notes.join("; ");
         for path in [
             "instance_info/configdrive",
-            "driver_info/ipmi_address",
+            "driver_info/external_http_url",
             "target_raid_config",
         ] {
             assert!(notes.contains(path), "{notes}");

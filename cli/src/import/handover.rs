@@ -5,7 +5,7 @@
 //! finds it.
 
 use super::Move;
-use super::records::{Outcome, text};
+use super::records::{Outcome, name, text};
 use crate::ClientError;
 use hyper::Method;
 use serde_json::{Value, json};
@@ -57,6 +57,12 @@ pub(super) fn maintenance(node: &Value) -> Option<&str> {
     is_kept.then(|| text(node, "maintenance_reason"))
 }
 
+/// Returns the reason of the maintenance that is stored with the node's [`Stage`].
+fn earlier_maintenance(node: &Value) -> Option<&str> {
+    let before = text(node, "maintenance_reason").split_once(BEFORE);
+    before.map(|(_, reason)| reason)
+}
+
 /// Fails if baton's copy (`here`) has another provision state or instance than Ironic's record
 /// (`there`). Ironic would, for example, consider a machine free on which baton has deployed.
 fn check_unchanged(here: &Value, there: &Value) -> Result<(), ClientError> {
@@ -81,35 +87,62 @@ impl Move<'_> {
         self.ironic.maintain(uuid, Some(&reason)).await
     }
 
-    /// Checks that baton still has a moved node as it was.
+    /// Checks that baton still has a moved node in the same state. Other differences are only
+    /// warnings, because an operator may have edited the node since.
     pub(super) async fn check_moved(&self, node: &Value) -> Result<(), ClientError> {
-        match self.baton.find("nodes", text(node, "uuid")).await? {
-            Some(here) => check_unchanged(&here, node),
-            None => Err(ClientError::new(
+        let Some(here) = self.baton.find("nodes", text(node, "uuid")).await? else {
+            return Err(ClientError::new(
                 "it was moved, but baton does not have it any more; use --undo, then move it again",
-            )),
+            ));
+        };
+        check_unchanged(&here, node)?;
+        let compared = async {
+            let plan = self.plan(node, earlier_maintenance(node)).await?;
+            plan.compare(&self.baton).await
+        };
+        let name = name(node);
+        match compared.await {
+            Ok(fields) => {
+                for field in fields {
+                    (self.warn)(&format!(
+                        "{name}: {field} differs in baton, and was left as it is"
+                    ));
+                }
+            }
+            Err(error) => (self.warn)(&format!("{name}: not compared with Ironic: {error}")),
         }
+        Ok(())
     }
 
     /// Moves one node that Ironic manages. On failure, returns the node to Ironic.
-    pub(super) async fn move_node(&self, node: &Value) -> Result<Outcome, ClientError> {
-        let (uuid, was) = (text(node, "uuid"), maintenance(node));
+    pub(super) async fn move_node(&self, uuid: &str) -> Result<Outcome, ClientError> {
+        // The list of nodes can be hours old by now.
+        let node = &self.ironic.get(&format!("/v1/nodes/{uuid}")).await?;
+        if Stage::of(node).is_some() {
+            return Err(ClientError::new("another import has begun to move it"));
+        }
+        let was = maintenance(node);
         // Refuse before Ironic is changed: maintenance would, for example, halt a cleaning.
+        self.check_absent(uuid).await?;
         self.draft(node).await?;
         // Ironic would end the maintenance of a node with this fault as soon as the BMC responds.
         if node["fault"] == "power failure" {
             self.ironic.maintain(uuid, None).await?;
         }
         self.mark(uuid, Stage::Moving, was).await?;
+        let mut is_created = false;
         let copied = async {
             // Read everything again, because the node might have been deployed in the meantime.
             let node = self.ironic.wait_until_idle(uuid).await?;
-            self.copy(self.plan(&node, was).await?).await
+            let plan = self.plan(&node, was).await?;
+            plan.create_node(&self.baton).await?;
+            is_created = true;
+            self.copy(plan).await
         };
         let error = match copied.await {
             Ok(outcome) => {
                 // If Ironic does not respond now, it cannot take the node back either.
-                return match self.mark(uuid, Stage::Moved, None).await {
+                return match self.mark(uuid, Stage::Moved, was).await {
                     Ok(()) => Ok(outcome),
                     Err(error) => Err(ClientError::new(format!(
                         "baton manages it, but could not note that in Ironic ({error}); run this command again"
@@ -119,21 +152,31 @@ impl Move<'_> {
             Err(error) => error.to_string(),
         };
         let error = error.trim_end_matches('.');
-        Err(ClientError::new(
-            match self.return_to_ironic(uuid, was).await {
-                Ok(()) => format!("{error}; it stays with Ironic"),
-                Err(stuck) => format!(
-                    "{error}; and it could not be returned: {stuck}. Ironic does not manage it until you run --undo"
-                ),
-            },
-        ))
+        let returned = if is_created {
+            self.return_to_ironic(uuid, was).await
+        } else {
+            match self.baton.find("nodes", uuid).await {
+                Ok(None) => self.ironic.maintain(uuid, was).await,
+                Ok(Some(_)) => {
+                    return Err(ClientError::new(format!(
+                        "{error}; another import may be moving it. When none runs, run this command again"
+                    )));
+                }
+                Err(stuck) => Err(stuck),
+            }
+        };
+        Err(ClientError::new(match returned {
+            Ok(()) => format!("{error}; it stays with Ironic"),
+            Err(stuck) => format!(
+                "{error}; and it could not be returned: {stuck}. Ironic does not manage it until you run --undo"
+            ),
+        }))
     }
 
     /// Undoes a complete or interrupted move, or continues an interrupted undo.
     pub(super) async fn give_back(&self, node: &Value) -> Result<(), ClientError> {
         let uuid = text(node, "uuid");
-        let before = text(node, "maintenance_reason").split_once(BEFORE);
-        let mut was = before.map(|(_, reason)| reason);
+        let mut was = earlier_maintenance(node);
         let here = self.baton.find("nodes", uuid).await?;
         if let Some(here) = &here
             && here["maintenance_reason"] != LEAVING
@@ -148,6 +191,12 @@ impl Move<'_> {
                 self.ironic.protect(here).await?;
             }
             if Stage::of(node) != Some(Stage::Moving) {
+                // Only a complete move has copied the protection, so an operator has removed it.
+                if node["protected"] == true && here["protected"] == false {
+                    self.ironic
+                        .set(uuid, &[("protected", &false.into())])
+                        .await?;
+                }
                 // Keep a maintenance from baton: a technician might be working on the machine.
                 was = maintenance(here);
                 self.mark(uuid, Stage::Returning, was).await?;

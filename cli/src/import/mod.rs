@@ -16,6 +16,7 @@ pub use requests::IronicArgs;
 
 use super::screen::confirm;
 use super::{AdminClient, ClientError, list};
+use baton_config::VerifyCa;
 use baton_model::hardware::Provided;
 use futures_util::{StreamExt as _, stream};
 use handover::Stage;
@@ -59,6 +60,10 @@ pub(super) struct Move<'a> {
     pub(super) secrets: BTreeMap<String, Value>,
     /// The services that baton's configuration provides to nodes.
     pub(super) provided: Provided,
+    /// Whether conductors have a web server for boot files.
+    pub(super) serves_files: bool,
+    /// Verifies the servers of boot files.
+    pub(super) verify_ca: VerifyCa,
     /// Number of nodes that are moved concurrently.
     pub(super) at_once: usize,
     /// Skip the confirmation prompt.
@@ -69,7 +74,13 @@ pub(super) struct Move<'a> {
 
 impl Move<'_> {
     /// Returns the nodes of Ironic that are named in `wanted`, or all nodes if `wanted` is empty.
-    async fn nodes(&self, wanted: &[String], version: u16) -> Result<Vec<Value>, ClientError> {
+    /// `with_children` adds the child nodes of the named ones.
+    async fn nodes(
+        &self,
+        wanted: &[String],
+        version: u16,
+        with_children: bool,
+    ) -> Result<Vec<Value>, ClientError> {
         // API version 1.83 has added child nodes, which a list has only on request.
         let query = if version >= 83 {
             "detail=true&include_children=true"
@@ -83,14 +94,22 @@ impl Move<'_> {
                 return Err(ClientError::new(format!("Ironic has no node {name}")));
             }
         }
-        all.retain(|node| wanted.is_empty() || wanted.iter().any(|name| is(node, name)));
+        let named = all
+            .iter()
+            .filter(|node| wanted.iter().any(|name| is(node, name)));
+        let named: BTreeSet<String> = named.map(|node| text(node, "uuid").to_owned()).collect();
+        all.retain(|node| {
+            let is_child = with_children && named.contains(text(node, "parent_node"));
+            wanted.is_empty() || is_child || named.contains(text(node, "uuid"))
+        });
         Ok(all)
     }
 
     /// Moves the nodes or, with `is_trial`, only reports what a move would do.
     pub(super) async fn run(&self, wanted: &[String], is_trial: bool) -> Result<(), ClientError> {
         let version = self.ironic.api_version().await?;
-        let nodes = self.nodes(wanted, version).await?;
+        // Ironic powers a parent on with its child, and baton would switch it off again.
+        let nodes = self.nodes(wanted, version, true).await?;
         let missing = self.missing_networks().await?;
         let lost = nodes.iter().filter(|node| {
             let uses = |name: &&str| node["network_interface"] == *name;
@@ -154,20 +173,24 @@ impl Move<'_> {
                 self.check_moved(node).await?;
                 Ok(Outcome::note("already moved"))
             }
-            Some(_) if is_trial => Ok(Outcome::note("interrupted earlier; --move begins anew")),
+            Some(_) if is_trial => {
+                self.draft(node).await?;
+                Ok(Outcome::note("interrupted earlier; --move begins anew"))
+            }
             Some(_) => {
                 self.give_back(node).await?;
-                let path = format!("/v1/nodes/{}", text(node, "uuid"));
-                self.move_node(&self.ironic.get(&path).await?).await
+                self.move_node(text(node, "uuid")).await
             }
             None if is_trial => self.preview(node, handover::maintenance(node)).await,
-            None => self.move_node(node).await,
+            None => self.move_node(text(node, "uuid")).await,
         }
     }
 
     /// Returns moved nodes to Ironic: those named in `wanted`, or all if `wanted` is empty.
     pub(super) async fn undo(&self, wanted: &[String]) -> Result<(), ClientError> {
-        let mut nodes = self.nodes(wanted, self.ironic.api_version().await?).await?;
+        let mut nodes = self
+            .nodes(wanted, self.ironic.api_version().await?, false)
+            .await?;
         nodes.retain(|node| Stage::of(node).is_some());
         let each = async |node: &Value| {
             let given = self.give_back(node).await;

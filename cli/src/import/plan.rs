@@ -4,8 +4,8 @@
 use super::Move;
 use super::draft::{self, Draft};
 use super::records::{Collection, Outcome, Record, is_empty, remove_masked, text};
-use crate::doctor::fetch;
-use crate::{ClientError, list};
+use crate::doctor::fetch_with;
+use crate::{AdminClient, ClientError, list};
 use serde_json::{Value, json};
 
 static NODES: Collection = Collection::new("nodes", "node").indirect(&[
@@ -42,6 +42,20 @@ pub(super) struct Plan {
 }
 
 impl Plan {
+    /// Creates the node in baton, without the records that belong to it.
+    pub(super) async fn create_node(&self, baton: &AdminClient) -> Result<(), ClientError> {
+        self.node.create(baton).await
+    }
+
+    /// Reads the records from baton, and returns the fields that differ.
+    pub(super) async fn compare(&self, baton: &AdminClient) -> Result<Vec<String>, ClientError> {
+        let mut differences = self.node.compare(baton).await?;
+        for record in self.parts.iter().chain(&self.allocation) {
+            differences.extend(record.compare(baton).await?);
+        }
+        Ok(differences)
+    }
+
     /// Returns the request bodies that attach the VIFs.
     fn vifs(&self) -> impl Iterator<Item = Value> {
         self.parts.iter().filter_map(|part| {
@@ -75,15 +89,19 @@ impl Plan {
 }
 
 impl Move<'_> {
-    /// Converts Ironic's `node`, or returns the reason why it cannot be moved now.
-    pub(super) async fn draft(&self, node: &Value) -> Result<Draft, ClientError> {
-        let uuid = text(node, "uuid");
-        // A failed move deletes the node in baton, which must never hit one that was there before.
+    /// Fails if baton has a node that Ironic manages.
+    pub(super) async fn check_absent(&self, uuid: &str) -> Result<(), ClientError> {
         if self.baton.find("nodes", uuid).await?.is_some() {
             return Err(ClientError::new(
                 "baton has it already, but Ironic manages it too; delete it on one side",
             ));
         }
+        Ok(())
+    }
+
+    /// Converts Ironic's `node`, or returns the reason why it cannot be moved now.
+    pub(super) async fn draft(&self, node: &Value) -> Result<Draft, ClientError> {
+        let uuid = text(node, "uuid");
         let mut draft = Draft::of(node, self.secrets.get(uuid)).map_err(ClientError::new)?;
         let driver = format!("/v1/drivers/{}", draft.driver());
         draft.compose(node, &self.baton.get(&driver).await?);
@@ -172,6 +190,7 @@ impl Move<'_> {
         node: &Value,
         maintenance: Option<&str>,
     ) -> Result<Outcome, ClientError> {
+        self.check_absent(text(node, "uuid")).await?;
         let plan = self.plan(node, maintenance).await?;
         let mut differences = plan.node.preview(&self.baton).await?;
         for part in &plan.parts {
@@ -197,14 +216,15 @@ impl Move<'_> {
                 Err(error) => return Err(error),
             }
         }
-        for (key, url) in draft::files_to_adopt(node, self.provided).map_err(ClientError::new)? {
-            let fetched = fetch(key, url).await;
+        let files = draft::files_to_adopt(node, self.provided, self.serves_files);
+        for (key, url) in files.map_err(ClientError::new)? {
+            let fetched = fetch_with(&self.verify_ca, key, &url).await;
             fetched
                 .map_err(|error| ClientError::new(format!("its adoption would fail: {error}")))?;
         }
         for key in ["deploy_kernel", "deploy_ramdisk"] {
             if let Some(url) = info[key].as_str() {
-                notes.extend(fetch(key, url).await.err());
+                notes.extend(fetch_with(&self.verify_ca, key, url).await.err());
             }
         }
         // `redfish_verify_ca` can be the path of a CA file. The BMC login above was tested from one
@@ -217,12 +237,11 @@ impl Move<'_> {
         Ok(Outcome { notes, differences })
     }
 
-    /// Creates the records in baton, reads them back and compares them.
+    /// Completes the node of [`Plan::create_node`], reads its records back and compares them.
     pub(super) async fn copy(&self, plan: Plan) -> Result<Outcome, ClientError> {
         let node = &plan.node.fields;
         let (baton, uuid) = (&self.baton, text(node, "uuid"));
         let path = format!("/v1/nodes/{uuid}");
-        plan.node.create(baton).await?;
         if node["resource_class"].is_null() {
             // Removes the `default_resource_class` of new nodes.
             baton.set(uuid, &[("resource_class", &Value::Null)]).await?;
@@ -251,10 +270,7 @@ impl Move<'_> {
         if let Some(reason) = node["maintenance_reason"].as_str() {
             baton.maintain(uuid, Some(reason)).await?;
         }
-        let mut differences = plan.node.compare(baton).await?;
-        for record in plan.parts.iter().chain(&plan.allocation) {
-            differences.extend(record.compare(baton).await?);
-        }
+        let differences = plan.compare(baton).await?;
         let notes = plan.notes;
         Ok(Outcome { notes, differences })
     }
