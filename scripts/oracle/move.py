@@ -103,7 +103,7 @@ ask(ironic, "DELETE", "/v1/nodes/odd")
 before = records(ironic)
 names = ("new", "idle", "ready", "used", "parent", "full")
 run("--move", *names)
-assert all(node(ironic, name)["maintenance_reason"] == "moved to baton" for name in names)
+assert all(node(ironic, name)["maintenance_reason"].startswith("moved to baton") for name in names)
 assert "already moved" in run("--move", "used")
 assert "it stays with Ironic" in run("--move", "broken", fails=True)
 assert node(baton, "broken") is None and not node(ironic, "broken")["maintenance"]

@@ -1,6 +1,8 @@
 //! Each kind of Metal3 host goes from registration to deletion, with the requests that the
 //! baremetal-operator sends and the options that Metal3 gives Ironic.
 
+#![expect(clippy::unwrap_used, reason = "helpers of tests")]
+
 mod operator;
 mod web;
 

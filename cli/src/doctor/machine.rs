@@ -113,11 +113,7 @@ async fn bmc(operator: &AdminClient, path: &str, node: &Value) -> CheckResult {
 }
 
 /// Checks that the file at `url` can be reached from this host.
-pub(crate) async fn fetch(what: &str, url: &str) -> CheckResult {
-    fetch_with(&VerifyCa::System, what, url).await
-}
-
-async fn fetch_with(verify_ca: &VerifyCa, what: &str, url: &str) -> CheckResult {
+pub(crate) async fn fetch_with(verify_ca: &VerifyCa, what: &str, url: &str) -> CheckResult {
     if let Some(id) = glance_id(url) {
         return Ok(format!("{what} {id}: in Glance; not checked"));
     }
@@ -161,9 +157,10 @@ mod tests {
     async fn an_image_of_glance_is_no_wrong_address() {
         let id = "2d0ab8d9-0000-4000-8000-000000000001";
         for named in [id.to_owned(), format!("glance://{id}")] {
-            let found = fetch("deploy_kernel", &named).await;
+            let found = fetch_with(&VerifyCa::System, "deploy_kernel", &named).await;
             assert!(found.is_ok_and(|message| message.contains(id)));
         }
-        assert!(fetch("deploy_kernel", "debian").await.is_err());
+        let found = fetch_with(&VerifyCa::System, "deploy_kernel", "debian").await;
+        assert!(found.is_err());
     }
 }

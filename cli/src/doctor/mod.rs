@@ -7,7 +7,7 @@ mod anonymous;
 mod machine;
 mod record;
 
-pub(super) use machine::fetch;
+pub(super) use machine::fetch_with;
 pub(super) use record::record;
 
 use super::{AdminClient, ClientError};

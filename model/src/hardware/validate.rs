@@ -13,8 +13,8 @@ use crate::node::boot::{wanted_mode, wants_secure_boot};
 use crate::node::ramdisk::{
     BootMethod, boots_from_volume, boots_iso, external_url, is_rescued, named_medium,
 };
-use crate::node::{capabilities, live};
 use crate::node::record::NodeRecord;
+use crate::node::{capabilities, live};
 use crate::url::{is_file_url, is_web_url};
 use serde_json::Value;
 

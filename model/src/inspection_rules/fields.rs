@@ -91,7 +91,8 @@ fn is_interface(name: &str) -> bool {
 
 /// Returns the feature level at which rules can name this field in an action.
 pub(super) fn level(name: &str) -> u32 {
-    if matches!(name, "shard" | "driver") || is_interface(name) {
+    // The released versions accept a rule that sets `driver`, although it fails when it runs.
+    if name == "shard" || is_interface(name) {
         3
     } else {
         FIRST

@@ -461,12 +461,6 @@ fn a_dot_separates_keys_below_root_device_and_capabilities() {
 }
 
 #[test]
-fn setting_the_driver_needs_a_feature_level() {
-    assert_eq!(level(&[], &[set("/driver", "ipmi")]), 3);
-    assert_eq!(level(&[], &[set("/driver_info/a", "b")]), FIRST);
-}
-
-#[test]
 fn an_enabled_console_keeps_its_driver_and_its_interface() {
     let after = |path: &str, value: &str| {
         let mut node = node();
