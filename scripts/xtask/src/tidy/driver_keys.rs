@@ -17,7 +17,12 @@ const READS: &[&str] = &["driver_info.to_map()", "driver_info[", "driver_info]"]
 const PARSERS: &str = "model/src/driver/";
 
 /// Strings that occur in functions that read `driver_info`, but are not keys of `driver_info`.
-const NOT_KEYS: &[&str] = &["vnc_host", "vnc_port"];
+const NOT_KEYS: &[&str] = &[
+    "agent_secret_token",
+    "ramdisk_kernel_arguments",
+    "vnc_host",
+    "vnc_port",
+];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let documented = driver_info::keys();
