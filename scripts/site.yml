@@ -128,3 +128,4 @@ nav:
           - adr/0042-one-budget-of-refused-logins-per-bmc.md
           - adr/0043-an-engine-crate-and-one-trait-for-steps.md
           - adr/0044-store-rollouts-in-the-log.md
+          - adr/0045-store-what-a-live-instance-boots.md
