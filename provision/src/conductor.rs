@@ -297,7 +297,12 @@ impl Inner {
                 Ok(CallResponse::Done)
             }
             ProvisionCall::PrepareRamdisk => {
-                self.prepare_boot(node, self.records.attempt(node)).await?;
+                // A site's own PXE server can provide the ramdisk, so for a network boot the files
+                // of the node need not exist. A site that sets them by architecture uses baton's.
+                let is_network = BootMethod::of(node) == Some(BootMethod::Network);
+                if !is_network || self.records.options.ramdisks.differ_by_arch() {
+                    self.prepare_boot(node, self.records.attempt(node)).await?;
+                }
                 Ok(CallResponse::Done)
             }
             ProvisionCall::Agent(call) => self.call_agent(node, call).await,

@@ -175,8 +175,8 @@ pub(super) fn after_boot_actions(view: NodeView<'_>) -> Option<Next> {
     })
 }
 
-/// Has the conductor fetch the boot files, and then begins the first boot. So a missing file fails
-/// the work with its cause while the machine is still untouched.
+/// Has the conductor prepare the boot files, and then begins the first boot. If that fails, the
+/// work ends with the cause while the machine is still untouched.
 pub(super) fn prepare_boot(view: NodeView<'_>) -> Next {
     let boot = begin_boot(view, 0);
     if is_unmanaged(view) || !files::serves_ramdisk(view) {

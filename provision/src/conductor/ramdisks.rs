@@ -37,6 +37,11 @@ impl Ramdisks {
         Ok(Self(options.clone()))
     }
 
+    /// Whether files are configured for particular architectures.
+    pub(super) fn differ_by_arch(&self) -> bool {
+        !self.0.deploy_kernel_by_arch.is_empty()
+    }
+
     fn configured(&self, cpu_arch: Option<&str>) -> [Option<BootFile>; 2] {
         let (kernel, ramdisk) = self.0.agent_files(cpu_arch.unwrap_or_default());
         [kernel, ramdisk].map(|text| BootFile::parse(text?).ok())
