@@ -88,7 +88,13 @@ impl Conversation<'_> {
         }
         let mut found = Vec::new();
         for path in paths {
-            found.push(self.member(path).await?);
+            match self.member(path.clone()).await {
+                // A volume can be deleted between the reads of its collection and of itself.
+                Err(BmcError::Declined { .. }) if self.resource(&path).await?.is_none() => {
+                    return Err(self.not_ready(path.path(), "listed, but missing"));
+                }
+                member => found.push(member?),
+            }
         }
         Ok(found)
     }

@@ -14,7 +14,7 @@ use std::time::Duration;
 const PAUSE: Duration = Duration::from_secs(1);
 
 impl Conversation<'_> {
-    fn not_ready(&self, property: &str, value: &str) -> BmcError {
+    pub(super) fn not_ready(&self, property: &str, value: &str) -> BmcError {
         BmcError::Busy {
             bmc: self.name(),
             reason: format!("the RAID controllers are not ready: {property} is {value}").into(),

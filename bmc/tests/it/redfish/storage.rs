@@ -204,6 +204,7 @@ async fn controllers_that_are_not_ready_are_not_listed() {
         json!({"/status": {"RTStatus": "NotReady"}}),
         json!({"/system": {"BootProgress": {"LastState": "MemoryInitializationStarted"}}}),
         json!({"/b": {"Status": {"State": "Starting"}}}),
+        json!({"/volumes": {"Members": [link("/deleted")]}}),
     ] {
         let result = read_fake(changes).await;
         assert!(matches!(result, Err(BmcError::Busy { .. })), "{result:?}");
