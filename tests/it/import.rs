@@ -527,3 +527,18 @@ fn an_import_keeps_what_others_do_while_it_runs() {
         "being moved to baton; before: a fan"
     );
 }
+
+#[test]
+fn a_late_request_of_an_interrupted_import_does_not_stop_the_next_one() {
+    let both = Both::start();
+    both.ironic.instance("one", json!({}));
+    both.hook(|port, line, _| {
+        if line.starts_with("GET /v1/chassis?") {
+            let reason = r#"{"reason": "being moved to baton"}"#;
+            forward(port, "PUT /v1/nodes/one/maintenance", reason).unwrap();
+        }
+        None
+    });
+    both.import(&["--move"], 0);
+    assert!(both.baton.node("one").is_some());
+}

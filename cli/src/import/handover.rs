@@ -115,12 +115,8 @@ impl Move<'_> {
     }
 
     /// Moves one node that Ironic manages. On failure, returns the node to Ironic.
-    pub(super) async fn move_node(&self, uuid: &str) -> Result<Outcome, ClientError> {
-        // The list of nodes can be hours old by now.
-        let node = &self.ironic.get(&format!("/v1/nodes/{uuid}")).await?;
-        if Stage::of(node).is_some() {
-            return Err(ClientError::new("another import has begun to move it"));
-        }
+    pub(super) async fn move_node(&self, node: &Value) -> Result<Outcome, ClientError> {
+        let uuid = text(node, "uuid");
         let was = maintenance(node);
         // Refuse before Ironic is changed: maintenance would, for example, halt a cleaning.
         self.check_absent(uuid).await?;

@@ -168,6 +168,14 @@ impl Move<'_> {
         {
             return Err(ClientError::new(format!("move its parent {parent} first")));
         }
+        // The list of nodes can be hours old by now, and the last requests of an interrupted run
+        // can have reached Ironic after it.
+        let path = format!("/v1/nodes/{}", text(node, "uuid"));
+        let node = &if is_trial {
+            node.clone()
+        } else {
+            self.ironic.get(&path).await?
+        };
         match Stage::of(node) {
             Some(Stage::Moved) => {
                 self.check_moved(node).await?;
@@ -179,10 +187,10 @@ impl Move<'_> {
             }
             Some(_) => {
                 self.give_back(node).await?;
-                self.move_node(text(node, "uuid")).await
+                self.move_node(&self.ironic.get(&path).await?).await
             }
             None if is_trial => self.preview(node, handover::maintenance(node)).await,
-            None => self.move_node(text(node, "uuid")).await,
+            None => self.move_node(node).await,
         }
     }
 
