@@ -2,6 +2,8 @@
 //!
 //! Source: Ironic's `network-data-schema.json`. As there, unknown properties are allowed. Addresses
 //! and masks are parsed instead of matched with patterns, so the mask `255.255.255.255` is valid.
+//! `network_id` is optional: it configures nothing, and the released versions accept data without
+//! it.
 
 use crate::http::call::Call;
 use crate::resource::form::{Form, is_mac, list, show, wrong_type};
@@ -109,8 +111,9 @@ macro_rules! service {
 macro_rules! network {
     ($host:ident, $network:ident, $mask:ident) => {
         Object {
-            required: &[("id", TEXT), ("link", TEXT), ("network_id", TEXT)],
+            required: &[("id", TEXT), ("link", TEXT)],
             optional: &[
+                ("network_id", TEXT),
                 ("ip_address", $host),
                 ("netmask", $mask),
                 (
@@ -224,7 +227,7 @@ mod tests {
                              "services": [{"type": "dns", "address": "192.0.2.2"}]}]},
                 {"id": "6", "type": "ipv6", "link": "c", "network_id": "n", "ip_address": "2001:db8::7/64", "netmask": "ffff:ffff::",
                  "routes": [{"network": "::", "netmask": "::", "gateway": "fe80::1%eth0"}]},
-                {"id": "d", "type": "ipv4_dhcp", "link": "a", "network_id": "n"},
+                {"id": "d", "type": "ipv4_dhcp", "link": "a"},
             ],
             "services": [{"type": "dns", "address": "192.0.2.002"}, {"type": "dns", "address": "2001:db8::2"}],
         })
@@ -287,8 +290,8 @@ mod tests {
             ),
             (
                 "/networks/2",
-                json!({"type": "ipv4_dhcp", "id": "d", "link": "a"}),
-                "'network_id' is a required",
+                json!({"type": "ipv4_dhcp", "id": "d"}),
+                "'link' is a required",
             ),
             ("/services/0/type", json!("ntp"), "one of dns"),
             ("/services/0/address", json!("dns.example"), "an IP address"),
