@@ -292,6 +292,8 @@ fn a_machine_with_disable_power_off_goes_through_all_flows_and_is_never_off() {
     let [node, redfish] = Node::both(&dev);
     for node in [&node, &redfish] {
         node.switch("power on", "power on");
+        // Otherwise this boot could use up the boot device that is set for the next one.
+        eventually("the machine to boot", || node.last("boot"));
         node.set("/disable_power_off", true.into());
     }
     // baton waits 15 s after each reset of a Redfish machine. To save time, the Redfish node only
