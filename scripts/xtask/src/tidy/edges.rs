@@ -15,11 +15,12 @@ const EDGES: &[(&str, &[&str])] = &[
     ("baton-engine", &["baton-model"]),
     ("baton-config", &["baton-model"]),
     ("baton-http", &[]),
+    ("baton-inventory", &["baton-model"]),
     (
         "baton-bmc",
         &["baton-model", "baton-config", "baton-bmc-sim"],
     ),
-    ("baton-bmc-sim", &["baton-model", "baton-http", "baton-bmc"]),
+    ("baton-bmc-sim", &["baton-model", "baton-http", "baton-inventory", "baton-bmc"]),
     (
         "baton-openstack",
         &[
@@ -38,9 +39,9 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     (
         "baton-api",
-        &["baton-model", "baton-config", "baton-http", "baton-cli"],
+        &["baton-model", "baton-config", "baton-http", "baton-inventory", "baton-cli"],
     ),
-    ("baton-cli", &["baton-model", "baton-config", "baton-http"]),
+    ("baton-cli", &["baton-model", "baton-config", "baton-http", "baton-inventory"]),
     ("baton-xtask", &["baton-model", "baton-config"]),
     ("baton-flows", &["baton-model", "baton-engine"]),
     ("baton", EVERY_LAYER),
@@ -52,6 +53,7 @@ const EVERY_LAYER: &[&str] = &[
     "baton-model",
     "baton-config",
     "baton-http",
+    "baton-inventory",
     "baton-bmc",
     "baton-bmc-sim",
     "baton-openstack",
@@ -75,6 +77,8 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("actix", &["baton-actors"]),
     ("actix-rt", &["baton-actors", "baton"]),
     ("hyper-rustls", &["baton-http"]),
+    ("calamine", &["baton-inventory"]),
+    ("csv", &["baton-inventory"]),
     ("amqprs", &["baton-openstack"]),
     ("russh", &["baton-bmc", "baton-bmc-sim"]),
     ("axum", &["baton-api", "baton-bmc-sim"]),
