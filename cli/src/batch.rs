@@ -1,10 +1,77 @@
-//! Runs an operation on many machines with limited concurrency, and stops when too many fail.
+//! Operations on many machines: follows a bulk action, which a conductor runs, or runs the
+//! operation here, with limited concurrency and until too many fail.
 
-use super::ClientError;
 use super::nodes::Node;
+use super::status::display_text;
+use super::{AdminClient, ClientError, list};
 use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
 use std::cell::Cell;
+
+/// Number of machines that the summary names for each cause: what fits on a line.
+const NAMES_MAX: usize = 8;
+
+impl AdminClient {
+    /// Starts a bulk action, and prints its progress, each failure and the summary.
+    pub(super) async fn run_bulk(
+        &self,
+        path: &str,
+        body: &Value,
+        print: &dyn Fn(&str),
+    ) -> Result<(), ClientError> {
+        let summary = self.follow_bulk(path, body, print).await?;
+        print_causes(&summary, print);
+        Outcome::of(&summary).report(print)
+    }
+
+    /// Starts a bulk action, prints its progress and each failure, and returns its last line.
+    pub(super) async fn follow_bulk(
+        &self,
+        path: &str,
+        body: &Value,
+        print: &dyn Fn(&str),
+    ) -> Result<Value, ClientError> {
+        let (mut reported, mut summary) = (0, None);
+        let on_line = |line: Value| {
+            let Some(node) = line["node"].as_str() else {
+                summary = Some(line);
+                return;
+            };
+            reported += usize::from(line.get("error").is_some());
+            let text = line["error"].as_str().or(line["progress"].as_str());
+            match (text, line["place"].as_str()) {
+                (Some(text), Some(place)) if node.is_empty() || node == place => print(&format!("{place}: {text}")),
+                (Some(text), Some(place)) => print(&format!("{place}: {node}: {text}")),
+                (Some(text), None) => print(&format!("{node}: {text}")),
+                (None, _) => {}
+            }
+        };
+        let response = self.client.post_for_lines(path, body, on_line).await;
+        let lost = format!(
+            "lost the conductor after {reported} machines; `baton nodes` shows the states of all"
+        );
+        let (status, refusal) = response.map_err(ClientError::because(lost.clone()))?;
+        self.checked(status, refusal)?;
+        summary.ok_or_else(|| ClientError::new(lost))
+    }
+}
+
+/// Prints the failures in the last line of a bulk action, grouped by cause.
+pub(super) fn print_causes(summary: &Value, print: &dyn Fn(&str)) {
+    let causes = list(&summary["causes"]);
+    if !causes.is_empty() {
+        print("\nFailures by cause:");
+    }
+    for cause in causes {
+        let nodes = list(&cause["nodes"]);
+        let mut names: Vec<String> = nodes.iter().take(NAMES_MAX).map(display_text).collect();
+        if nodes.len() > NAMES_MAX {
+            names.push(format!("and {} more", nodes.len() - NAMES_MAX));
+        }
+        let (text, names) = (display_text(&cause["cause"]), names.join(" "));
+        print(&format!("{:>5}  {text}\n       {names}", nodes.len()));
+    }
+}
 
 /// The concurrency limit and the number of tolerated failures of a batch.
 #[derive(Clone, Copy)]

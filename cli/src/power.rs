@@ -192,25 +192,7 @@ impl AdminClient {
             "at_once": args.at_once,
             "failures": args.failures,
         });
-        let (mut reported, mut outcome) = (0, None);
-        let on_line = |line: Value| {
-            let Some(node) = line["node"].as_str() else {
-                outcome = Some(Outcome::of(&line));
-                return;
-            };
-            reported += 1;
-            if let Some(error) = line["error"].as_str() {
-                print(&format!("{node}: {error}"));
-            }
-        };
-        let response = self.client.post_for_lines(&path, &body, on_line).await;
-        let lost = format!(
-            "lost the conductor after {reported} of {} machines; `baton nodes` shows their states",
-            list(&preview["names"]).len()
-        );
-        let (status, refusal) = response.map_err(ClientError::because(lost.clone()))?;
-        self.checked(status, refusal)?;
-        outcome.ok_or_else(|| ClientError::new(lost))?.report(print)
+        Outcome::of(&self.follow_bulk(&path, &body, print).await?).report(print)
     }
 }
 

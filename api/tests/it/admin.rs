@@ -83,6 +83,7 @@ impl PowerReports for Reports {
                 slowest,
                 ..PoolReport::default()
             },
+            problems: Vec::new(),
         };
         let silent = Err("no answer came".into());
         Box::pin(async { vec![(ConductorId(1), Ok(report)), (ConductorId(2), silent)] })
@@ -315,6 +316,7 @@ fn admin_with(world: &World, members: &Arc<RecordingMembers>, token: AdminToken)
         changes: Arc::clone(&world.cluster.changes),
         env: env(),
         drives: Arc::new(FakeDrives),
+        images: Some(Arc::new(crate::deploy::FakeImages)),
         rules: &EngineRules,
         policy: Policy::default(),
     };
@@ -823,6 +825,7 @@ async fn with_keystone_the_admin_api_is_for_operators() {
         // are refused only to a caller whose Keystone token lacks the permission; a caller without
         // credentials gets them.
         let view = if read == 403 { read } else { 200 };
+        let enroll = if change == 404 { 400 } else { change };
         for (method, path, expected) in [
             ("GET", "/", view),
             ("GET", "/page/app.js", view),
@@ -837,6 +840,9 @@ async fn with_keystone_the_admin_api_is_for_operators() {
             ("GET", "/admin/v1/cluster/backup", backup),
             // An authorized caller gets 400, because the request has no body.
             ("POST", "/admin/v1/bulk/off", read.max(400)),
+            ("POST", "/admin/v1/enroll", enroll),
+            ("POST", "/admin/v1/bulk/passwords", enroll),
+            ("POST", "/admin/v1/enroll/preview", enroll),
             (
                 "POST",
                 "/admin/v1/bulk/sync",

@@ -33,7 +33,7 @@ struct Line {
 
 /// Returns a cluster with the nodes `n1` to `n9`. `level` is its feature level, the version of the
 /// cluster's data format.
-async fn fleet(level: u32) -> (World, Vec<NodeId>) {
+pub(crate) async fn fleet(level: u32) -> (World, Vec<NodeId>) {
     let world = World::new();
     world.cluster.apply(Command::RaiseLevel(level));
     let mut nodes = Vec::new();
@@ -77,7 +77,7 @@ async fn baton_with(world: &World, line: &str, has_bulk_actions: bool) -> String
 }
 
 /// Returns the names of the nodes that a selector matches.
-async fn names(world: &World, select: &str) -> String {
+pub(crate) async fn names(world: &World, select: &str) -> String {
     let path = format!("/admin/v1/bulk/sync?select={select}");
     let preview = get(&admin(world), &path).await;
     let names = preview["names"].as_array().expect("a list").iter();
@@ -93,7 +93,7 @@ async fn set_maintenance(world: &World, name: &str) {
 }
 
 /// Sends a bulk action as the dashboard does. Returns the status and the body.
-async fn post(world: &World, action: &str, login: Option<&str>, body: Value) -> (u16, String) {
+pub(crate) async fn post(world: &World, action: &str, login: Option<&str>, body: Value) -> (u16, String) {
     let mut request = Request::post(format!("/admin/v1/bulk/{action}"));
     if let Some(login) = login {
         request = request.header("authorization", basic(login));

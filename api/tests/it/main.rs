@@ -11,6 +11,7 @@ mod bulk;
 mod clients;
 mod compute;
 mod contract;
+mod deploy;
 mod docs;
 mod dry_run;
 #[path = "../../../tests/contract/generated.rs"]

@@ -17,6 +17,14 @@ pub trait Provisioner: Send + Sync {
     ) -> BoxFuture<'static, Result<CallResponse, ProvisionError>>;
 }
 
+/// Checks disk images before a machine is erased for them.
+pub trait ImageCheck: Send + Sync {
+    /// Downloads and verifies the image in the `instance_info` of `node`, which need not be stored.
+    /// Without `image_checksum`, it looks for a checksum file beside the image. Returns the digits
+    /// of the checksum, if the image needs one. The error is a message for the user.
+    fn check(&self, node: NodeRecord) -> BoxFuture<'_, Result<Option<Box<str>>, String>>;
+}
+
 /// Validates and stores the config drives of users.
 pub trait Drives: Send + Sync {
     /// Checks that a user's config drive is usable. The error is a message for the user. Ends

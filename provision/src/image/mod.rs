@@ -9,6 +9,7 @@
 //! copy. The URL is not part of the key, so the machines of one project share one download even if
 //! they name different mirrors or signed URLs.
 
+mod beside;
 mod checksum;
 mod compression;
 mod direct;
@@ -28,6 +29,7 @@ mod temp_url;
 
 pub use checksum::{Algorithm, Checksum};
 pub use direct::DirectDownloads;
+pub use listing::sha256_in;
 pub use error::ImageError;
 pub use glance::Glance;
 pub use layout::Layout;

@@ -365,3 +365,29 @@ async fn a_qcow2_image_becomes_the_disk_that_is_in_it() {
         .await;
     assert!(error.unwrap_err().to_string().contains("backing file"));
 }
+
+#[tokio::test]
+async fn a_checksum_is_found_beside_an_image() {
+    let sum = sha256(&disk());
+    let list = format!("{}  other.raw\n{sum} *a.raw\n", "0".repeat(64));
+    let server = FileServer::start([
+        ("/own/a.raw", Page::File(disk())),
+        ("/own/a.raw.sha256", Page::File(sum.clone().into())),
+        ("/listed/a.raw", Page::File(disk())),
+        ("/listed/SHA256SUMS", Page::File(list.into())),
+        ("/none/a.raw", Page::File(disk())),
+    ])
+    .await;
+    let rig = Fixture::new(short_timeouts());
+    let find = async |path| {
+        let node = node(&json!({"image_source": server.url(path)}));
+        let found = Box::pin(rig.images.checksum_of(&node)).await;
+        found.map_err(|error| error.to_string())
+    };
+    for path in ["/own/a.raw", "/listed/a.raw?signature=a/b"] {
+        assert_eq!(*find(path).await.unwrap().unwrap().digits, sum);
+    }
+    let error = find("/none/a.raw").await.unwrap_err();
+    assert!(error.contains("no checksum file is beside"), "{error}");
+    assert!(find("/none/b.raw").await.unwrap_err().contains("404"));
+}

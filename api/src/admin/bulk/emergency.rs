@@ -86,7 +86,9 @@ async fn end_work(admin: &Admin, api: &Forwarder, id: NodeId) -> Result<(), Stri
     // A firmware job can begin at any moment. So `break_current` evaluates this condition on a
     // revision of the node record, and breaks the lock only if the record still has that revision.
     let may_break = |node: &NodeRecord| {
-        is_in_the_way(node) && obstacle(node).is_none() && api.may_switch(&admin.ports.policy, node)
+        is_in_the_way(node)
+            && obstacle(node).is_none()
+            && api.may(&admin.ports.policy, "baremetal:node:set_power_state", node)
     };
     drop(break_current(admin, id, REASON, may_break).await);
     let Some(node) = admin.ports.state.read().node(id).cloned() else {

@@ -6,7 +6,7 @@
 use crate::audit::AuditLog;
 use crate::cluster::{Paced, node_tenancy};
 use crate::http::identity::Identity;
-use crate::http::policy::{Access, Policy};
+use crate::http::policy::{Access, Action, Policy};
 use crate::http::service::PublicApi;
 use crate::http::version;
 use axum::http::request::Parts;
@@ -89,9 +89,8 @@ impl Forwarder {
         response
     }
 
-    /// Whether the caller is authenticated and is allowed to change the power state of this node.
-    pub(super) fn may_switch(&self, policy: &Policy, node: &NodeRecord) -> bool {
-        let action = "baremetal:node:set_power_state";
+    /// Whether the caller is authenticated and is allowed this action on this node.
+    pub(super) fn may(&self, policy: &Policy, action: Action, node: &NodeRecord) -> bool {
         let identity = self.head.extensions.get::<Identity>();
         let access = identity.and_then(|identity| Access::new(policy, identity, action).ok());
         access.is_some_and(|access| access.check(|| node_tenancy(node)).is_ok())
@@ -106,7 +105,17 @@ impl Forwarder {
         body: Value,
     ) -> Result<Value, Refusal> {
         let path = format!("/v1/nodes/{node}/{path}");
-        let response = self.respond(method, &path, &body).await;
+        self.request(method, &path, body).await
+    }
+
+    /// Sends a request. `path` must consist of constants and UUIDs.
+    pub(in crate::admin) async fn request(
+        &self,
+        method: Method,
+        path: &str,
+        body: Value,
+    ) -> Result<Value, Refusal> {
+        let response = self.respond(method, path, &body).await;
         let status = response.status();
         let bytes = response.into_body().collect().await;
         let bytes = bytes.map(|all| all.to_bytes()).unwrap_or_default();

@@ -1,13 +1,18 @@
 //! `/admin/v1/bulk/{action}`: runs one action on all nodes that match a selector (a filter
-//! expression). Used by the dashboard and by `baton power`.
+//! expression). Used by the dashboard, `baton power` and `baton deploy`.
 //!
 //! `GET` previews the affected nodes. `POST` runs the action, and reports the result for each node
 //! in a line of JSON. When the client disconnects, the action is not started on any further node;
 //! only an emergency power-off continues.
 
+mod deploy;
 mod emergency;
-mod forward;
+mod first_boot;
+pub(super) mod forward;
+pub(super) mod lines;
+pub(super) mod passwords;
 mod power;
+pub(super) mod wait;
 
 pub(crate) use forward::Forwarder;
 
@@ -16,40 +21,26 @@ use super::fleet::{SelectQuery, name, selected};
 use super::{Admin, AdminState};
 use crate::http::reply::Reply;
 use axum::Extension;
-use axum::body::Body;
 use axum::extract::{Path, Query, State};
-use axum::http::{Method, StatusCode, header};
-use axum::response::{IntoResponse as _, Response};
+use axum::http::{Method, StatusCode};
+use axum::response::Response;
 use baton_model::ids::NodeId;
-use baton_model::node::power::PowerRequest;
+use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::NodeRequest;
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
-use futures_util::StreamExt as _;
-use futures_util::stream::{FuturesUnordered, unfold};
+use lines::{AT_ONCE_MAX, Item, Limits};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use std::collections::HashSet;
-use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::mpsc;
-use tokio::time::timeout;
 
 /// Maximum number of bulk actions that a conductor runs at once. It suffices for a few operators
 /// whose scripts run one `baton power` per machine of a rack. An emergency power-off is never
 /// refused.
 pub(super) const RUNNING_MAX: usize = 1024;
-
-/// Maximum number of nodes that one action works on at once: half of the concurrent BMC calls that
-/// a conductor's scheduler (the sync pool) allows.
-const AT_ONCE_MAX: usize = 1024;
-
-/// While there is no progress to report, an empty line is sent at this interval, so that the client
-/// does not time out.
-const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Action {
@@ -58,9 +49,10 @@ enum Action {
     SetMaintenance,
     EndMaintenance,
     Sync,
+    Deploy,
 }
 
-const ACTIONS: [(&str, Action); 9] = [
+const ACTIONS: [(&str, Action); 10] = [
     ("on", Action::Power(PowerRequest::On)),
     ("off", Action::Power(PowerRequest::Off)),
     ("reboot", Action::Power(PowerRequest::Reboot)),
@@ -70,6 +62,7 @@ const ACTIONS: [(&str, Action); 9] = [
     ("set-maintenance", Action::SetMaintenance),
     ("end-maintenance", Action::EndMaintenance),
     ("sync", Action::Sync),
+    ("deploy", Action::Deploy),
 ];
 
 impl Action {
@@ -132,11 +125,17 @@ pub(super) async fn preview(
     Path(action): Path<String>,
     Query(query): Query<SelectQuery>,
 ) -> AdminResult {
-    let plan = Plan::new(&admin, Action::parse(&action)?, &query.select)?;
+    let action = Action::parse(&action)?;
+    let plan = Plan::new(&admin, action, &query.select)?;
+    let is_active: fn(&NodeRecord) -> bool = match action {
+        Action::Deploy => deploy::has_instance,
+        _ => |node| node.provision_state.as_str() == "active",
+    };
     let count = |is: fn(&NodeRecord) -> bool| plan.nodes.iter().filter(|node| is(node)).count();
     Ok(Reply::of(&json!({
         "names": plan.nodes.iter().map(|node| name(node)).collect::<Vec<_>>(),
-        "active": count(|node| node.provision_state.as_str() == "active"),
+        "active": count(is_active),
+        "powered_on": count(|node| node.power_state == Some(PowerState::On)),
         "protected": count(|node| node.protected),
         "in_maintenance": count(|node| node.maintenance),
         "locked": count(NodeRecord::is_locked),
@@ -156,6 +155,8 @@ struct BulkRequest {
     digest: Option<String>,
     /// For `set-maintenance`.
     reason: Option<String>,
+    /// For `deploy`.
+    deploy: Option<deploy::Request>,
     #[serde(default = "default_at_once")]
     at_once: usize,
     /// Number of tolerated failures. After more failures than this, the action is not started on
@@ -172,12 +173,12 @@ const fn default_failures() -> usize {
     5
 }
 
-/// A running action.
+/// A running action that needs one request for each node.
 struct Run {
     admin: Arc<Admin>,
     api: Forwarder,
     action: Action,
-    request: BulkRequest,
+    reason: Option<String>,
 }
 
 impl Run {
@@ -189,9 +190,15 @@ impl Run {
     async fn one(&self, node: &NodeRecord) -> Result<(), String> {
         match self.action {
             Action::Power(request) => power::switch(&self.admin, &self.api, node, request).await,
-            Action::EmergencyOff => emergency::switch_off(&self.admin, &self.api, node.id).await,
+            Action::EmergencyOff => {
+                let result = emergency::switch_off(&self.admin, &self.api, node.id).await;
+                result.inspect_err(|error| {
+                    let node = name(node);
+                    tracing::warn!(%node, %error, "the emergency power-off has not switched this machine");
+                })
+            }
             Action::SetMaintenance => {
-                let body = json!({"reason": self.request.reason});
+                let body = json!({"reason": self.reason});
                 self.maintenance(Method::PUT, node.id, body).await
             }
             Action::EndMaintenance => self.maintenance(Method::DELETE, node.id, Value::Null).await,
@@ -199,48 +206,16 @@ impl Run {
                 let sent = self.admin.request(node.id, NodeRequest::SyncNow).await;
                 sent.map(drop).map_err(|error| error.to_string())
             }
+            Action::Deploy => unreachable!("`deploy::start` runs it"),
         }
     }
+}
 
-    /// Runs the action on all nodes. The channel `lines` can be unbounded, because it gets only one
-    /// line per node and a summary.
-    async fn all(self, nodes: Vec<Arc<NodeRecord>>, lines: mpsc::UnboundedSender<Value>) {
-        let is_emergency = self.action == Action::EmergencyOff;
-        let (at_once, failures_max) = if is_emergency {
-            (AT_ONCE_MAX, usize::MAX)
-        } else {
-            let at_once = self.request.at_once.clamp(1, AT_ONCE_MAX);
-            (at_once, self.request.failures)
-        };
-        let (run, total) = (&self, nodes.len());
-        let (mut done, mut failed) = (0_usize, 0_usize);
-        let (mut rest, mut running) = (nodes.into_iter(), FuturesUnordered::new());
-        loop {
-            while running.len() < at_once
-                && failed <= failures_max
-                && (is_emergency || !lines.is_closed())
-                && let Some(node) = rest.next()
-            {
-                running.push(async move { (name(&node), run.one(&node).await.err()) });
-            }
-            let Some((node, error)) = running.next().await else {
-                break;
-            };
-            match &error {
-                None => done += 1,
-                Some(error) => {
-                    failed += 1;
-                    if is_emergency {
-                        tracing::warn!(%node, %error, "the emergency power-off has not switched this machine");
-                    }
-                }
-            }
-            drop(lines.send(json!({"node": node, "error": error})));
-        }
-        let stopped = failed > failures_max;
-        let result = json!({"total": total, "done": done, "failed": failed, "stopped": stopped});
-        drop(lines.send(result));
-    }
+/// Returns the forwarder that the listener has added to a request.
+pub(super) fn forwarder(api: Option<Extension<Forwarder>>) -> Result<Forwarder, AdminError> {
+    let text = "This endpoint has no Bare Metal API.";
+    let api = api.ok_or_else(|| AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text))?;
+    Ok(api.0)
 }
 
 /// `POST /admin/v1/bulk/{action}`
@@ -251,9 +226,7 @@ pub(super) async fn run(
     body: Bytes,
 ) -> Result<Response, AdminError> {
     let request: BulkRequest = AdminError::parse(&body, r#"{"select": "<selector>"}"#)?;
-    let action = Action::parse(&action)?;
-    let unavailable = |text| AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text);
-    let Extension(api) = api.ok_or_else(|| unavailable("This endpoint has no Bare Metal API."))?;
+    let (action, api) = (Action::parse(&action)?, forwarder(api)?);
     let plan = Plan::new(&admin, action, &request.select)?;
     if let Some(digest) = &request.digest
         && *digest != plan.digest()
@@ -261,28 +234,29 @@ pub(super) async fn run(
         let text = "The selector matches other nodes than in the preview; nothing was changed.";
         return Err(AdminError::conflict(text));
     }
-    let permit = Arc::clone(&admin.bulk_actions).try_acquire_owned();
-    if permit.is_err() && action != Action::EmergencyOff {
-        return Err(unavailable("This conductor runs too many bulk actions."));
+    let limits = match action {
+        Action::EmergencyOff => Limits {
+            is_emergency: true,
+            ..Limits::new(AT_ONCE_MAX, usize::MAX)
+        },
+        _ => Limits::new(request.at_once, request.failures),
+    };
+    let items = plan.nodes.into_iter().map(|node| Item {
+        name: name(&node),
+        place: None,
+        value: node,
+    });
+    if action == Action::Deploy {
+        return deploy::start(&admin, api, limits, items.collect(), request.deploy);
     }
-    let (sender, lines) = mpsc::unbounded_channel();
-    let run = Run {
-        admin,
+    let run = Arc::new(Run {
+        admin: Arc::clone(&admin),
         api,
         action,
-        request,
-    };
-    tokio::spawn(async move {
-        run.all(plan.nodes, sender).await;
-        drop(permit);
+        reason: request.reason,
     });
-    let stream = unfold(lines, async |mut lines| {
-        let line = match timeout(KEEP_ALIVE, lines.recv()).await {
-            Ok(line) => format!("{}\n", line?),
-            Err(_) => "\n".to_owned(),
-        };
-        Some((Ok::<_, Infallible>(Bytes::from(line)), lines))
-    });
-    let headers = [(header::CONTENT_TYPE, "application/x-ndjson")];
-    Ok((headers, Body::from_stream(stream)).into_response())
+    lines::stream(&admin, limits, items.collect(), move |node, _| {
+        let run = Arc::clone(&run);
+        async move { Ok(run.one(&node).await?) }
+    })
 }

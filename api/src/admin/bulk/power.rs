@@ -3,6 +3,7 @@
 
 use super::Admin;
 use super::forward::{Forwarder, Refusal};
+use super::wait::POLL_INTERVAL;
 use axum::http::Method;
 use baton_model::ids::NodeId;
 use baton_model::node::power::{FAILED, PowerCause, PowerRequest, PowerState};
@@ -13,9 +14,6 @@ use tokio::time::{sleep, timeout};
 
 /// Timeout for the power change of one machine; large servers need minutes for a restart.
 const LIMIT: Duration = Duration::from_secs(900);
-
-/// Interval for polling this conductor's copy of the node record. A poll costs only one lookup.
-const POLL_EVERY: Duration = Duration::from_millis(50);
 
 /// Sends the power request and waits for the result. `planned` is the node record as it was when
 /// the bulk action started, so it can be out of date.
@@ -77,10 +75,10 @@ pub(super) async fn outcome(
                 Ok(states) if states["target_power_state"].is_null() => return Ok(states),
                 Err(refusal) if refusal.status.is_client_error() => return Err(refusal.text),
                 // Server errors are retried: the power action continues during a Raft election.
-                Ok(_) | Err(_) => sleep(POLL_EVERY).await,
+                Ok(_) | Err(_) => sleep(POLL_INTERVAL).await,
             }
             while is_switching() {
-                sleep(POLL_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
     };

@@ -1,0 +1,133 @@
+//! The bulk action `deploy`, from each state in which it can find a node.
+
+use crate::bulk::{fleet, names, post};
+use crate::world::World;
+use baton_model::command::NodeChange;
+use baton_model::ids::NodeId;
+use baton_model::level::LEVEL;
+use baton_model::node::provision::Verb;
+use baton_model::node::record::NodeRecord;
+use baton_model::port::BoxFuture;
+use baton_model::port::node::NodeRequest;
+use baton_model::port::provision::ImageCheck;
+use serde_json::{Value, json};
+
+const KEY: &str =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH8fdzXMIXm2CKsgpwcdHQoxTj1TpmKBNI8yQYsmyQkE test";
+
+/// Accepts every image whose URL does not contain `missing`.
+pub(crate) struct FakeImages;
+
+impl ImageCheck for FakeImages {
+    fn check(&self, node: NodeRecord) -> BoxFuture<'_, Result<Option<Box<str>>, String>> {
+        let is_missing = node.instance_info.as_str().contains("missing");
+        let digits = (!is_missing).then(|| Some("ab".repeat(32).into()));
+        Box::pin(async { digits.ok_or_else(|| "no such image".to_owned()) })
+    }
+}
+
+/// Deploys, and returns the last line of the response.
+async fn deploy(world: &World, select: &str, mut wanted: Value) -> Value {
+    wanted["ssh_keys"] = json!([KEY]);
+    let body = json!({"select": select, "deploy": wanted, "failures": 0, "at_once": 1});
+    let (status, lines) = post(world, "deploy", None, body).await;
+    assert_eq!(status, 200, "{lines}");
+    serde_json::from_str(lines.lines().last().expect("a line")).expect("JSON")
+}
+
+/// Returns and forgets the provision requests that the conductor of the nodes has got.
+fn verbs(world: &World) -> Vec<Verb> {
+    let mut requests = world.owner.requests.lock().expect("not poisoned");
+    let verbs = requests.drain(..).filter_map(|request| match request.2 {
+        NodeRequest::Provision { verb, .. } => Some(verb),
+        _ => None,
+    });
+    verbs.collect()
+}
+
+fn fail(world: &World, node: NodeId, verb: Verb) {
+    let steps = [verb, Verb::Fail].map(|verb| NodeChange::Provision { verb, target: None });
+    world.cluster.act(node, steps.into());
+}
+
+#[tokio::test]
+async fn a_machine_is_deployed_once_and_overwritten_only_on_request() {
+    let (world, _) = fleet(LEVEL).await;
+    let one = json!({"image": "https://h/one"});
+    assert_eq!(deploy(&world, "n1", one.clone()).await["done"], 1);
+    let all = [Verb::Manage, Verb::Inspect, Verb::Provide, Verb::Deploy];
+    assert_eq!(verbs(&world), all);
+    let node = world.get("/v1/nodes/n1").await.json();
+    assert_eq!(node["instance_info"]["image_checksum"], "ab".repeat(32));
+
+    assert_eq!(deploy(&world, "n1", one).await["done"], 1);
+    let refused = deploy(&world, "n1", json!({"image": "https://h/two"})).await;
+    let cause = "it has an instance, which only --overwrite replaces";
+    assert_eq!(
+        refused["causes"],
+        json!([{"cause": cause, "nodes": ["n1"]}])
+    );
+    assert_eq!(verbs(&world), []);
+
+    let two = json!({"image": "https://h/two", "overwrite": true});
+    assert_eq!(deploy(&world, "n1", two).await["done"], 1);
+    let sent = verbs(&world);
+    assert_eq!((sent[0], sent.last()), (Verb::Delete, Some(&Verb::Deploy)));
+}
+
+#[tokio::test]
+async fn machines_of_others_are_left_alone_and_do_not_stop_the_rest() {
+    let world = World::new();
+    world.node_after("a", &["manage", "adopt"]).await;
+    world.node_after("b", &["manage", "provide"]).await;
+    let instance = "2d0ab8d9-0000-4000-8000-000000000001";
+    let claim = json!([{"op": "add", "path": "/instance_uuid", "value": instance}]);
+    world.patch("/v1/nodes/b", claim).await.expect(200);
+    let rebuilt = world.node_after("c", &["manage", "adopt"]).await;
+    fail(&world, rebuilt, Verb::Rebuild);
+    world.enroll("d").await;
+    let maintenance = world.put("/v1/nodes/d/maintenance", json!({})).await;
+    maintenance.expect(202);
+    world.enroll("e").await;
+    verbs(&world);
+
+    let summary = deploy(&world, "*", json!({"image": "https://h/one"})).await;
+    assert_eq!(summary["causes"][0]["nodes"], json!(["a", "b", "c"]));
+    assert_eq!(summary["causes"][1]["nodes"], json!(["d"]), "{summary}");
+    assert_eq!(names(&world, "state=active").await, "a e");
+    assert_eq!(verbs(&world).len(), 4);
+}
+
+#[tokio::test]
+async fn no_machine_is_touched_for_a_wrong_image_or_address_or_in_a_dry_run() {
+    let (world, _) = fleet(LEVEL).await;
+    let summary = deploy(&world, "n[1-3]", json!({"image": "https://h/missing"})).await;
+    assert_eq!(summary["causes"][0]["cause"], "no such image");
+    assert_eq!(summary["failed"], 3);
+    let dry = json!({"image": "https://h/one", "dry_run": true});
+    assert_eq!(deploy(&world, "*", dry).await["done"], 9);
+    let wrong = json!([{"op": "add", "path": "/extra/static_address", "value": {"address": "x"}}]);
+    world.patch("/v1/nodes/n1", wrong).await.expect(200);
+    let summary = deploy(&world, "*", json!({"image": "https://h/one"})).await;
+    assert_eq!(
+        (&summary["failed"], &summary["stopped"]),
+        (&json!(1), &json!(true))
+    );
+    assert_eq!(verbs(&world), []);
+}
+
+#[tokio::test]
+async fn a_second_run_continues_after_each_kind_of_failure() {
+    let world = World::new();
+    let inspected = world.node_after("a", &["manage"]).await;
+    fail(&world, inspected, Verb::Inspect);
+    let cleaned = world.node_after("b", &["manage"]).await;
+    fail(&world, cleaned, Verb::Provide);
+    let deployed = world.enroll("c").await;
+    deploy(&world, "c", json!({"image": "https://h/wrong"})).await;
+    fail(&world, deployed, Verb::Rebuild);
+
+    let summary = deploy(&world, "*", json!({"image": "https://h/one"})).await;
+    assert_eq!(summary["done"], 3, "{summary}");
+    assert_eq!(names(&world, "state=active").await, "a b c");
+}
