@@ -1,42 +1,104 @@
 //! Reads and writes lists of machines: spreadsheets, and the inventory files of other tools.
+//!
+//! A table (`delimited`, `xlsx`) goes through `layout` and `table`; JSON and YAML go through
+//! `tree`, `document` and `entry`. Both hand single values to `draft`, and machines to `list`.
+//!
+//! No message quotes a value of the file, because any cell may be a password in the wrong place.
 
+mod address;
+mod cell;
+mod decode;
+mod delimited;
+mod document;
+mod draft;
+mod entry;
+mod layout;
+mod list;
 mod machine;
+mod table;
+mod title;
+mod tree;
+mod xlsx;
 
+pub use delimited::write_csv;
+pub use list::{FILE_BYTES_MAX, FileError, Inventory, ROWS_MAX};
 pub use machine::{Bmc, Machine, Place, Protocol, Row, StaticAddress};
 
-/// Maximum size of a file.
-pub const FILE_BYTES_MAX: usize = 32 << 20;
+use delimited::{Records, SEPARATORS};
+use table::{NO_HEADER, START_RECORDS_MAX, Source};
 
-/// Maximum number of machines in a file: as many as one cluster manages.
-pub const ROWS_MAX: usize = 100_000;
-
-/// The content of a file.
-#[derive(Debug, PartialEq)]
-pub struct Inventory {
-    /// The name of the recognized format, such as `CSV` or `instackenv.json`.
-    pub format: &'static str,
-    /// One entry for each machine, in the order of the file.
-    pub rows: Vec<Row>,
-    /// Remarks on the whole file, such as columns that were ignored.
-    pub warnings: Vec<String>,
-}
-
-/// Why a whole file cannot be read. The message never contains a password.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct FileError(String);
+/// The separator is chosen by this much of a file, which is more than its first 50 lines.
+const START_BYTES_MAX: usize = 256 << 10;
 
 /// Reads a file, whose format is recognized by its content. A large file takes up to a few seconds,
 /// so call this only where blocking is allowed.
 ///
 /// # Errors
 /// The file is too large, damaged, or no list of machines.
-pub fn read(_file: &[u8]) -> Result<Inventory, FileError> {
-    Err(FileError("to be written".into()))
+pub fn read(file: &[u8]) -> Result<Inventory, FileError> {
+    let mut inventory = read_with_repeats(file)?;
+    list::reject_repeats(&mut inventory.rows);
+    Ok(inventory)
 }
 
-/// Writes CSV in which every cell stays text in a spreadsheet, and which [`read`] reads unchanged.
-#[must_use]
-pub fn write_csv(_header: &[&str], _rows: &[Vec<String>]) -> String {
-    String::new()
+/// Like [`read`], but rows may repeat each other. In a file of passwords, the blades of a chassis
+/// have the same BMC.
+///
+/// # Errors
+/// As for [`read`].
+pub fn read_with_repeats(file: &[u8]) -> Result<Inventory, FileError> {
+    match file {
+        _ if file.len() > FILE_BYTES_MAX => Err(FileError::too_many(FILE_BYTES_MAX >> 20, "MiB")),
+        [b'P', b'K', 3, 4, ..] => xlsx::read(file),
+        // calamine reads XLS and ODS only as a whole grid, whose size a small file can dictate.
+        [0xd0, 0xcf, 0x11, 0xe0, ..] => Err(FileError::new(
+            "this is an XLS file or an encrypted workbook: save it as XLSX without a password, or \
+             as CSV",
+        )),
+        _ => {
+            let decoded = decode::decode(file)?;
+            // Programs from DOS end a file with Ctrl-Z.
+            let mut inventory = read_text(decoded.text.trim_end_matches('\u{1a}'))?;
+            let machines = inventory
+                .rows
+                .iter()
+                .filter_map(|row| row.machine.as_ref().ok());
+            let mut passwords = machines.filter_map(|machine| machine.password.as_ref());
+            if decoded.is_guess && passwords.any(|password| !password.expose().is_ascii()) {
+                inventory.warnings.push(
+                    "the file is not UTF-8, so passwords were read as Windows-1252: if that is \
+                     wrong, save it as UTF-8"
+                        .into(),
+                );
+            }
+            Ok(inventory)
+        }
+    }
+}
+
+fn read_text(text: &str) -> Result<Inventory, FileError> {
+    if text.trim().is_empty() {
+        return Err(FileError::new("the file is empty"));
+    }
+    let start = &text[..text.floor_char_boundary(START_BYTES_MAX)];
+    let declared = delimited::declared_separator(start);
+    let separators = declared.into_iter().chain(SEPARATORS);
+    // Of equal ones, `max_by_key` returns the last.
+    let best = separators.rev().filter_map(|separator| {
+        let first: Vec<_> = Records::new(start, separator)
+            .take(START_RECORDS_MAX)
+            .collect();
+        let found = layout::find_start(&first)?;
+        let is_markup = first[found.at].text(0).starts_with(['#', '-', '{', '[']);
+        Some((separator, found.known, is_markup))
+    });
+    match best.max_by_key(|(_, known, _)| *known) {
+        // A title such as `Rack 1:` looks like YAML, and a key or a comment of YAML like a header.
+        None | Some((_, 1, _) | (_, _, true)) if tree::is_likely(start) => {
+            document::read(tree::parse(text)?)
+        }
+        Some((separator, ..)) => table::read(Records::new(text, separator).map(Ok), Source::Csv)?
+            .ok_or_else(|| FileError::new(NO_HEADER)),
+        None => Err(FileError::new(NO_HEADER)),
+    }
 }
