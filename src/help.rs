@@ -13,6 +13,8 @@ const GROUPS: [(&str, &[&str]); 5] = [
     (
         "Change machines",
         &[
+            "enroll",
+            "deploy",
             "power",
             "corrections",
             "baseline",
@@ -24,6 +26,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
     (
         "Run conductors",
         &[
+            "setup",
             "run",
             "cluster",
             "config",

@@ -5,7 +5,7 @@
 use crate::admin::compute_metrics::register_notifier_metrics;
 use crate::admin::host_metrics::register_host_metrics;
 use crate::admin::power_metrics::register_power_metrics;
-use crate::admin::{AdminApi, AdminToken, ApiPorts, Forwarder};
+use crate::admin::{AdminApi, AdminToken, ApiPorts, Forwarder, is_enrollment};
 use crate::audit::AuditLog;
 use crate::cluster::Deps;
 use crate::cluster::changes::Changes;
@@ -152,7 +152,8 @@ where
         return refused.into_response();
     }
     let path = parts.uri.path();
-    let (is_bulk, is_api) = (path.starts_with("/admin/v1/bulk/"), path.starts_with("/v1"));
+    let is_bulk = path.starts_with("/admin/v1/bulk/") || is_enrollment(path);
+    let is_api = path.starts_with("/v1");
     if (is_bulk || is_api)
         && let Err(refused) = operators.admit(&mut parts, is_open)
     {

@@ -71,6 +71,8 @@ pub struct ApiOptions {
     pub inspection: InspectionOptions,
     /// `[agent]require_tls`: the callback URL of an agent must use `https`.
     pub require_tls: bool,
+    /// Whether this conductor serves boot files: `[deploy]listen` is set.
+    pub serves_files: bool,
     /// `[agent]enable_bios_bootloader_install`: the agent may run GRUB from an image.
     pub bios_bootloader: bool,
     /// `[notifier]compute_user`: the compute service's user, as `X-User-Name` names it.
@@ -102,6 +104,7 @@ impl Default for ApiOptions {
             discovery_driver: None,
             inspection: InspectionOptions::default(),
             require_tls: true,
+            serves_files: false,
             bios_bootloader: false,
             compute_user: None,
             lessee_source: LesseeSource::Instance,
@@ -167,6 +170,7 @@ impl From<&Config> for ApiOptions {
                 .filter(|_| config.auto_discovery.enabled)
                 .map(Box::from),
             require_tls: config.agent.require_tls,
+            serves_files: config.files_url().is_some(),
             bios_bootloader: config.agent.enable_bios_bootloader_install,
             // Requests from Nova's user need special handling only if baton notifies Nova of power
             // changes.

@@ -7,14 +7,14 @@ use crate::console::no_ssh as ssh;
 #[cfg(feature = "ssh")]
 use crate::console::ssh;
 use crate::console::{logins::Logins, viewer, vnc};
-use crate::ipmi::IpmiClient;
+use crate::ipmi::{self, IpmiClient};
 use crate::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;
 use baton_model::machine::{BmcError, Call, CallResponse};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
-use baton_model::port::machine::Machines;
+use baton_model::port::machine::{Machines, Service};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -50,6 +50,15 @@ impl BmcClient {
     }
 }
 
+/// The error for a node with `fake-hardware`. The conductor answers the calls for such a node
+/// without this client.
+fn no_bmc() -> BmcError {
+    BmcError::Misconfigured {
+        bmc: "fake-hardware".into(),
+        reason: "the driver of the node does not use a BMC".into(),
+    }
+}
+
 impl Machines for BmcClient {
     fn call<'a>(
         &'a self,
@@ -60,14 +69,25 @@ impl Machines for BmcClient {
         match target {
             BmcTarget::Redfish(target) => Box::pin(self.redfish.call(target, call, budget)),
             BmcTarget::Ipmi(target) => Box::pin(self.ipmi.call(target, call, budget)),
-            // A node with `fake-hardware` has no BMC. The conductor answers the calls for such a
-            // node without this client, so this arm is not reached.
-            BmcTarget::Fake => Box::pin(async {
-                Err(BmcError::Misconfigured {
-                    bmc: "fake-hardware".into(),
-                    reason: "the driver of the node does not use a BMC".into(),
+            BmcTarget::Fake => Box::pin(async { Err(no_bmc()) }),
+        }
+    }
+
+    fn detect<'a>(
+        &'a self,
+        target: &'a BmcTarget,
+        budget: Duration,
+    ) -> BoxFuture<'a, Result<Service, BmcError>> {
+        match target {
+            BmcTarget::Redfish(target) => Box::pin(self.redfish.detect(target, budget)),
+            BmcTarget::Ipmi(target) => Box::pin(async move {
+                ipmi::detect(target, budget).await?;
+                Ok(Service {
+                    is_confirmed: true,
+                    ..Service::default()
                 })
             }),
+            BmcTarget::Fake => Box::pin(async { Err(no_bmc()) }),
         }
     }
 

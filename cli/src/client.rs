@@ -6,6 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use baton_config::tls::{system_authorities, trusting};
 use baton_http::{HttpRequest, Transport, json_request};
 use http_body_util::BodyExt as _;
+use hyper::body::Body as _;
 use hyper::{Method, Request};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
@@ -176,8 +177,11 @@ impl Client {
         mut on_line: impl FnMut(Value),
     ) -> Result<(u16, Value), ClientError> {
         let request = self.request(&Method::POST, path, body);
+        // A list of machines must be sent and read first, so each MiB gets the time of a request.
+        let mebibytes = request.body().size_hint().lower() >> 20;
+        let limit = LIMIT * (1 + u32::try_from(mebibytes).unwrap_or_default());
         let exchange = async {
-            let response = timeout(LIMIT, self.http.start(request)).await??;
+            let response = timeout(limit, self.http.start(request)).await??;
             let (status, mut body) = (response.status(), response.into_body());
             let mut pending = Vec::new();
             while let Some(frame) = timeout(LIMIT, body.frame()).await? {

@@ -4,8 +4,11 @@ use super::args::{AdminArgs, FormatArgs, ReportArgs, load, names};
 use super::baseline::BaselineArgs;
 use super::console::ConsoleArgs;
 use super::corrections::CorrectionsCommand;
+use super::deploy::DeployArgs;
 use super::dry_run::DryRunArgs;
+use super::enroll::EnrollArgs;
 use super::import::{IronicArgs, Move, secrets};
+use super::password::PasswordCommand;
 use super::power::PowerArgs;
 use super::racks::RackCommand;
 use super::rollout::RolloutCommand;
@@ -91,6 +94,26 @@ pub enum FleetCommand {
     /// List and break locks of nodes.
     #[command(subcommand)]
     Lock(LockCommand),
+    /// Add the machines of a spreadsheet or an inventory file. Run it again to continue after a
+    /// failure or an interruption. Exits with 1 if any row fails.
+    Enroll {
+        /// The conductor to connect to.
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// The file, and defaults for its rows.
+        #[command(flatten)]
+        args: EnrollArgs,
+    },
+    /// Erase the selected machines, and install an image with your SSH keys. Run it again to
+    /// continue after a failure or an interruption.
+    Deploy {
+        /// The conductor to connect to.
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// The machines and the image.
+        #[command(flatten)]
+        args: DeployArgs,
+    },
     /// Change the power state of the selected machines.
     Power {
         /// The conductor to connect to.
@@ -100,6 +123,9 @@ pub enum FleetCommand {
         #[command(flatten)]
         args: PowerArgs,
     },
+    /// Change the passwords of BMCs, or store passwords that were changed elsewhere.
+    #[command(subcommand)]
+    Password(PasswordCommand),
     /// Show and control power corrections, in which power sync switches machines back to their
     /// expected power state.
     #[command(args_conflicts_with_subcommands = true)]
@@ -285,9 +311,16 @@ impl FleetCommand {
                     node,
                     reason,
                 }) => admin.operator()?.break_lock(&node, &reason, warn).await?,
+                Self::Enroll { admin, args } => {
+                    return admin.operator()?.enroll(&args, print, warn).await;
+                }
+                Self::Deploy { admin, args } => {
+                    return admin.operator()?.deploy(args, print, warn).await;
+                }
                 Self::Power { admin, args } => {
                     return admin.operator()?.power(args, print, warn).await;
                 }
+                Self::Password(command) => return command.run(print, warn).await,
                 Self::Corrections { report, command } => {
                     let command = command.unwrap_or(CorrectionsCommand::List(report));
                     command.run(warn).await?

@@ -8,10 +8,13 @@ mod client;
 mod command;
 mod console;
 mod corrections;
+mod deploy;
 mod doctor;
 mod dry_run;
+mod enroll;
 mod import;
 mod nodes;
+mod password;
 mod power;
 mod racks;
 mod render;
@@ -25,14 +28,17 @@ pub use baseline::BaselineArgs;
 pub use client::ClientError;
 pub use command::{FleetCommand, MembersCommand};
 pub use console::ConsoleArgs;
+pub use deploy::DeployArgs;
 pub use doctor::CheckStart;
 pub use dry_run::DryRunArgs;
+pub use enroll::EnrollArgs;
 pub use import::IronicArgs;
+pub use password::{PasswordCommand, RunArgs};
 pub use power::{PowerAction, PowerArgs};
 
 use baton_config::Config;
 use baton_config::tls::authorities;
-use baton_http::error_text;
+use baton_http::{NoResponse, error_text};
 use baton_model::secret::Secret;
 use client::Client;
 use hyper::Method;
@@ -54,6 +60,10 @@ const NEEDS_LOGIN: &str = " Run `baton` on the host of this conductor, with its 
 /// How long `poll_until` tolerates failed requests. The polled conductor might be restarting, which
 /// takes less than this time and does not stop the operation on the node.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
+
+/// Timeout of a request whose response waits for a BMC. A conductor gives a BMC up to 120 s, and
+/// needs up to 15 s to reach the node's conductor. The client must wait longer to get the cause.
+const BMC_LIMIT: Duration = Duration::from_secs(150);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -142,7 +152,21 @@ impl AdminClient {
         body: Option<Value>,
     ) -> Result<(u16, Value), ClientError> {
         let response = self.client.send(method, path, body).await;
-        response.map_err(ClientError::because(&self.unreachable_message))
+        response.map_err(|error| {
+            // After a timeout the server may well be running, and wait for something else.
+            let source = std::error::Error::source(&error);
+            match source.and_then(|source| source.downcast_ref()) {
+                Some(NoResponse::Timeout(_)) => error,
+                _ => ClientError::because(&self.unreachable_message)(error),
+            }
+        })
+    }
+
+    /// Sends a request whose response waits for a BMC.
+    async fn ask_bmc(&self, method: Method, path: &str, body: Value) -> Result<Value, ClientError> {
+        let response = self.client.send_within(BMC_LIMIT, method, path, &body);
+        let (status, body) = response.await?;
+        self.checked(status, body)
     }
 
     /// Returns the body of a successful response, or the text of an error response as the error.

@@ -3,6 +3,7 @@
 use super::ClientError;
 use baton_model::causes::with_causes;
 use baton_model::text::for_terminal;
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
@@ -53,4 +54,21 @@ pub(super) fn confirm(question: &str) -> bool {
     let mut answer = String::new();
     asked.and_then(|()| answers.read_line(&mut answer)).is_ok()
         && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+}
+
+/// Asks for a password, which the terminal does not show. Returns `None` if standard input is not a
+/// terminal.
+pub(super) fn ask_hidden(question: &str) -> Option<String> {
+    let (answers, mut out) = (io::stdin(), io::stderr());
+    let before = tcgetattr(&answers).ok()?;
+    let mut hidden = before.clone();
+    hidden.local_modes.remove(LocalModes::ECHO);
+    hidden.local_modes.insert(LocalModes::ECHONL);
+    tcsetattr(&answers, OptionalActions::Now, &hidden).ok()?;
+    let asked = write!(out, "{} ", for_terminal(question)).and_then(|()| out.flush());
+    let mut answer = String::new();
+    let read = asked.and_then(|()| answers.read_line(&mut answer));
+    tcsetattr(&answers, OptionalActions::Now, &before).unwrap_or_default();
+    read.ok()?;
+    answer.lines().next().map(str::to_owned)
 }

@@ -207,7 +207,10 @@ pub(crate) fn unrequested(dev: &Dev) -> Vec<String> {
         let mut may = Allowed::default();
         may.join(&gone);
         for (other, node) in &nodes {
+            let info = &node["driver_info"];
+            let host = info["ipmi_address"].as_str().unwrap_or_default();
             let is_it = other == name
+                || machine["ipmi"] == format!("{host}:{}", info["ipmi_port"])
                 || (redfish.is_some()
                     && node["driver_info"]["redfish_address"].as_str() == redfish);
             if let Some(one) = node["uuid"]

@@ -13,14 +13,14 @@ use std::process::Command;
 const EXAMPLE_ADDRESSES: [&str; 4] = ["192.0.2.", ".example", ":6385", ":6390"];
 
 /// A command in a `console` block.
-struct Example {
-    command: String,
+pub(crate) struct Example {
+    pub(crate) command: String,
     /// The expected output: the lines below the command. In them, `...` matches any text.
     output: Vec<String>,
 }
 
 impl Example {
-    fn all(page: &str) -> Vec<Self> {
+    pub(crate) fn all(page: &str) -> Vec<Self> {
         let blocks = page.split("```console\n").skip(1);
         let blocks = blocks.filter_map(|rest| rest.split("```").next());
         let mut examples: Vec<Self> = Vec::new();
@@ -42,7 +42,7 @@ impl Example {
     }
 
     /// Whether each line of the expected output matches a line of `printed`.
-    fn matches(&self, printed: &str) -> bool {
+    pub(crate) fn matches(&self, printed: &str) -> bool {
         self.output.iter().all(|pattern| {
             printed.lines().any(|line| {
                 let mut parts = pattern.split("...").map(str::trim);
@@ -101,7 +101,7 @@ impl Terminal {
     }
 }
 
-fn page(name: &str) -> String {
+pub(crate) fn page(name: &str) -> String {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
     std::fs::read_to_string(docs.join(name)).expect("the page exists")
 }
@@ -162,16 +162,19 @@ fn the_guides_enroll_two_machines_and_adopt_one_without_a_command_to_it() {
         let address = dev.machine(machine)[protocol].as_str().map(str::to_owned);
         address.expect("an address")
     };
-    let ipmi = address("sim-00000", "ipmi");
-    let (host, port) = ipmi.split_once(':').expect("host and port");
-    let ca = data.path().join("bmc-ca.pem");
-    let values = vec![
-        ("192.0.2.7", host.to_owned()),
-        ("ipmi_port=623", format!("ipmi_port={port}")),
-        ("https://192.0.2.8", address("sim-00001", "redfish")),
-        ("PASSWORD", "password".to_owned()),
-        ("/etc/baton/bmc-ca.pem", ca.display().to_string()),
-    ];
+    let guide = page("how-to/enroll.md");
+    let list = guide.split("```csv\n").nth(1);
+    let list = list.and_then(|rest| rest.split("```").next());
+    let redfish = address("sim-00001", "redfish").replace("https://", "");
+    let list = list
+        .expect("the list of machines")
+        .replace("192.0.2.7", &address("sim-00000", "ipmi"))
+        .replace("192.0.2.8", &redfish)
+        .replace("PASSWORD", "password");
+    assert!(!EXAMPLE_ADDRESSES[..2].iter().any(|one| list.contains(one)));
+    let file = data.path().join("machines.csv");
+    std::fs::write(&file, list).expect("it is written");
+    let values = vec![("machines.csv", file.display().to_string())];
     let mut terminal = Terminal::new(&dev, values);
     terminal.exports.push(format!(
         "export PATH={}:$PATH OS_AUTH_TYPE=none OS_ENDPOINT=http://127.0.0.1:{}",

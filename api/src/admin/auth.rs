@@ -7,7 +7,7 @@
 //! rejected by their `Host` header.
 
 use super::error::AdminError;
-use super::{bulk, rollouts};
+use super::{bulk, enroll, rollouts};
 use crate::http::policy::Action;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
@@ -61,7 +61,12 @@ impl AdminToken {
         let path = request.uri.path();
         let (is_read, is_bulk) = (request.method.is_safe(), bulk::is_authorized_by_api(path));
         // A rollout uses the API as an administrator, so it must not be a way around its login.
-        let uses_api = is_bulk || !is_read && path.starts_with(rollouts::PATH);
+        // The preview of an enrollment connects to any host, as a new node would.
+        let is_enrollment = enroll::is_enrollment(path);
+        // Whoever chooses the password of a BMC knows it, so that too is for administrators.
+        let is_for_admins =
+            path.starts_with(rollouts::PATH) || path.starts_with(bulk::passwords::PATH);
+        let uses_api = is_bulk || !is_read && (is_enrollment || is_for_admins);
         let needs_login = has_projects || uses_api && !is_open;
         // Monitoring scripts are allowed to read without a login. Raw Redfish resources are an
         // exception, because secrets in them are not masked.
@@ -74,6 +79,8 @@ impl AdminToken {
             None
         } else if is_read || is_bulk {
             Some("baremetal:node:get:driver_info")
+        } else if is_enrollment {
+            Some("baremetal:node:create")
         } else {
             Some("baremetal:node:delete")
         }

@@ -15,7 +15,9 @@ mod compute;
 pub(crate) mod compute_metrics;
 mod conductors;
 mod corrections;
+mod details;
 mod dry_run;
+mod enroll;
 mod error;
 mod fleet;
 pub(crate) mod host_metrics;
@@ -41,6 +43,7 @@ mod watch;
 
 pub use auth::AdminToken;
 pub(crate) use bulk::Forwarder;
+pub(crate) use enroll::is_enrollment;
 
 use self::fleet::each_node;
 use self::select::Selector;
@@ -53,7 +56,7 @@ use crate::http::request_id;
 use crate::http::service::PublicApi;
 use axum::Router;
 use axum::body::Body;
-use axum::extract::State;
+use axum::extract::{DefaultBodyLimit, State};
 use axum::http::request::Parts;
 use axum::http::{Request, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -67,7 +70,7 @@ use baton_model::port::lease::OwnLease;
 use baton_model::port::machine::Machines;
 use baton_model::port::node::{NodeError, NodeGateway, NodeRequest, NodeResponse};
 use baton_model::port::power::PowerReports;
-use baton_model::port::provision::Drives;
+use baton_model::port::provision::{Drives, ImageCheck};
 use baton_model::port::work::WorkRules;
 use baton_model::state::StateView;
 use bytes::Bytes;
@@ -80,7 +83,7 @@ use tokio::sync::Semaphore;
 use tower::ServiceExt;
 
 /// Maximum size of the body of an admin request. Bodies are small: for example, a request to break
-/// a lock has only an id and a reason. Only a new rollout, which lists its nodes, can be larger.
+/// a lock has only an id and a reason. Only a new rollout and a list of machines can be larger.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// The components that the HTTP listeners need from the rest of the process.
@@ -111,6 +114,8 @@ pub struct ApiPorts {
     pub machines: Arc<dyn Machines>,
     /// Validates config drives.
     pub drives: Arc<dyn Drives>,
+    /// Checks disk images; `None` if this conductor does not deploy.
+    pub images: Option<Arc<dyn ImageCheck>>,
     /// Validates requests to start an operation on a node, and decides how an operation ends when
     /// an operator forcibly removes its lock.
     pub rules: &'static dyn WorkRules,
@@ -127,6 +132,8 @@ struct Admin {
     watchers: Arc<Semaphore>,
     bulk_actions: Arc<Semaphore>,
     login_tests: Semaphore,
+    detections: Semaphore,
+    file_reads: Arc<Semaphore>,
     gate: Arc<AdminToken>,
 }
 
@@ -207,6 +214,8 @@ impl AdminApi {
             watchers: Arc::new(Semaphore::new(watch::WATCHERS_MAX)),
             bulk_actions: Arc::new(Semaphore::new(bulk::RUNNING_MAX)),
             login_tests: Semaphore::new(bmcs::TRIES_MAX),
+            detections: Semaphore::new(enroll::DETECTIONS_MAX),
+            file_reads: Arc::new(Semaphore::new(enroll::READS_MAX)),
             gate: Arc::clone(&gate),
         });
         let router = Router::new()
@@ -219,6 +228,8 @@ impl AdminApi {
                 let text = "This path does not support this method.";
                 AdminError::new(StatusCode::METHOD_NOT_ALLOWED, text)
             })
+            // `handle` has the limits, some of which are above the 2 MB of axum.
+            .layer(DefaultBodyLimit::disable())
             .with_state(Arc::clone(&admin));
         Self {
             router,
@@ -269,7 +280,10 @@ impl AdminApi {
         if let Err(refused) = self.gate.check(&parts) {
             return refused.into_response();
         }
+        let path = parts.uri.path();
+        let has_file = is_enrollment(path) || path.starts_with(bulk::passwords::PATH);
         let limit = match parts.uri.path() {
+            _ if has_file => enroll::BODY_BYTES_MAX,
             rollouts::PATH => rollouts::create::BODY_BYTES_MAX,
             _ => BODY_BYTES_MAX,
         };
@@ -281,7 +295,8 @@ impl AdminApi {
         let identity = parts.extensions.get().cloned();
         let audited = AuditedCall {
             identity: identity.unwrap_or(Identity::Admin(None)),
-            body: body.clone(),
+            // The passwords in a file cannot be masked. The request for each node is logged too.
+            body: if has_file { Bytes::new() } else { body.clone() },
         };
         let request = Request::from_parts(parts, Body::from(body));
         let Ok(mut response) = self.router.clone().oneshot(request).await;

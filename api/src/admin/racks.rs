@@ -1,13 +1,14 @@
 //! `/admin/v1/racks`: node counts per rack, and the assignment of nodes to racks.
 
-use super::AdminState;
 use super::error::{AdminError, AdminResult};
 use super::fleet::{each_node, selected};
 use super::trouble::NodeProblem;
+use super::{Admin, AdminState};
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use axum::extract::State;
 use baton_model::command::{Command, EditNode, Refusal, Reply as Applied};
+use baton_model::ids::NodeId;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerState;
 use bytes::Bytes;
@@ -65,6 +66,36 @@ fn is_name(name: &str) -> bool {
     (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed)
 }
 
+/// Returns the name for a rack as people write it in a list: `Rack 12` becomes `rack-12`.
+pub(super) fn name_for(text: &str) -> Result<Box<str>, String> {
+    let words = text.split(|letter: char| !letter.is_alphanumeric() && !"-_.:/".contains(letter));
+    let words: Vec<&str> = words.filter(|word| !matches!(*word, "" | "-")).collect();
+    let name = words.join("-").to_lowercase();
+    if !is_name(&name) {
+        return Err(format!(
+            "the name of a rack has 1 to {NAME_BYTES_MAX} letters from A to Z, digits and `-_.:/`"
+        ));
+    }
+    Ok(name.into())
+}
+
+/// Sets the rack of a node, unless the node has been deleted.
+pub(super) async fn set(
+    admin: &Admin,
+    node: NodeId,
+    rack: Option<Box<str>>,
+) -> Result<(), AdminError> {
+    let edit = Command::NodeEdit(EditNode {
+        node,
+        expect: None,
+        edits: vec![NodeEdit::Rack(rack)],
+    });
+    match admin.ports.proposer.propose(edit).await? {
+        Applied::Done { .. } | Applied::Refused(Refusal::NoSuchNode) => Ok(()),
+        Applied::Refused(other) => Err(ApiError::refused(node, other).into()),
+    }
+}
+
 /// `POST /admin/v1/racks/assign`
 pub(super) async fn assign(State(admin): AdminState, body: Bytes) -> AdminResult {
     let example = r#"{"select": "<selector>", "rack": "<name>" or null}"#;
@@ -82,20 +113,26 @@ pub(super) async fn assign(State(admin): AdminState, body: Bytes) -> AdminResult
     let differing = nodes.iter().filter(|node| node.rack_name != rack);
     let differing: Vec<_> = differing.map(|node| node.id).collect();
     for part in differing.chunks(EDITS_AT_ONCE) {
-        let edits = part.iter().map(|&node| {
-            admin.ports.proposer.propose(Command::NodeEdit(EditNode {
-                node,
-                expect: None,
-                edits: vec![NodeEdit::Rack(rack.clone())],
-            }))
-        });
-        let replies = try_join_all(edits.collect::<Vec<_>>()).await?;
-        for (node, reply) in part.iter().zip(replies) {
-            match reply {
-                Applied::Done { .. } | Applied::Refused(Refusal::NoSuchNode) => {}
-                Applied::Refused(other) => return Err(ApiError::refused(*node, other).into()),
-            }
-        }
+        let edits = part.iter().map(|&node| set(&admin, node, rack.clone()));
+        try_join_all(edits.collect::<Vec<_>>()).await?;
     }
     Ok(Reply::of(&json!({"rack": rack, "nodes": nodes.len()})))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rack_gets_a_name_that_selectors_take() {
+        for (text, name) in [
+            ("Rack 12", Some("rack-12")),
+            (" Hall A - Rack #3 ", Some("hall-a-rack-3")),
+            ("dc1/R04", Some("dc1/r04")),
+            ("Süd 1", None),
+            ("?", None),
+        ] {
+            assert_eq!(name_for(text).ok().as_deref(), name, "{text}");
+        }
+    }
 }

@@ -13,7 +13,8 @@
 
 use super::openapi::{document, operation};
 use super::{
-    Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, corrections, dry_run,
+    Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, corrections, details, dry_run,
+    enroll,
     fleet, locks, members, nodes, pins, racks, rebalance, rollouts, sensors, staleness, watch,
 };
 use crate::http::reply::Reply;
@@ -82,7 +83,7 @@ impl Routes {
 /// Returns the router for all admin routes, including the route of their OpenAPI document.
 pub(super) fn router() -> Router<Arc<Admin>> {
     let routes = of_conductors(of_corrections(of_nodes(Routes::default())));
-    let routes = of_rollouts(routes);
+    let routes = of_rollouts(of_enrollment(routes));
     let document = document(routes.paths);
     let described = get(async move || Reply::of(&document));
     routes.router.route("/admin/v1/openapi.json", described)
@@ -99,7 +100,7 @@ fn of_nodes(routes: Routes) -> Routes {
     let live = json!({
         "?": "", "confirmed_at": "text?", "confirmed_age_ms": "int?", "next_sync_in_ms": "int?",
         "waiting_for": "text?", "queued": "int", "sync_failures": "int", "bmc_error": "text?", "rtt_us": "int?",
-        "timeline": [{"at": "text?", "what": "text"}],
+        "boot_problem": "text?", "timeline": [{"at": "text?", "what": "text"}],
     });
     let event = json!({
         "instance": "text", "node?": "text", "power_state?": "text", "cause?": "text", "changed_at?": "text?",
@@ -141,15 +142,34 @@ fn of_nodes(routes: Routes) -> Routes {
                 "(owners)": ["text"], "(owner)": ["int"],
             }),
             fleet::list)
+        .get("/admin/v1/fleet/details?nodes", "Model, CPUs, memory, disks, image and problems of up to 200 nodes.",
+            json!({"nodes": [{
+                "name": "text", "model": "text?", "cpus": "int?", "cpu_model": "text?", "memory_mb": "int?", "disk_bytes": ["int"],
+                "image": "text?", "problems": ["text"], "error": "text?",
+            }]}),
+            details::list)
         .get("/admin/v1/bulk/{action}?select", "The nodes that a bulk action would take. Changes nothing.",
             json!({
-                "names": ["text"], "active": "int", "protected": "int", "in_maintenance": "int", "locked": "int", "skipped": "int",
+                "names": ["text"], "active": "int", "powered_on": "int", "protected": "int", "in_maintenance": "int", "locked": "int", "skipped": "int",
                 "digest": "text", "warning": "text?",
             }),
             bulk::preview)
         .post("/admin/v1/bulk/{action}", "Runs a bulk action, and reports each node in a line of JSON.",
-            json!({"select": "text", "digest?": "text?", "reason?": "text?", "at_once?": "int", "failures?": "int"}),
+            json!({
+                "select": "text", "digest?": "text?", "reason?": "text?", "at_once?": "int", "failures?": "int",
+                "deploy?": {"image": "text", "checksum?": "text?", "ssh_keys": ["text"], "first_boot?": "text?", "overwrite?": "flag", "dry_run?": "flag"},
+            }),
             json!("application/x-ndjson"), bulk::run)
+        .post("/admin/v1/bulk/passwords/preview", "The BMC accounts that a change of passwords would take. Changes nothing.",
+            json!({"action": "text", "select?": "text?", "file?": "text?", "at_once?": "int", "failures?": "int"}),
+            json!({
+                "accounts": [{"bmc": "text", "username": "text", "nodes": ["text"]}],
+                "rejected": [{"node": "text", "place": "text?", "error": "text"}], "warnings": ["text"],
+            }),
+            bulk::passwords::preview)
+        .post("/admin/v1/bulk/passwords", "Changes or stores BMC passwords, and reports each node in a line of JSON.",
+            json!({"action": "text", "select?": "text?", "file": "text", "at_once?": "int", "failures?": "int"}),
+            json!("application/x-ndjson"), bulk::passwords::run)
         .get("/admin/v1/baselines?runbook&select", "Where BIOS settings and firmware versions differ from their baselines.",
             json!({
                 "total": "int",
@@ -276,6 +296,27 @@ fn of_corrections(routes: Routes) -> Routes {
             racks::list)
         .post("/admin/v1/racks/assign", "Sets the rack of the selected nodes",
             json!({"select": "text", "rack": "text?"}), json!({"rack": "text?", "nodes": "int"}), racks::assign)
+}
+
+fn of_enrollment(routes: Routes) -> Routes {
+    let body = json!({
+        "file": "text", "username?": "text?", "password?": "text?", "rack?": "text?",
+        "trust?": ["text"], "trust_changed?": ["text"], "retry_logins?": "flag",
+    });
+    let mut preview = body.clone();
+    preview["lines?"] = "flag".into();
+    routes
+        .post("/admin/v1/enroll/preview", "What the enrollment of a list of machines would do.", preview,
+            json!({
+                "format": "text", "warnings": ["text"],
+                "machines": [{
+                    "place": "text", "node": "text", "bmc": "text", "protocol": "text?", "rack": "text?", "action": "text",
+                    "error": "text?", "certificate": {"?": "", "sha256": "text", "subject": "text", "trusted": "flag"},
+                }],
+            }),
+            enroll::preview)
+        .post("/admin/v1/enroll", "Enrolls a list of machines, and reports each in a line of JSON.", body,
+            json!("application/x-ndjson"), enroll::run)
 }
 
 fn of_rollouts(routes: Routes) -> Routes {

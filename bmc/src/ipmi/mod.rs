@@ -5,9 +5,11 @@
 //! decisions.
 
 pub mod client;
+mod detect;
 pub mod session;
 mod vendor;
 pub mod wire;
 
 pub use client::{IpmiClient, IpmiSettings, IpmiStats};
+pub(crate) use detect::detect;
 pub use session::SessionIds;

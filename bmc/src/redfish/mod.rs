@@ -16,11 +16,13 @@
 //! This client does not decide when and how often a call is retried. The sync pool, the conductor's
 //! scheduler for all BMC calls, does that.
 
+mod account;
 mod adapters;
 mod bios;
 mod bios_registry;
 mod boot;
 mod calls;
+mod certificate;
 mod change;
 mod chassis;
 mod config;
@@ -28,6 +30,7 @@ pub(crate) mod console;
 mod conversation;
 mod decode;
 mod delivery;
+mod detect;
 mod drive;
 mod event_log;
 mod events;
@@ -333,6 +336,7 @@ impl<'a> CallScope<'a> {
             is_null_absent: false,
             responded_at: None,
             image: None,
+            new_password: Default::default(),
         }
     }
 

@@ -97,7 +97,7 @@ pub(super) struct Link {
 }
 
 impl Link {
-    fn new(target: Arc<RedfishTarget>, retired: Arc<AtomicBool>) -> Self {
+    pub(super) fn new(target: Arc<RedfishTarget>, retired: Arc<AtomicBool>) -> Self {
         let host = HeaderValue::from_str(Endpoint::of(&target).authority)
             .unwrap_or_else(|_| HeaderValue::from_static("bmc"));
         Self {

@@ -5,7 +5,7 @@ use super::tls::{self, TicketSlot, TlsConfigs};
 use baton_model::driver::redfish::RedfishTarget;
 use rustls::HandshakeKind;
 use rustls::client::Resumption;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
@@ -135,7 +135,7 @@ impl Connector<'_> {
             .to_owned();
         // Clone the shared configuration to give it this BMC's own store for TLS session tickets.
         // All its other parts stay shared.
-        let mut config = (*shared).clone();
+        let mut config = shared.config.clone();
         let store: Arc<TicketSlot> = Arc::clone(self.tickets);
         config.resumption = Resumption::store(store);
         let tls = TlsConnector::from(Arc::new(config))
@@ -147,7 +147,10 @@ impl Connector<'_> {
             })?;
         let kind = tls.get_ref().1.handshake_kind();
         let io = Io::Tls(Box::new(tls));
-        Ok((Stream { io, _counted }, kind))
+        let stream = Stream { io, _counted };
+        // A resumed session would show the rejected certificate again, whichever the BMC has then.
+        tls::check_pin(target, stream.certificates()).inspect_err(|_| self.tickets.clear())?;
+        Ok((stream, kind))
     }
 }
 
@@ -184,6 +187,14 @@ fn tcp_error(error: &io::Error) -> ConnectError {
 }
 
 impl Stream {
+    /// The certificate of the BMC, followed by those of its issuers; none without TLS.
+    pub(super) fn certificates(&self) -> &[CertificateDer<'static>] {
+        match &self.io {
+            Io::Plain(_) => &[],
+            Io::Tls(tls) => tls.get_ref().1.peer_certificates().unwrap_or_default(),
+        }
+    }
+
     fn writer(&mut self) -> Pin<&mut (dyn AsyncWrite + Unpin)> {
         match &mut self.io {
             Io::Plain(tcp) => Pin::new(tcp),

@@ -9,14 +9,20 @@
 //! new configuration invalidates all tickets of the old one, because rustls resumes a session only
 //! with the same certificate verifier. So after a CA was removed, a BMC with a certificate from
 //! that CA cannot stay trusted by resuming an old session.
+//!
+//! All BMCs with a pinned certificate share one configuration too. Its handshake only proves that
+//! the BMC has the key of the certificate that it shows. [`check_pin`] then compares the
+//! certificate, also that of a resumed session, before anything is sent.
 
 use super::ConnectError;
+use super::certificate::fingerprint;
 use baton_config::tls::{AnyCertificate, SYSTEM_BUNDLES};
-use baton_model::driver::redfish::{RedfishTarget, TlsMinimum, VerifyCa};
+use baton_model::driver::redfish::{CERTIFICATE_KEY, RedfishTarget, TlsMinimum, VerifyCa};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{
     ClientSessionStore, Tls12ClientSessionValue, Tls13ClientSessionValue, WebPkiServerVerifier,
 };
+use rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{
@@ -58,8 +64,14 @@ pub(super) struct TlsConfigs {
 /// The verify mode of a node: its CA setting and minimum TLS version.
 type Mode = (VerifyCa, TlsMinimum);
 
+/// A client configuration and its verifier, which rustls does not give back.
+pub(super) struct TlsConfig {
+    pub(super) config: ClientConfig,
+    verifier: Arc<dyn ServerCertVerifier>,
+}
+
 struct CachedConfig {
-    config: Arc<ClientConfig>,
+    config: Arc<TlsConfig>,
     trust: Trust,
     /// When `trust` was last compared with the files; `None` after a failed handshake.
     checked_at: Option<Instant>,
@@ -67,9 +79,16 @@ struct CachedConfig {
 
 type Certificates = Arc<[CertificateDer<'static>]>;
 
-/// The CAs that a configuration trusts; `None` accepts any certificate
-/// (`redfish_verify_ca: false`).
-type Trust = Option<Certificates>;
+/// The certificates that a configuration accepts.
+#[derive(PartialEq)]
+enum Trust {
+    /// `redfish_verify_ca: false`
+    Any,
+    /// Any whose key the BMC has.
+    OwnKey,
+    /// These, and those that they have issued.
+    Cas(Certificates),
+}
 
 impl TlsConfigs {
     pub(super) fn new(default_ca: Option<Box<str>>, default_minimum: TlsMinimum) -> Self {
@@ -86,7 +105,7 @@ impl TlsConfigs {
         &self,
         verify: &VerifyCa,
         minimum: Option<TlsMinimum>,
-    ) -> Result<Arc<ClientConfig>, String> {
+    ) -> Result<Arc<TlsConfig>, String> {
         let mode = self.mode(verify, minimum);
         let is_fresh = |checked_at: Instant| checked_at.elapsed() < CA_RELOAD_AFTER;
         if let Some(cached) = self.lock().get_mut(&mode) {
@@ -124,6 +143,25 @@ impl TlsConfigs {
         Ok(config)
     }
 
+    /// Whether the settings of `target` accept these certificates of `host`. CA files that cannot
+    /// be read accept none.
+    pub(super) async fn accepts(
+        &self,
+        target: &RedfishTarget,
+        host: &str,
+        chain: &[CertificateDer<'static>],
+    ) -> bool {
+        let config = self.get(&target.verify_ca, target.tls_minimum).await;
+        let (Ok(config), Ok(name), [own, issuers @ ..]) =
+            (config, ServerName::try_from(host), chain)
+        else {
+            return false;
+        };
+        let verifier = &config.verifier;
+        let verified = verifier.verify_server_cert(own, issuers, &name, &[], UnixTime::now());
+        verified.is_ok() && check_pin(target, chain).is_ok()
+    }
+
     /// Forces a reload of the CA files before the next connection, so that a corrected file takes
     /// effect at once.
     pub(super) fn force_reload(&self, verify: &VerifyCa, minimum: Option<TlsMinimum>) {
@@ -133,7 +171,11 @@ impl TlsConfigs {
     }
 
     fn mode(&self, verify: &VerifyCa, minimum: Option<TlsMinimum>) -> Mode {
-        (verify.clone(), minimum.unwrap_or(self.default_minimum))
+        let verify = match verify {
+            VerifyCa::Pinned(_) => VerifyCa::Pinned(Box::default()),
+            other => other.clone(),
+        };
+        (verify, minimum.unwrap_or(self.default_minimum))
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<Mode, CachedConfig>> {
@@ -142,19 +184,23 @@ impl TlsConfigs {
 
     async fn trust(&self, verify: &VerifyCa) -> Result<Trust, String> {
         Ok(match (verify, &self.default_ca) {
-            (VerifyCa::Off, _) => None,
+            (VerifyCa::Off, _) => Trust::Any,
+            (VerifyCa::Pinned(_), _) => Trust::OwnKey,
             (VerifyCa::Path(path), _) | (VerifyCa::Roots, Some(path)) => {
-                Some(load_path(path).await?.into())
+                Trust::Cas(load_path(path).await?.into())
             }
-            (VerifyCa::Roots, None) => Some(load_system().await?.into()),
+            (VerifyCa::Roots, None) => Trust::Cas(load_system().await?.into()),
         })
     }
 }
 
-fn client_config(trust: &Trust, minimum: TlsMinimum) -> Result<ClientConfig, String> {
+fn client_config(trust: &Trust, minimum: TlsMinimum) -> Result<TlsConfig, String> {
     let verifier: Arc<dyn ServerCertVerifier> = match trust {
-        None => Arc::new(AnyCertificate),
-        Some(certificates) => {
+        Trust::Any => Arc::new(AnyCertificate),
+        Trust::OwnKey => Arc::new(KeyCheck(
+            crypto::ring::default_provider().signature_verification_algorithms,
+        )),
+        Trust::Cas(certificates) => {
             let mut roots = RootCertStore::empty();
             roots.add_parsable_certificates(certificates.iter().cloned());
             let chain = WebPkiServerVerifier::builder(Arc::new(roots)).build();
@@ -171,9 +217,30 @@ fn client_config(trust: &Trust, minimum: TlsMinimum) -> Result<ClientConfig, Str
     };
     let config = ClientConfig::builder_with_protocol_versions(versions)
         .dangerous()
-        .with_custom_certificate_verifier(verifier)
+        .with_custom_certificate_verifier(Arc::clone(&verifier))
         .with_no_client_auth();
-    Ok(config)
+    Ok(TlsConfig { config, verifier })
+}
+
+/// Checks that the first of these certificates is the pinned one, if `target` has one.
+pub(super) fn check_pin(
+    target: &RedfishTarget,
+    chain: &[CertificateDer<'_>],
+) -> Result<(), ConnectError> {
+    let VerifyCa::Pinned(pin) = &target.verify_ca else {
+        return Ok(());
+    };
+    let shown = chain
+        .first()
+        .map(|own| fingerprint(own))
+        .unwrap_or_default();
+    if shown == **pin {
+        return Ok(());
+    }
+    Err(ConnectError::Tls(format!(
+        "the certificate of the BMC has changed, and is not the one in {CERTIFICATE_KEY}; if you know why, \
+         accept it with `baton enroll FILE --trust {shown}`"
+    )))
 }
 
 /// Loads the CA certificates of the operating system.
@@ -292,6 +359,46 @@ impl ServerCertVerifier for CaCheck {
     }
 }
 
+/// Accepts any certificate whose key has signed the handshake. Without that check, anybody could
+/// show a copy of a pinned certificate.
+#[derive(Debug)]
+struct KeyCheck(WebPkiSupportedAlgorithms);
+
+impl ServerCertVerifier for KeyCheck {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        crypto::verify_tls12_signature(message, cert, dss, &self.0)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        crypto::verify_tls13_signature(message, cert, dss, &self.0)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
+}
+
 /// Stores the newest TLS ticket or session of one BMC. The server name that rustls passes is
 /// ignored, because a slot belongs to one BMC.
 #[derive(Default)]
@@ -305,6 +412,10 @@ struct Tickets {
 }
 
 impl TicketSlot {
+    pub(super) fn clear(&self) {
+        *self.lock() = Tickets::default();
+    }
+
     fn lock(&self) -> std::sync::MutexGuard<'_, Tickets> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -358,12 +469,17 @@ pub(super) fn explain(error: &io::Error, target: &RedfishTarget) -> ConnectError
     };
     let against = match &target.verify_ca {
         VerifyCa::Path(path) => path.to_string(),
-        VerifyCa::Roots | VerifyCa::Off => "the configured CAs".to_owned(),
+        _ => "the configured CAs".to_owned(),
     };
     // The error enums of rustls are non-exhaustive. For errors that are not handled here, the
     // original rustls message is used.
     let reason = if let rustls::Error::InvalidCertificate(certificate) = tls {
-        explain_certificate(certificate, &against)
+        match target.verify_ca {
+            VerifyCa::Pinned(_) => {
+                format!("the certificate of the BMC is invalid: {certificate}; renew it")
+            }
+            _ => explain_certificate(certificate, &against),
+        }
     } else if let rustls::Error::AlertReceived(
         AlertDescription::ProtocolVersion
         | AlertDescription::HandshakeFailure

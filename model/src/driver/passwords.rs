@@ -10,6 +10,9 @@ use serde_json::{Map, Value};
 
 type Info = Map<String, Value>;
 
+/// The keys of the passwords with which the power interfaces log in.
+pub const LOGIN_KEYS: [&str; 2] = ["ipmi_password", "redfish_password"];
+
 const IPMI: &[&str] = &[
     "ipmi_address",
     "ipmi_port",
@@ -28,6 +31,7 @@ const REDFISH: &[&str] = &[
     "redfish_username",
     "redfish_system_id",
     "redfish_verify_ca",
+    redfish::CERTIFICATE_KEY,
     "redfish_ssh_host_key",
     "redfish_ssh_port",
     "redfish_ssh_command",
@@ -75,9 +79,10 @@ pub fn is_same_target(password: &str, stored: &Info, new: &Info) -> bool {
     let is_verified = setting(stored, "redfish_verify_ca") != "false";
     let is_same = |key: &&str| match *key {
         // If the stored settings do not verify the BMC's certificate, the password is already sent
-        // to any server that responds at the address. No change of these two keys can make that
-        // worse.
-        "redfish_verify_ca" | "redfish_ssh_host_key" if !is_verified => true,
+        // to any server that responds at the address. No change of these keys can make that worse.
+        "redfish_verify_ca" | redfish::CERTIFICATE_KEY | "redfish_ssh_host_key" if !is_verified => {
+            true
+        }
         // Setting the user name for the first time keeps the password: a node that is enrolled in
         // several requests can get its password before its user name.
         "ipmi_username" | "redfish_username" if setting(stored, key).is_empty() => true,
@@ -145,6 +150,7 @@ mod tests {
                 "redfish_ssh_password",
             ),
             (json!({"redfish_verify_ca": false}), redfish),
+            (json!({redfish::CERTIFICATE_KEY: "ab"}), "redfish_password"),
             (json!({"redfish_verify_ca": "/tmp/ca"}), redfish),
             (json!({"redfish_ssh_host_key": "SHA256:a"}), redfish),
             (json!({"redfish_ssh_command": ""}), redfish),

@@ -20,15 +20,29 @@ pub enum RedfishAuth {
     Auto,
 }
 
-/// `redfish_verify_ca`.
+/// `redfish_verify_ca` and `redfish_certificate_sha256`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum VerifyCa {
     /// Check against the operating system's root certificates, or those in `[redfish]verify_ca`.
     Roots,
     /// Check against the CA file or directory at this path.
     Path(Box<str>),
+    /// Accept only the certificate with this SHA-256, in the form of [`parse_fingerprint`].
+    Pinned(Box<str>),
     /// Do not check.
     Off,
+}
+
+/// The `driver_info` key of a pinned certificate.
+pub const CERTIFICATE_KEY: &str = "redfish_certificate_sha256";
+
+/// Returns a SHA-256 as 64 lower-case hexadecimal digits. Also accepts upper case, and the colons
+/// or spaces that browsers and OpenSSL print between the bytes.
+#[must_use]
+pub fn parse_fingerprint(text: &str) -> Option<Box<str>> {
+    let digits = text.replace([':', ' '], "").to_ascii_lowercase();
+    let is_valid = digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_valid.then(|| digits.into())
 }
 
 /// Lowest TLS version to accept; rustls speaks 1.2 and 1.3 only, so `1.1` behaves as `1.2`.
@@ -91,6 +105,11 @@ pub const fn properties() -> &'static [(&'static str, &'static str)] {
             "Authentication method: \"basic\", \"session\", or \"auto\" for a session where the BMC offers one and basic \
              otherwise. Optional.",
         ),
+        (
+            CERTIFICATE_KEY,
+            "SHA-256 of the only certificate that the BMC may show. baton then checks no CA, name or date. \
+             `baton enroll` sets it. Optional.",
+        ),
         ("redfish_password", "Password of the BMC user. Optional."),
         (
             "redfish_system_id",
@@ -145,7 +164,7 @@ pub fn parse(
         system_id: parse_system_id(node, driver_info)?,
         username: text_of(driver_info.get("redfish_username")).filter(|name| !name.is_empty()),
         password: Secret::new(text_of(driver_info.get("redfish_password")).unwrap_or_default()),
-        verify_ca: parse_verify_ca(node, driver_info)?,
+        verify_ca: parse_pin(node, driver_info, parse_verify_ca(node, driver_info)?)?,
         auth: parse_auth(node, driver_info)?,
         tls_minimum: parse_tls_minimum(node, driver_info)?,
     })
@@ -325,6 +344,25 @@ fn parse_verify_ca(
              should be a Boolean or the path to a file/directory, not \"{shown}\""
         ))
     })
+}
+
+/// Parses `redfish_certificate_sha256`, which takes the place of the CAs in `verify_ca`.
+fn parse_pin(
+    node: NodeId,
+    driver_info: &Map<String, Value>,
+    verify_ca: VerifyCa,
+) -> Result<VerifyCa, DriverInfoError> {
+    let pin = driver_info.get(CERTIFICATE_KEY);
+    let Some(pin) = pin.filter(|pin| !pin.is_null()) else {
+        return Ok(verify_ca);
+    };
+    let problem = match pin.as_str().and_then(parse_fingerprint) {
+        Some(pin) if verify_ca != VerifyCa::Off => return Ok(VerifyCa::Pinned(pin)),
+        Some(_) => "cannot be used while redfish_verify_ca is false",
+        None => "must have 64 hexadecimal digits",
+    };
+    let text = format!("driver_info/{CERTIFICATE_KEY} of node {node} {problem}.");
+    Err(DriverInfoError::Invalid(text))
 }
 
 /// `redfish_auth_type`.

@@ -11,6 +11,30 @@ use crate::machine::{BmcError, Call, CallResponse};
 use std::net::TcpStream;
 use std::time::Duration;
 
+/// What an IPMI or Redfish service shows without a login.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Service {
+    /// False for a web server that demands a login even for the Redfish service root, and so
+    /// might not have Redfish at all.
+    pub is_confirmed: bool,
+    /// Its TLS certificate.
+    pub certificate: Option<Certificate>,
+    /// Whether a wrong password would be refused twice: for a Redfish session, and then for the
+    /// basic authentication to which `redfish_auth_type` `auto` falls back.
+    pub tries_two_logins: bool,
+}
+
+/// The TLS certificate of a BMC.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Certificate {
+    /// Its SHA-256, in lower-case hexadecimal digits.
+    pub sha256: String,
+    /// Its subject, as one printable line.
+    pub subject: String,
+    /// Whether the settings of the target accept it.
+    pub is_trusted: bool,
+}
+
 /// Access to all machines. Implementations keep a bounded number of BMC sessions and connections
 /// open for reuse, for a bounded time. One call never talks to a BMC over several connections or
 /// sessions at once.
@@ -27,6 +51,22 @@ pub trait Machines: Send + Sync {
         call: &'a Call,
         budget: Duration,
     ) -> BoxFuture<'a, Result<CallResponse, BmcError>>;
+
+    /// Checks within `budget` that the BMC responds to the protocol of `target`. Sends neither a
+    /// user name nor a password.
+    fn detect<'a>(
+        &'a self,
+        _target: &'a BmcTarget,
+        _budget: Duration,
+    ) -> BoxFuture<'a, Result<Service, BmcError>> {
+        Box::pin(async {
+            Err(BmcError::Unsupported {
+                bmc: "simulation".into(),
+                operation: "detect the protocol",
+                reason: "it has no network".into(),
+            })
+        })
+    }
 
     /// Keeps the serial console of the machine connected to a terminal until the future is dropped.
     /// The future ends by itself if the BMC has no console, or refuses the login. For a graphical

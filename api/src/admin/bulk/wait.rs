@@ -17,11 +17,11 @@ use tokio::time::{Instant, sleep, timeout};
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The pause before a request is sent again.
-pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+pub(in crate::admin) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long an unavailable cluster or conductor is tolerated: an election and a takeover take
 /// seconds, and a restart of all conductors less than this.
-pub(super) const OUTAGE_LIMIT: Duration = Duration::from_secs(120);
+pub(in crate::admin) const OUTAGE_LIMIT: Duration = Duration::from_secs(120);
 
 /// How often a machine that stays in one state reports what it waits for. A boot takes minutes.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);

@@ -6,10 +6,11 @@ use super::server::{Reply, Server};
 use super::{BUDGET, client, target};
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
 use baton_config::sections::RedfishSection;
-use baton_model::driver::redfish::{RedfishAuth, TlsMinimum};
+use baton_model::driver::redfish::{CERTIFICATE_KEY, RedfishAuth, TlsMinimum};
 use baton_model::machine::{BmcError, PowerReading};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -131,6 +132,71 @@ async fn checks_the_certificate_as_configured() {
             ),
             "{message}"
         );
+    }
+}
+
+#[tokio::test]
+async fn detection_shows_the_certificate_and_sends_no_credentials() {
+    let authority = Authority::new();
+    let server = tls_server(&authority.issue("127.0.0.1")).await;
+    for (ca, is_trusted) in [(authority.ca_file(), true), ("/nowhere".into(), false)] {
+        let target = target(&server.origin, json!({"redfish_verify_ca": ca}));
+        let service = client().detect(&target, BUDGET).await.expect("Redfish");
+        assert!(service.is_confirmed);
+        assert_eq!(service.certificate.expect("TLS").is_trusted, is_trusted);
+        let requests = server.take_requests();
+        assert_eq!(requests.len(), 1);
+        assert_eq!(requests[0].line(), "GET /redfish/v1/");
+        assert_eq!(requests[0].header("authorization"), None);
+    }
+}
+
+#[tokio::test]
+async fn a_pinned_certificate_is_the_only_one_that_is_accepted() {
+    let own = Identity::self_signed();
+    for version in BOTH {
+        let handler = FakeBmc::new().handler();
+        let server = Server::tls(own.acceptor(&[version]), move |seen| match handler(seen) {
+            Reply::Bytes(bytes) => Reply::Last(bytes),
+            other => other,
+        })
+        .await;
+        let (client, unpinned) = (client(), target(&server.origin, json!({})));
+        let service = client.detect(&unpinned, BUDGET).await.expect("Redfish");
+        let sha256 = service.certificate.expect("TLS").sha256;
+        let pinned = target(&server.origin, json!({CERTIFICATE_KEY: sha256}));
+        let read = client.power_state(&pinned, BUDGET).await;
+        assert_eq!(read, Ok(PowerReading::On));
+        assert!(client.stats().handshakes_resumed > 0);
+
+        server.take_requests();
+        let other = target(&server.origin, json!({CERTIFICATE_KEY: "0".repeat(64)}));
+        for _ in 0..2 {
+            let error = client.power_state(&other, BUDGET).await.expect_err("other");
+            let advice = format!("--trust {sha256}");
+            assert!(error.to_string().contains(&advice), "{error}");
+        }
+        assert_eq!(server.take_lines(), Vec::<String>::new());
+    }
+}
+
+#[tokio::test]
+async fn a_pinned_certificate_needs_its_key() {
+    let (own, other) = (Identity::self_signed(), Identity::self_signed());
+    let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(other.key_der));
+    let key = rustls::crypto::ring::sign::any_supported_type(&key).expect("a key");
+    let mismatched = Arc::new(CertifiedKey::new(vec![own.der], key));
+    for version in BOTH {
+        let config = rustls::ServerConfig::builder_with_protocol_versions(&[version])
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&mismatched))));
+        let server = Server::tls(Arc::new(config).into(), FakeBmc::new().handler()).await;
+        let (client, unpinned) = (client(), target(&server.origin, json!({})));
+        let service = client.detect(&unpinned, BUDGET).await.expect("Redfish");
+        let sha256 = service.certificate.expect("TLS").sha256;
+        let pinned = target(&server.origin, json!({CERTIFICATE_KEY: sha256}));
+        let error = client.power_state(&pinned, BUDGET).await;
+        assert!(matches!(error, Err(BmcError::Tls { .. })), "{error:?}");
     }
 }
 

@@ -270,3 +270,19 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_pinned_certificate_takes_the_place_of_the_cas() {
+    let verify = |pin: &str, ca: Value| {
+        let info = json!({"redfish_address": "bmc", CERTIFICATE_KEY: pin, "redfish_verify_ca": ca});
+        parsed(&info).map(|target| target.verify_ca).ok()
+    };
+    let pin = "ab".repeat(32);
+    let pinned = Some(VerifyCa::Pinned(pin.as_str().into()));
+    assert_eq!(verify(&pin, json!(true)), pinned);
+    assert_eq!(verify(&["AB"; 32].join(":"), json!("/etc/ca")), pinned);
+    assert_eq!(verify(&pin, json!(false)), None);
+    for wrong in ["", "ab", &"xy".repeat(32)] {
+        assert_eq!(verify(wrong, json!(true)), None, "{wrong}");
+    }
+}

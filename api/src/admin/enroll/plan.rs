@@ -1,0 +1,270 @@
+//! Compares a row with its node, and lists the requests that make them equal. The preview shows the
+//! result, and `run` carries it out.
+
+use super::login::{Found, Login, Trust};
+use super::matching::{Entry, is_verified};
+use super::row::{Wanted, protocol_of, word};
+use crate::admin::Admin;
+use crate::options::ApiOptions;
+use axum::http::Method;
+use baton_model::hardware::{InspectInterface, Slot, Validation, bmc_target, validate};
+use baton_model::machine::BmcError;
+use baton_model::node::power::PowerState;
+use baton_model::node::provision::ProvisionState;
+use baton_model::node::record::NodeRecord;
+use baton_model::object::Kind;
+use baton_model::state::ClusterState;
+use serde_json::{Map, Value, json};
+use std::sync::Arc;
+
+/// The resource class of a node if neither the file nor the configuration has one.
+const RESOURCE_CLASS: &str = "baremetal";
+
+/// What all rows of a request share.
+pub(super) struct Planner {
+    pub(super) admin: Arc<Admin>,
+    pub(super) options: Arc<ApiOptions>,
+    pub(super) trust: Trust,
+    pub(super) retries_logins: bool,
+}
+
+/// What has to be done for a row before its node is verified and inspected.
+pub(super) struct Plan {
+    pub(super) login: Login,
+    pub(super) changes: Changes,
+}
+
+impl Planner {
+    /// Returns the node of a row as it is now.
+    pub(super) fn node(&self, entry: &Entry) -> Option<Arc<NodeRecord>> {
+        self.admin.ports.state.read().node(entry.node?).cloned()
+    }
+
+    pub(super) async fn plan(&self, entry: &Entry, found: &mut Found) -> Result<Plan, String> {
+        let wanted = entry.wanted.as_ref().map_err(Clone::clone)?;
+        let node = self.node(entry);
+        let node = node.as_deref();
+        let login = Login::new(&self.admin, wanted, node, &self.trust, found).await?;
+        let repeated = node.filter(|node| node.driver_info.to_map() == login.info);
+        if let Some(error) = repeated.filter(|_| !self.retries_logins).and_then(refusal) {
+            return Err(error);
+        }
+        let state = self.admin.ports.state.read();
+        let changes = Changes::new(&state, &self.options, (&entry.name, wanted), node, &login);
+        Ok(Plan { login, changes })
+    }
+
+    pub(super) fn inspection(&self, node: &NodeRecord) -> Inspection {
+        Inspection::of(&self.options, node, self.has_port(node))
+    }
+
+    pub(super) fn has_port(&self, node: &NodeRecord) -> bool {
+        let state = self.admin.ports.state.read();
+        state.objects().count_of_node(node.id, Kind::Port) > 0
+    }
+
+    /// Whether a run would neither send a provision request for the node nor wait for one.
+    pub(super) fn is_done(&self, node: &NodeRecord) -> bool {
+        let has_failed = node.provision_state == ProvisionState::InspectFailed && !node.maintenance;
+        let inspection = self.inspection(node);
+        let is_inspected = !matches!(inspection, Inspection::InBand | Inspection::OutOfBand);
+        is_verified(node) && is_inspected && !has_failed && !is_enrolling(node)
+    }
+}
+
+/// Whether work is running that an interrupted enrollment may have started.
+pub(super) const fn is_enrolling(node: &NodeRecord) -> bool {
+    matches!(
+        node.provision_state,
+        ProvisionState::Verifying | ProvisionState::Inspecting | ProvisionState::InspectWait
+    )
+}
+
+/// A request that creates or edits the node.
+pub(super) struct Edit {
+    pub(super) method: Method,
+    pub(super) path: String,
+    pub(super) body: Value,
+}
+
+/// What a node lacks.
+pub(super) struct Changes {
+    pub(super) edit: Option<Edit>,
+    pub(super) rack: Option<Box<str>>,
+    pub(super) ports: Vec<Map<String, Value>>,
+    /// All its traits, if it lacks some.
+    pub(super) traits: Option<Vec<Value>>,
+}
+
+impl Changes {
+    fn new(
+        state: &ClusterState,
+        options: &ApiOptions,
+        (name, wanted): (&str, &Wanted),
+        node: Option<&NodeRecord>,
+        login: &Login,
+    ) -> Self {
+        let edit = match node {
+            Some(node) => patch(node, name, wanted, login),
+            None => Some(creation(options, name, wanted, login)),
+        };
+        let rack = wanted.rack.clone();
+        let has_rack = node.is_some_and(|node| node.rack_name == rack);
+        let is_new = |port: &&Map<String, Value>| {
+            let mac = port.get("address").and_then(Value::as_str);
+            let known = mac.and_then(|mac| state.objects().by_address(Kind::Port, mac));
+            known.is_none_or(|known| known.node != node.map(|node| node.id))
+        };
+        let own = node.iter().flat_map(|node| &node.traits);
+        let own: Vec<Value> = own.map(|name| json!(name)).collect();
+        let new = wanted.field("traits").as_array().into_iter().flatten();
+        let new: Vec<Value> = new.filter(|name| !own.contains(name)).cloned().collect();
+        Self {
+            edit,
+            rack: rack.filter(|_| !has_rack),
+            ports: wanted.ports.iter().filter(is_new).cloned().collect(),
+            traits: (!new.is_empty()).then(|| [own, new].concat()),
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.edit.is_none() && self.rack.is_none() && self.ports.is_empty() && self.traits.is_none()
+    }
+}
+
+/// Returns the driver for a node: that of the file, such as `idrac`, or that of the protocol.
+fn driver<'a>(wanted: &'a Wanted, login: &Login) -> &'a str {
+    let named = wanted.field("driver").as_str();
+    named.unwrap_or(word(login.protocol))
+}
+
+fn creation(options: &ApiOptions, name: &str, wanted: &Wanted, login: &Login) -> Edit {
+    let mut body = wanted.fields.expose().clone();
+    if let Some(fields) = body.as_object_mut() {
+        fields.remove("traits");
+    }
+    body["name"] = name.into();
+    body["driver"] = driver(wanted, login).into();
+    body["driver_info"] = login.info.clone().into();
+    // A default boot interface that needs Redfish must not keep IPMI machines out.
+    let default = options.enabled.defaults.get(&Slot::Boot);
+    let needs_redfish = default.is_some_and(|name| name.contains("redfish"));
+    if needs_redfish && word(login.protocol) == "ipmi" && body["boot_interface"].is_null() {
+        body["boot_interface"] = "ipxe".into();
+    }
+    if body["resource_class"].is_null() {
+        let class = options.default_resource_class.as_deref();
+        body["resource_class"] = class.unwrap_or(RESOURCE_CLASS).into();
+    }
+    if let Some(address) = &wanted.static_address {
+        let extra = body["extra"].as_object().cloned();
+        body["extra"] = extra.unwrap_or_default().into();
+        body["extra"]["static_address"] = address.clone();
+    }
+    Edit {
+        method: Method::POST,
+        path: "/v1/nodes".to_owned(),
+        body,
+    }
+}
+
+fn patch(node: &NodeRecord, name: &str, wanted: &Wanted, login: &Login) -> Option<Edit> {
+    let add = |path: &str, value: &Value| json!({"op": "add", "path": path, "value": value});
+    let path_of = |key: &str| format!("/driver_info/{}", key.replace('~', "~0").replace('/', "~1"));
+    let (stored, mut patch) = (node.driver_info.to_map(), Vec::new());
+    if stored != login.info {
+        // The API removes a password whose target changes, unless the same patch sets it.
+        let password = format!("{}_password", word(login.protocol));
+        let sets = |key: &str| key == password && wanted.password.is_some();
+        for (key, value) in &login.info {
+            if stored.get(key) != Some(value) || sets(key) {
+                patch.push(add(&path_of(key), value));
+            }
+        }
+        let gone = stored.keys().filter(|key| !login.info.contains_key(*key));
+        patch.extend(gone.map(|key| json!({"op": "remove", "path": path_of(key)})));
+    }
+    if node.name.as_deref() != Some(name) {
+        patch.push(add("/name", &name.into()));
+    }
+    let class = wanted.field("resource_class");
+    if class.is_string() && class.as_str() != node.resource_class.as_deref() {
+        patch.push(add("/resource_class", class));
+    }
+    let extra = node.kept.get("extra").map(serde_json::from_str::<Value>);
+    let extra = extra.and_then(Result::ok).unwrap_or_default();
+    let address = wanted.static_address.as_ref();
+    if let Some(address) = address.filter(|address| extra["static_address"] != **address) {
+        patch.push(add("/extra/static_address", address));
+    }
+    let mut path = format!("/v1/nodes/{}", node.id);
+    let own = bmc_target(node).ok();
+    if own.as_ref().and_then(protocol_of) != Some(login.protocol) {
+        path.push_str("?reset_interfaces=true");
+        patch.push(add("/driver", &driver(wanted, login).into()));
+    }
+    (!patch.is_empty()).then(|| Edit {
+        method: Method::PATCH,
+        path,
+        body: patch.into(),
+    })
+}
+
+/// Returns the error for an unverified node whose credentials the BMC has refused. To try them
+/// again with each run would lock the account.
+pub(super) fn refusal(node: &NodeRecord) -> Option<String> {
+    let refusal = node
+        .login_refused
+        .as_deref()
+        .filter(|_| !is_verified(node))?;
+    Some(format!(
+        "{}; correct the file, or correct the BMC and add `--retry-logins`",
+        BmcError::from(refusal)
+    ))
+}
+
+/// What a verified node still needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Inspection {
+    /// It has what an inspection would find, or is in use.
+    Unneeded,
+    /// The BMC is asked, without effect on the machine.
+    OutOfBand,
+    /// The machine boots the ramdisk.
+    InBand,
+    /// Its MAC addresses stay unknown, for this reason.
+    Impossible(&'static str),
+}
+
+/// The reason not to inspect a machine that is on.
+pub(super) const IS_RUNNING: &str =
+    "the machine is running, and is not restarted; `baton deploy` will find them";
+
+impl Inspection {
+    fn of(options: &ApiOptions, node: &NodeRecord, has_port: bool) -> Self {
+        let is_free = matches!(
+            node.provision_state,
+            ProvisionState::Manageable | ProvisionState::InspectFailed
+        );
+        let is_first = node.inspection_finished_at.is_none();
+        match node.interfaces.inspect {
+            _ if !is_free || node.maintenance => Self::Unneeded,
+            InspectInterface::Redfish if is_first => Self::OutOfBand,
+            _ if has_port => Self::Unneeded,
+            _ if !is_first => Self::Impossible("the inspection found none; add one to the file"),
+            InspectInterface::Agent => {
+                let boot = validate(node, Slot::Boot, options.provided);
+                if !options.serves_files || boot != Validation::Good {
+                    Self::Impossible("the conductor cannot boot a ramdisk; see `baton doctor`")
+                } else if node.power_state == Some(PowerState::Off) {
+                    Self::InBand
+                } else {
+                    Self::Impossible(IS_RUNNING)
+                }
+            }
+            _ => Self::Impossible(
+                "the node does not have the inspect interface `agent`; add one to the file",
+            ),
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Reads the body that both requests have, and the file in it.
+
+use super::login::Trust;
+use super::matching::{Entry, entries};
+use super::row::Defaults;
+use crate::admin::error::AdminError;
+use crate::admin::{Admin, racks};
+use axum::http::StatusCode;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use baton_inventory::{FILE_BYTES_MAX, ROWS_MAX};
+use baton_model::driver::redfish::parse_fingerprint;
+use baton_model::secret::Secret;
+use bytes::Bytes;
+use serde::Deserialize;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+/// Maximum size of a body: the largest file in base64, and for each row a SHA-256 in both lists.
+pub(in crate::admin) const BODY_BYTES_MAX: usize = FILE_BYTES_MAX / 3 * 4 + ROWS_MAX * 2 * 100;
+
+/// Maximum number of files that a conductor reads at once. The largest one takes a core for
+/// seconds, and hundreds of megabytes.
+pub(in crate::admin) const READS_MAX: usize = 2;
+
+/// Maximum length of the default user name and password, which are copied into each row. IPMI
+/// allows 20 bytes, and no known Redfish BMC more than 127.
+const CREDENTIAL_BYTES_MAX: usize = 256;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Body {
+    file: String,
+    username: Option<String>,
+    password: Option<String>,
+    rack: Option<String>,
+    #[serde(default)]
+    trust: Vec<String>,
+    #[serde(default)]
+    trust_changed: Vec<String>,
+    #[serde(default)]
+    retry_logins: bool,
+    #[serde(default)]
+    lines: bool,
+}
+
+/// A request with the rows of its file.
+pub(super) struct Request {
+    pub(super) format: &'static str,
+    pub(super) warnings: Vec<String>,
+    pub(super) entries: Vec<Entry>,
+    pub(super) trust: Trust,
+    /// Whether credentials that a BMC has refused are tried again.
+    pub(super) retries_logins: bool,
+    /// Whether a preview is sent as lines of JSON instead of one document.
+    pub(super) wants_lines: bool,
+}
+
+impl Request {
+    pub(super) async fn read(admin: &Arc<Admin>, body: Bytes) -> Result<Self, AdminError> {
+        let permit = Arc::clone(&admin.file_reads).acquire_owned().await;
+        admin.ports.proposer.barrier().await?;
+        let admin = Arc::clone(admin);
+        let read = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            Self::parse(&admin, &body)
+        });
+        let failed = |_| unusable("The file could not be read.");
+        read.await.map_err(failed)?
+    }
+
+    fn parse(admin: &Admin, body: &[u8]) -> Result<Self, AdminError> {
+        // The message of the parser would quote a password that is not a string.
+        let body: Body = serde_json::from_slice(body).map_err(|_| {
+            AdminError::bad(
+                "Send `file` in base64, and optionally the texts `username`, `password` and `rack`, the lists \
+                 `trust` and `trust_changed`, and the flags `retry_logins` and `lines`.",
+            )
+        })?;
+        admin.needs_level_3("Enrolling from a file")?;
+        let given = |text: Option<String>| text.filter(|text| !text.is_empty());
+        let mut credentials = body.username.iter().chain(&body.password);
+        if credentials.any(|text| text.len() > CREDENTIAL_BYTES_MAX) {
+            let text = format!("A user name or password has at most {CREDENTIAL_BYTES_MAX} bytes.");
+            return Err(unusable(text));
+        }
+        let rack = given(body.rack).map(|rack| racks::name_for(&rack).map(String::from));
+        let defaults = Defaults {
+            username: given(body.username),
+            password: given(body.password).map(Secret::new),
+            rack: rack.transpose().map_err(unusable)?,
+        };
+        let trust = Trust {
+            first: fingerprints(&body.trust)?,
+            changed: fingerprints(&body.trust_changed)?,
+        };
+        let file = STANDARD.decode(body.file);
+        let file = file.map_err(|_| unusable("`file` is not in base64."))?;
+        let inventory =
+            baton_inventory::read(&file).map_err(|error| unusable(error.to_string()))?;
+        let (entries, warning) = entries(&admin.ports.state, inventory.rows, &defaults);
+        Ok(Self {
+            format: inventory.format,
+            warnings: inventory.warnings.into_iter().chain(warning).collect(),
+            entries,
+            trust,
+            retries_logins: body.retry_logins,
+            wants_lines: body.lines,
+        })
+    }
+}
+
+fn fingerprints(texts: &[String]) -> Result<HashSet<Box<str>>, AdminError> {
+    let parsed: Option<_> = texts.iter().map(|text| parse_fingerprint(text)).collect();
+    parsed.ok_or_else(|| unusable("The SHA-256 of a certificate has 64 hexadecimal digits."))
+}
+
+fn unusable(text: impl Into<String>) -> AdminError {
+    AdminError::new(StatusCode::UNPROCESSABLE_ENTITY, text)
+}

@@ -1,0 +1,198 @@
+//! `baton enroll`: sends a list of machines to a conductor, shows its preview, asks for
+//! confirmation, and follows the enrollment.
+
+use super::screen::{ask_hidden, confirm};
+use super::status::{columns, display_text, fields};
+use super::{AdminClient, ClientError, list};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use baton_inventory::FILE_BYTES_MAX;
+use baton_model::driver::redfish::parse_fingerprint;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, IsTerminal as _, Read as _};
+use std::path::{Path, PathBuf};
+
+const COLUMNS: [&str; 6] = ["place", "node", "bmc", "protocol", "rack", "action"];
+
+/// The arguments of `baton enroll`.
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub struct EnrollArgs {
+    /// A spreadsheet (CSV or XLSX) with the addresses of the BMCs, or an inventory file of Bifrost,
+    /// TripleO, `baremetal create`, EKS Anywhere or NetBox.
+    file: PathBuf,
+    /// Show what would be done, and change nothing. No password is sent to a BMC.
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask, and trust the certificates of all new BMCs. A certificate that has changed still
+    /// needs `--trust`.
+    #[arg(long, short)]
+    yes: bool,
+    /// Trust the certificate with this SHA-256, also in place of an earlier one. Can be repeated.
+    #[arg(long, value_name = "SHA256", value_parser = fingerprint)]
+    trust: Vec<String>,
+    /// The BMC user for rows that have none. Without `--password-file`, baton asks for the password
+    /// on the terminal.
+    #[arg(long, value_name = "NAME")]
+    username: Option<String>,
+    /// A file with the BMC password for rows that have none.
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    /// The rack for rows that have none.
+    #[arg(long, value_name = "NAME")]
+    rack: Option<String>,
+    /// Try credentials again that a BMC has refused, after you have corrected the BMC.
+    #[arg(long)]
+    retry_logins: bool,
+}
+
+fn fingerprint(text: &str) -> Result<String, &'static str> {
+    let parsed = parse_fingerprint(text).map(String::from);
+    parsed.ok_or("a SHA-256 has 64 hexadecimal digits")
+}
+
+impl EnrollArgs {
+    fn password(&self) -> Result<Option<String>, ClientError> {
+        if let Some(file) = &self.password_file {
+            let what = format!("could not read {}", file.display());
+            let text = baton_config::text_file::read(file).map_err(ClientError::because(what))?;
+            let line = text.lines().next().filter(|line| !line.is_empty());
+            let empty =
+                || ClientError::new(format!("the first line of {} is empty", file.display()));
+            return line.map(|line| Some(line.to_owned())).ok_or_else(empty);
+        }
+        let name = self.username.as_ref();
+        Ok(name.and_then(|name| ask_hidden(&format!("BMC password of {name}:"))))
+    }
+
+    /// Asks for confirmation. Returns the certificates that new BMCs may have; `None` to cancel.
+    fn review(&self, changing: &[&Value]) -> Result<Option<BTreeSet<String>>, ClientError> {
+        let mut trusted: BTreeSet<String> = self.trust.iter().cloned().collect();
+        let shown = changing.iter().filter_map(|machine| untrusted(machine));
+        let shown = shown.map(|certificate| display_text(&certificate["sha256"]));
+        let mut new: BTreeSet<String> = shown.filter(|one| !trusted.contains(one)).collect();
+        if !self.yes && !io::stdin().is_terminal() {
+            if trusted.is_empty() && !new.is_empty() {
+                return Err(ClientError::new(
+                    "nothing was changed: without a terminal, the certificates above need --yes, or --trust SHA256 for each",
+                ));
+            }
+            return Ok(Some(trusted));
+        }
+        let count = changing.len();
+        let question = match new.len() {
+            0 => format!("Enroll {count} machines?"),
+            new => format!("Trust {new} certificates and enroll {count} machines?"),
+        };
+        trusted.append(&mut new);
+        Ok((self.yes || confirm(&question)).then_some(trusted))
+    }
+}
+
+/// Reads the list of machines. It can be a pipe, so its size is not known beforehand.
+pub(super) fn read(path: &Path) -> Result<Vec<u8>, ClientError> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
+        .map_err(ClientError::because(format!(
+            "could not read {}",
+            path.display()
+        )))?;
+    if bytes.len() > FILE_BYTES_MAX {
+        let (path, limit) = (path.display(), FILE_BYTES_MAX >> 20);
+        let text = format!("{path} is larger than {limit} MiB; split it");
+        return Err(ClientError::new(text));
+    }
+    Ok(bytes)
+}
+
+fn untrusted(machine: &Value) -> Option<&Value> {
+    Some(&machine["certificate"]).filter(|certificate| certificate["trusted"] == false)
+}
+
+/// Formats the preview: the rows, the certificates to decide on, the errors and a summary.
+fn preview_text(format: &Value, machines: &[Value]) -> String {
+    let mut rows = vec![COLUMNS.map(str::to_uppercase)];
+    rows.extend(machines.iter().map(|machine| fields(machine, COLUMNS)));
+    let mut text = columns(&rows);
+    let mut certificates = vec![["BMC", "SHA-256", "SUBJECT"].map(String::from)];
+    let mut errors = String::new();
+    for machine in machines {
+        let [place, node, bmc] = fields(machine, ["place", "node", "bmc"]);
+        if let Some(certificate) = untrusted(machine) {
+            let [sha256, subject] = fields(certificate, ["sha256", "subject"]);
+            certificates.push([bmc, sha256, subject]);
+        }
+        match machine["error"].as_str() {
+            Some(error) if node == place => errors.push_str(&format!("{place}: {error}\n")),
+            Some(error) => errors.push_str(&format!("{place}: {node}: {error}\n")),
+            None => {}
+        }
+    }
+    if certificates.len() > 1 {
+        text.push_str("\nNo known CA has issued these certificates:\n");
+        text.push_str(&columns(&certificates));
+    }
+    if !errors.is_empty() {
+        text.push_str(&format!("\n{errors}"));
+    }
+    let [create, update, unchanged, error] =
+        ["create", "update", "unchanged", "error"].map(|action| {
+            machines
+                .iter()
+                .filter(|one| one["action"] == action)
+                .count()
+        });
+    let format = display_text(format);
+    format!(
+        "{text}\n{format}: {create} to create, {update} to update, {unchanged} unchanged, {error} with errors"
+    )
+}
+
+impl AdminClient {
+    pub(super) async fn enroll(
+        &self,
+        args: &EnrollArgs,
+        print: &dyn Fn(&str),
+        warn: &dyn Fn(&str),
+    ) -> Result<(), ClientError> {
+        let mut body = json!({
+            "file": STANDARD.encode(read(&args.file)?),
+            "username": args.username, "password": args.password()?, "rack": args.rack,
+            "trust_changed": args.trust, "retry_logins": args.retry_logins, "lines": true,
+        });
+        let mut lines = Vec::new();
+        let on_line = |line| lines.push(line);
+        let path = "/admin/v1/enroll/preview";
+        let response = self.client.post_for_lines(path, &body, on_line).await;
+        let (status, refusal) =
+            response.map_err(ClientError::because(&self.unreachable_message))?;
+        self.checked(status, refusal)?;
+        let (head, machines) = lines
+            .split_first()
+            .filter(|(head, machines)| head["total"] == machines.len())
+            .ok_or_else(|| ClientError::new("the conductor has sent an incomplete preview"))?;
+        for warning in list(&head["warnings"]) {
+            warn(&display_text(warning));
+        }
+        print(&preview_text(&head["format"], machines));
+
+        let is_changing = |one: &&Value| one["action"] == "create" || one["action"] == "update";
+        let changing: Vec<&Value> = machines.iter().filter(is_changing).collect();
+        if args.dry_run || changing.is_empty() {
+            let failed = machines.iter().filter(|one| one["action"] == "error");
+            return match (failed.count(), machines.len()) {
+                (0, _) => Ok(()),
+                (failed, all) => Err(ClientError::new(format!(
+                    "{failed} of {all} machines cannot be enrolled"
+                ))),
+            };
+        }
+        let trusted = args.review(&changing)?;
+        let trusted = trusted.ok_or_else(|| ClientError::new("cancelled; nothing was changed"))?;
+        body["trust"] = json!(trusted);
+        self.run_bulk("/admin/v1/enroll", &body, print).await
+    }
+}
