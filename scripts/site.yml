@@ -11,6 +11,7 @@ nav:
   - Start: index.md
   - Tutorial:
       - tutorial/first-steps.md
+      - tutorial/first-rack.md
   - How-to guides:
       - how-to/troubleshooting.md
       - Set up a cluster:
@@ -24,6 +25,7 @@ nav:
           - how-to/adopt.md
           - how-to/inspection.md
       - Deploy machines:
+          - how-to/install.md
           - how-to/deployment.md
           - how-to/images.md
           - how-to/deploy-interfaces.md
@@ -59,6 +61,7 @@ nav:
       - reference/command-line.md
       - reference/configuration.md
       - reference/driver-info.md
+      - reference/inventory-files.md
       - reference/tenant-fields.md
       - reference/provision-states.md
       - reference/metrics.md
@@ -129,3 +132,5 @@ nav:
           - adr/0043-an-engine-crate-and-one-trait-for-steps.md
           - adr/0044-store-rollouts-in-the-log.md
           - adr/0045-store-what-a-live-instance-boots.md
+          - adr/0046-change-bmc-passwords-under-the-lock.md
+          - adr/0047-one-dnsmasq-per-conductor.md

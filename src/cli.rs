@@ -3,7 +3,7 @@
 
 use crate::dev::{self, DevArgs};
 use crate::prepare::{self, Misconfigured};
-use crate::{aliases, cluster, help, output, run, simulators};
+use crate::{aliases, cluster, help, output, run, setup, simulators};
 use anyhow::Context as _;
 use baton_api::{ListenError, Policy, PolicyCase, PolicyError, check_audit_log};
 use baton_bmc_sim::command::BmcSimArgs;
@@ -56,6 +56,9 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Make this host a conductor: configuration, certificates, API user, deploy agent and network
+    /// boot. It is safe to run again.
+    Setup(setup::SetupArgs),
     /// Run one conductor until SIGTERM or Ctrl-C.
     Run {
         /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
@@ -191,6 +194,7 @@ pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
 fn dispatch(command: Command) -> anyhow::Result<()> {
     match command {
         Command::Run { config } => return run::run(Config::file(config.as_deref())),
+        Command::Setup(args) => return block_on(setup::run(args)),
         Command::Dev(args) => return block_on(dev::run(args)),
         Command::BmcSim(args) => return block_on(simulators::bmc_sim(args)),
         Command::Fleet(command) => {

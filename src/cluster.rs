@@ -25,6 +25,12 @@ use std::time::Duration;
 /// host name.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The default validity of a conductor's certificate: five years.
+pub(crate) const CERTIFICATE_DAYS: u16 = 1825;
+
+/// The default validity of a certificate authority: twenty years.
+pub(crate) const CA_DAYS: u16 = 7300;
+
 /// `baton cluster`
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
@@ -66,10 +72,10 @@ pub(crate) enum ClusterCommand {
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
         /// Validity of the conductors' certificates, in days.
-        #[arg(long, default_value_t = 1825, value_parser = clap::value_parser!(u16).range(1..=7300))]
+        #[arg(long, default_value_t = CERTIFICATE_DAYS, value_parser = clap::value_parser!(u16).range(1..=7300))]
         days: u16,
         /// Validity of a new CA certificate, in days.
-        #[arg(long, default_value_t = 7300, value_parser = clap::value_parser!(u16).range(1..=14600))]
+        #[arg(long, default_value_t = CA_DAYS, value_parser = clap::value_parser!(u16).range(1..=14600))]
         ca_days: u16,
     },
 }

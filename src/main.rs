@@ -19,6 +19,7 @@ mod prepare;
 mod reference;
 mod run;
 mod runtimes;
+mod setup;
 mod signals;
 mod simulators;
 mod wiring;

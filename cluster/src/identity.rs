@@ -43,7 +43,8 @@ const LOCK_PAUSE: Duration = Duration::from_millis(20);
 const PRIVATE: u32 = 0o700;
 
 const LOCK_FILE: &str = "LOCK";
-const IDENTITY_FILE: &str = "member.json";
+/// The file that a data directory has once it belongs to a cluster.
+pub const IDENTITY_FILE: &str = "member.json";
 const STORE_DIR: &str = "store";
 /// The directory of the safety copy, a copy of the store that is made before the store is opened.
 /// The copy is left behind if the process is killed during that start; see

@@ -2,7 +2,7 @@
 //! disk. The test then checks that the installed operating system responds. There are two variants:
 //! BIOS with virtual media, and UEFI with iPXE. The iPXE variant uses the dnsmasq configuration
 //! from `docs/how-to/deployment.md`. A further test boots the same operating system from a volume
-//! of a real iSCSI target.
+//! of a real iSCSI target. Two more use the dnsmasq configuration that `baton setup` writes.
 //!
 //! `tests/machine/build` builds the kernel, ramdisk and disk image from packages. A simulated
 //! Redfish BMC controls the virtual machine.
@@ -14,11 +14,14 @@
     reason = "a test of real processes"
 )]
 
+use crate::namespace::Namespace;
 use crate::rack::Endpoint;
+use crate::setup::{outcome, succeeds};
 use crate::support::{BATON, eventually, exchange, get, without_rights};
 use serde_json::{Value, json};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
@@ -72,25 +75,32 @@ impl Drop for Lab {
     }
 }
 
+/// Returns the directory with QEMU, firmware, kernel, ramdisk and disk image.
+fn build_tools() -> Option<PathBuf> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let tools = root.join("target/machine");
+    // The tests share this directory, so the build runs under a lock.
+    std::fs::create_dir_all(&tools).unwrap();
+    let built = Command::new("flock")
+        .arg(tools.join("lock"))
+        .arg(root.join("tests/machine/build"))
+        .arg(&tools)
+        .output()
+        .unwrap();
+    if !built.status.success() {
+        let stderr = String::from_utf8_lossy(&built.stderr);
+        without_rights(&format!(
+            "the parts of a virtual machine could not be made: {stderr}"
+        ));
+        return None;
+    }
+    Some(tools)
+}
+
 impl Lab {
     fn start(boots: BootMethod) -> Option<Self> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let tools = root.join("target/machine");
-        // The tests share this directory, so the build runs under a lock.
-        std::fs::create_dir_all(&tools).unwrap();
-        let built = Command::new("flock")
-            .arg(tools.join("lock"))
-            .arg(root.join("tests/machine/build"))
-            .arg(&tools)
-            .output()
-            .unwrap();
-        if !built.status.success() {
-            let stderr = String::from_utf8_lossy(&built.stderr);
-            without_rights(&format!(
-                "the parts of a virtual machine could not be made: {stderr}"
-            ));
-            return None;
-        }
+        let tools = build_tools()?;
         let dir = tempfile::tempdir().unwrap();
         let port = Endpoint::loopback().port;
         let path = dir.path().display();
@@ -372,4 +382,198 @@ fn a_uefi_machine_boots_from_a_volume_of_a_real_target() {
         get(lab.port, "/v1/volume/targets").unwrap()["targets"],
         json!([])
     );
+}
+
+/// A rack in a network namespace: a bridge with the address `.1`, and the machine's tap device.
+struct Rack {
+    running: Vec<Running>,
+    namespace: Namespace,
+    tools: PathBuf,
+    dir: tempfile::TempDir,
+}
+
+impl Rack {
+    /// Sets up the conductor `c1` with this value of `--dhcp`.
+    fn set_up(dhcp: &str) -> Option<Self> {
+        let (tools, namespace) = (build_tools()?, Namespace::new()?);
+        namespace.ip(&[
+            "link add rack up type bridge",
+            // A bridge without a running port has no carrier, and takes the MAC of its ports.
+            "link add uplink up master rack type veth peer name switch",
+            // It must not respond for the bridge's address, which is in the same namespace.
+            "link set switch arp off up",
+            "link set rack address 02:5a:ff:00:00:01",
+            &format!("address add {NETWORK}.1/24 dev rack"),
+            &format!("tuntap add {TAP} mode tap"),
+            &format!("link set {TAP} master rack up"),
+        ]);
+        let dir = tempfile::tempdir().unwrap();
+        // dnsmasq reads as `nobody`.
+        std::fs::set_permissions(&dir, std::fs::Permissions::from_mode(0o755)).unwrap();
+        let running = Vec::new();
+        let rack = Self {
+            running,
+            namespace,
+            tools,
+            dir,
+        };
+        let mut setup = rack.command(BATON, &format!("setup --dir c1 --name c1 --dhcp {dhcp}"));
+        setup.arg("--kernel").arg(rack.tools.join("kernel"));
+        succeeds(setup.arg("--ramdisk").arg(rack.tools.join("ramdisk")));
+        Some(rack)
+    }
+
+    fn command(&self, program: &str, line: &str) -> Command {
+        self.command_in(&self.namespace, program, line)
+    }
+
+    fn command_in(&self, namespace: &Namespace, program: &str, line: &str) -> Command {
+        let mut command = namespace.command(program);
+        command.args(line.split(' ')).current_dir(&self.dir);
+        command
+            .env("TOOLS", &self.tools)
+            .env("MACHINE", self.dir.path())
+            .env("TAP", TAP);
+        command
+    }
+
+    fn start(&mut self, mut command: Command) {
+        let mut options = std::fs::File::options();
+        let log = options
+            .create(true)
+            .append(true)
+            .open(self.dir.path().join("log"));
+        let child = command.stdout(Stdio::null()).stderr(log.unwrap()).spawn();
+        self.running.push(Running(child.unwrap()));
+    }
+
+    fn start_conductor(&mut self) {
+        self.start(self.command(BATON, "run --config c1/baton.toml"));
+        self.until("the conductor", || self.fetch("127.0.0.1:6386/readyz"));
+    }
+
+    fn fetch(&self, url: &str) -> Option<String> {
+        let mut curl = self.command("curl", &format!("-sf -m 5 --noproxy * http://{url}"));
+        let (is_success, body) = outcome(&mut curl);
+        is_success.then_some(body)
+    }
+
+    fn read(&self, name: &str) -> String {
+        let bytes = std::fs::read(self.dir.path().join(name)).unwrap_or_default();
+        String::from_utf8_lossy(&bytes).into()
+    }
+
+    fn until<T>(&self, what: &str, probe: impl Fn() -> Option<T>) -> T {
+        let start = Instant::now();
+        loop {
+            if let Some(found) = probe() {
+                return found;
+            }
+            assert!(start.elapsed() < TIMEOUT, "never saw {what}");
+            sleep(Duration::from_millis(500));
+        }
+    }
+}
+
+impl Drop for Rack {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("{}\n{}", self.read("log"), self.read("console"));
+        }
+    }
+}
+
+const BOOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machine/boot");
+
+#[test]
+fn three_commands_put_an_ssh_key_on_the_disk_of_a_virtual_machine() {
+    let Some(mut rack) = Rack::set_up(&format!("{NETWORK}.100-{NETWORK}.129")) else {
+        return;
+    };
+    // The machine then shows on its console why it fails.
+    let console = "[pxe]\nkernel_append_params = \"console=ttyS0 quiet mitigations=off\"\n";
+    let dir = rack.dir.path().to_owned();
+    std::fs::write(
+        dir.join("c1/baton.toml"),
+        rack.read("c1/baton.toml") + console,
+    )
+    .unwrap();
+    let mut bmc = rack.command(
+        BATON,
+        "bmc-sim --ipmi 0 --redfish 1 --address 127.0.0.1 --redfish-port 8443 --control-port 8444 --program",
+    );
+    bmc.arg(BOOT);
+    rack.start(bmc);
+    rack.start(rack.command(
+        "/usr/sbin/dnsmasq",
+        "-k --log-facility=- -C c1/dnsmasq.conf",
+    ));
+    rack.start_conductor();
+    rack.until("the BMC", || rack.fetch("127.0.0.1:8444/v1/counters"));
+
+    let machines = "name,bmc,username,password\nvm,127.0.0.1:8443,admin,password\n";
+    std::fs::write(dir.join("machines.csv"), machines).unwrap();
+    succeeds(&mut rack.command(BATON, "enroll machines.csv --yes --config c1/baton.toml"));
+
+    succeeds(
+        rack.command("ssh-keygen", "-q -t ed25519 -f key -N")
+            .arg(""),
+    );
+    let image = dir.join("c1/images/disk.raw");
+    std::fs::copy(rack.tools.join("disk.raw"), &image).unwrap();
+    let mut deploy = rack.command(
+        BATON,
+        "deploy vm --ssh-key key.pub --config c1/baton.toml --image",
+    );
+    succeeds(deploy.arg(format!("file://{}", image.display())));
+
+    // The installed system serves the config drive that it finds on its disk.
+    let leases = rack.read("c1/leases");
+    assert_eq!(leases.lines().count(), 1, "{leases}");
+    let url = format!("{}/meta_data.json", leases.split(' ').nth(2).unwrap());
+    let found: Value = rack.until("the instance", || rack.fetch(&url)?.parse().ok());
+    let keys = found["public_keys"].to_string();
+    assert!(keys.contains(rack.read("key.pub").trim()), "{found}");
+    assert_eq!(found["hostname"], "vm");
+}
+
+#[test]
+fn a_machine_reaches_another_conductor_through_the_dnsmasq_of_a_dead_one() {
+    let (Some(mut rack), Some(second)) = (Rack::set_up("proxy"), Namespace::new()) else {
+        return;
+    };
+    let link = format!(
+        "link add c2 up master rack type veth peer name rack netns {}",
+        second.id()
+    );
+    rack.namespace.ip(&[&link]);
+    second.ip(&[
+        &format!("address add {NETWORK}.2/24 dev rack"),
+        "link set rack up",
+    ]);
+    succeeds(&mut rack.command(BATON, &format!("setup --dir c1 --invite c2={NETWORK}.2")));
+    succeeds(&mut rack.command_in(&second, BATON, "setup --dir c2 --join c2.invitation"));
+    // c1 runs only baton, and c2 only dnsmasq. The DHCP server of the site knows nothing of them.
+    rack.start_conductor();
+    let (dnsmasq, options) = ("/usr/sbin/dnsmasq", "-k --log-facility=- -C");
+    rack.start(rack.command_in(&second, dnsmasq, &format!("{options} c2/dnsmasq.conf")));
+    let range = format!("--dhcp-range={NETWORK}.100,{NETWORK}.129");
+    rack.start(rack.command(
+        dnsmasq,
+        &format!("{options} /dev/null -p0 --pid-file= --leasefile-ro {range}"),
+    ));
+
+    rack.start(rack.command(BOOT, "1 02:5a:00:00:00:01 network"));
+    // The machine is not enrolled, so its firmware must go on to its next boot device.
+    let console = rack.until("the next boot device", || {
+        let console = rack.read("console");
+        let (before, after) = console.split_once("Nothing to boot")?;
+        after.contains("failed to start").then(|| before.to_owned())
+    });
+    let tried = |host: u8| {
+        console
+            .find(&format!("http://{NETWORK}.{host}:8089/boot.ipxe"))
+            .unwrap()
+    };
+    assert!(tried(2) < tried(1), "{console}");
 }

@@ -554,7 +554,7 @@ fn dechunk(mut body: &str) -> String {
 
 /// The path of Ironic's `baremetal` client: the one that `scripts/setup` installed, or else the one
 /// on the `PATH`.
-fn client() -> PathBuf {
+pub(crate) fn client() -> PathBuf {
     let local = Path::new(env!("CARGO_MANIFEST_DIR")).join(".venv/bin/baremetal");
     if local.exists() {
         local

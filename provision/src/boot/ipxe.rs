@@ -28,11 +28,11 @@ reboot
 ";
 
 /// The script for a machine that has nothing to boot from the network. The firmware continues with
-/// its next boot device.
+/// its next boot device. UEFI does so only after a failure: after a success, it opens its menu.
 pub(crate) const NOTHING: &str = "\
 #!ipxe
 echo Nothing to boot from the network for this machine; going on with the next boot device
-exit
+exit 1
 ";
 
 /// The script that boots the ramdisk. `folder` is where its files are, relative to the script.

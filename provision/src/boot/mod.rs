@@ -38,7 +38,7 @@ use uuid::Uuid;
 
 /// Maximum size of a kernel or ramdisk. Ramdisks have 70 to 600 MiB, and a machine needs twice a
 /// ramdisk's size in memory.
-const FILE_BYTES_MAX: u64 = 2 << 30;
+pub const FILE_BYTES_MAX: u64 = 2 << 30;
 /// Maximum size of an ISO image: twice that of the largest installation DVDs of Linux
 /// distributions.
 const ISO_BYTES_MAX: u64 = 24 << 30;

@@ -69,6 +69,15 @@ pub(super) fn find(
     }
 }
 
+/// Returns the digits of the SHA-256 that the `content` of a checksum file has for `path`.
+///
+/// # Errors
+/// It has none, or several that could be meant.
+pub fn sha256_in(content: &[u8], path: &str) -> Result<Box<str>, String> {
+    let found = find(&decode(content), &[path.to_owned()], Some(Algorithm::Sha256))?;
+    Ok(found.digits)
+}
+
 fn last(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 const RESUMES_MAX: u32 = 5;
 
 /// A file that is being read.
-pub(crate) struct Download {
+pub struct Download {
     pub(super) web: Web,
     pub(super) address: WebAddress,
     http: HttpResponse,
@@ -66,7 +66,7 @@ impl Download {
     }
 
     /// Returns the next chunk of the file, or `None` at its end.
-    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, WebError> {
+    pub async fn next(&mut self) -> Result<Option<Bytes>, WebError> {
         loop {
             let (now, options) = (Instant::now(), &self.web.options);
             let elapsed = now - self.begun;

@@ -14,7 +14,7 @@ mod error;
 mod reach;
 
 pub use address::WebAddress;
-pub(crate) use download::Download;
+pub use download::Download;
 pub use error::WebError;
 pub use reach::HostPolicy;
 
@@ -201,7 +201,7 @@ impl Web {
     /// Starts a download. The body is never decoded, because some servers send a `.gz` file with
     /// `Content-Encoding: gzip` although no encoding was requested. `has_checksum` says whether the
     /// caller verifies the content.
-    pub(crate) async fn get(
+    pub async fn get(
         &self,
         address: &WebAddress,
         has_checksum: bool,
@@ -219,7 +219,7 @@ impl Web {
     }
 
     /// Downloads a small file into memory.
-    pub(crate) async fn read(
+    pub async fn read(
         &self,
         address: &WebAddress,
         bytes_max: usize,

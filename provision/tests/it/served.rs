@@ -244,7 +244,7 @@ async fn a_machine_that_boots_over_the_network_is_known_by_any_of_its_cards() {
     assert_eq!((last.item, last.sent), (Item::Kernel, 3_000_001));
 
     let nothing = text(download(&serving, "/machine.ipxe?mac=52-54-00-00-00-99", &[]).await);
-    assert!(nothing.ends_with("exit\n"), "{nothing}");
+    assert!(nothing.ends_with("exit 1\n"), "{nothing}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

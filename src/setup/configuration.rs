@@ -1,0 +1,148 @@
+//! Generates `baton.toml`, and carries an operator's edits of it over to invited conductors.
+
+use super::files;
+use super::layout::Layout;
+use super::site::{Edit, Site};
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+use toml::{Table, Value};
+
+/// Options that describe one conductor. Edits of them are not carried over.
+const OF_ONE_CONDUCTOR: [(&str, &str); 14] = [
+    ("DEFAULT", "host"),
+    ("conductor", "rack"),
+    ("cluster", "data_dir"),
+    ("cluster", "listen"),
+    ("cluster", "advertise"),
+    ("cluster", "conductor_id"),
+    ("cluster", "peers"),
+    ("cluster", "join"),
+    ("api", "host_ip"),
+    ("admin", "listen"),
+    ("deploy", "listen"),
+    ("deploy", "tls_listen"),
+    ("deploy", "http_url"),
+    ("pxe", "tftp_server"),
+];
+
+fn template(site: &Site, layout: &Layout) -> String {
+    let (name, address, ports) = (&site.own().name, site.own().address, site.ports());
+    let [kernel, ramdisk] = layout.agent();
+    let [users, ca, certificate, key, images, kernel, ramdisk, data] = [
+        layout.users(),
+        layout.ca(),
+        layout.certificate(),
+        layout.key(),
+        layout.images(),
+        kernel,
+        ramdisk,
+        layout.data.clone(),
+    ]
+    .map(|path| path.display().to_string());
+    let boot = if site.virtual_media {
+        // Each enabled hardware type must support the default.
+        "enabled_hardware_types = [\"redfish\"]\ndefault_boot_interface = \"redfish-virtual-media\""
+    } else {
+        "default_boot_interface = \"ipxe\""
+    };
+    // Several conductors on one host each have a loopback address of their own.
+    let local = Some(address).filter(Ipv4Addr::is_loopback);
+    let local = local.unwrap_or(Ipv4Addr::LOCALHOST);
+    let others = site.conductors.iter().filter(|other| *other != site.own());
+    let others: Vec<_> = others
+        .map(|other| format!("{}:{}", other.address, ports.cluster))
+        .collect();
+    format!(
+        r#"# Written by `baton setup`, which keeps your changes. `baton config sample` prints all options.
+
+[DEFAULT]
+host = "{name}"
+auth_strategy = "http_basic"
+http_basic_auth_user_file = "{users}"
+{boot}
+enabled_inspect_interfaces = ["redfish", "agent", "no-inspect"]
+
+[conductor]
+deploy_kernel = "file://{kernel}"
+deploy_ramdisk = "file://{ramdisk}"
+file_url_allowed_paths = ["{images}"]
+
+[inspector]
+update_pxe_enabled = true
+
+[cluster]
+data_dir = "{data}"
+listen = "{address}:{cluster}"
+join = {others:?}
+ca_file = "{ca}"
+cert_file = "{certificate}"
+key_file = "{key}"
+
+[api]
+host_ip = "{address}"
+port = {api}
+cert_file = "{certificate}"
+key_file = "{key}"
+
+[admin]
+listen = "{local}:{admin}"
+
+[deploy]
+listen = "{address}:{deploy}"
+# Cleaning removes only partition tables and file systems. Remove this line before machines go from
+# one tenant to another: cleaning then overwrites all disks, which can take hours.
+erase_devices_priority = 0
+
+[agent]
+deploy_logs_local_path = "{data}/agent-logs"
+"#,
+        api = ports.api,
+        admin = ports.admin,
+        cluster = ports.cluster,
+        deploy = ports.deploy,
+    )
+}
+
+/// Returns the text of `baton.toml`. It has comments unless edits came with the invitation.
+pub(super) fn render(site: &Site, layout: &Layout) -> anyhow::Result<String> {
+    let text = template(site, layout);
+    if site.edits.is_empty() {
+        return Ok(text);
+    }
+    let mut sections: Table = text.parse()?;
+    for edit in site.edits.iter().cloned() {
+        let section = sections.entry(edit.section).or_insert(Table::new().into());
+        if let Value::Table(options) = section {
+            match edit.value {
+                Some(value) => options.insert(edit.key, value),
+                None => options.remove(&edit.key),
+            };
+        }
+    }
+    Ok(sections.to_string())
+}
+
+/// Returns what the operator has changed in this conductor's `baton.toml`.
+pub(super) fn edits(site: &Site, layout: &Layout) -> anyhow::Result<Vec<Edit>> {
+    let generated: Table = template(site, layout).parse()?;
+    let found: Table = files::read(&layout.config())?.parse()?;
+    let names = generated
+        .iter()
+        .chain(&found)
+        .flat_map(|(section, options)| {
+            let keys = options.as_table().into_iter().flat_map(Table::keys);
+            keys.map(move |key| (section.as_str(), key.as_str()))
+        });
+    let names: BTreeSet<_> = names
+        .filter(|name| !OF_ONE_CONDUCTOR.contains(name))
+        .collect();
+    let edits = names.into_iter().filter_map(|(section, key)| {
+        let [before, value] = [&generated, &found].map(|file| file.get(section)?.get(key));
+        (before != value).then(|| Edit {
+            section: section.to_owned(),
+            key: key.to_owned(),
+            value: value.cloned(),
+        })
+    });
+    Ok(edits.collect())
+}

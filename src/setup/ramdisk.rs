@@ -1,0 +1,207 @@
+//! Puts a verified copy of the deploy agent's kernel and ramdisk on this conductor.
+
+use super::files::{self, Draft, Readers, digits, report};
+use super::layout::Layout;
+use crate::output;
+use anyhow::{Context as _, ensure};
+use baton_provision::boot::FILE_BYTES_MAX;
+use baton_provision::image::sha256_in;
+use baton_provision::web::{HostPolicy, Web, WebAddress, WebOptions};
+use sha2::{Digest as _, Sha256};
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+use std::time::Duration;
+
+/// The default of Bifrost (`bifrost-ironic-install/defaults/main.yml`), without the extension. Each
+/// build replaces these files, so their checksums cannot be part of baton.
+const PUBLISHED: &str =
+    "https://tarballs.opendev.org/openstack/ironic-python-agent/dib/files/ipa-debian-master";
+
+/// Maximum size of a checksum file, which normally has one line.
+const CHECKSUM_BYTES_MAX: usize = 1 << 20;
+
+/// Three attempts. A person waits, and can run the command again.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Timeout for a server whose packets a firewall drops.
+const SILENCE_MAX: Duration = Duration::from_secs(20);
+
+/// A kernel or ramdisk that is being copied.
+pub(super) struct Incoming {
+    draft: Draft,
+    digest: Sha256,
+    bytes: u64,
+    /// Where it comes from, for messages.
+    source: String,
+}
+
+impl Incoming {
+    pub(super) fn new(target: &Path, source: String, layout: &Layout) -> anyhow::Result<Self> {
+        Ok(Self {
+            draft: Draft::new(target, Readers::All, layout)?,
+            digest: Sha256::new(),
+            bytes: 0,
+            source,
+        })
+    }
+
+    fn append(&mut self, piece: &[u8]) -> anyhow::Result<()> {
+        self.bytes += piece.len() as u64;
+        ensure!(
+            self.bytes <= FILE_BYTES_MAX,
+            "{} has more than {} GiB, which is too much for a ramdisk",
+            self.source,
+            FILE_BYTES_MAX >> 30
+        );
+        self.digest.update(piece);
+        self.draft.append(piece)
+    }
+
+    pub(super) fn append_all(&mut self, from: impl Read) -> anyhow::Result<()> {
+        let source = self.source.clone();
+        for_each_piece(from, &source, |piece| self.append(piece))
+    }
+
+    fn sha256(&self) -> String {
+        digits(self.digest.clone())
+    }
+
+    pub(super) fn verify(&self, expected: &str) -> anyhow::Result<()> {
+        let found = self.sha256();
+        ensure!(
+            found == expected,
+            "{} is damaged, or was replaced meanwhile: its SHA-256 is {found}, and should be {expected}",
+            self.source
+        );
+        Ok(())
+    }
+
+    /// Replaces the file on this conductor, if it differs.
+    pub(super) fn install(self) -> anyhow::Result<()> {
+        let path = self.draft.path.clone();
+        if sha256_of(&path).is_ok_and(|found| found == self.sha256()) {
+            report("kept", &path);
+        } else {
+            self.draft.commit()?;
+            report("wrote", &path);
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn for_each_piece(
+    mut from: impl Read,
+    source: &str,
+    mut consume: impl FnMut(&[u8]) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let mut buffer = vec![0; 1 << 20];
+    loop {
+        match from
+            .read(&mut buffer)
+            .with_context(|| format!("could not read {source}"))?
+        {
+            0 => return Ok(()),
+            length => consume(&buffer[..length])?,
+        }
+    }
+}
+
+pub(super) fn open(path: &Path) -> anyhow::Result<File> {
+    File::open(path).with_context(|| format!("could not open {}", path.display()))
+}
+
+pub(super) fn sha256_of(path: &Path) -> anyhow::Result<String> {
+    let mut digest = Sha256::new();
+    for_each_piece(open(path)?, &path.display().to_string(), |piece| {
+        digest.update(piece);
+        Ok(())
+    })?;
+    Ok(digits(digest))
+}
+
+/// Gets kernel and ramdisk from the `given` files or URLs. Without those, keeps what is there, or
+/// downloads the published ones.
+pub(super) async fn provide(
+    layout: &Layout,
+    given: Option<(String, String)>,
+) -> anyhow::Result<()> {
+    let targets = layout.agent();
+    if given.is_none() && targets.iter().all(|target| target.exists()) {
+        targets.iter().for_each(|target| report("kept", target));
+        return Ok(());
+    }
+    let published = || {
+        (
+            format!("{PUBLISHED}.kernel"),
+            format!("{PUBLISHED}.initramfs"),
+        )
+    };
+    let (kernel, ramdisk) = given.unwrap_or_else(published);
+    // They belong together, so neither is installed before both are verified.
+    let mut both = Vec::new();
+    for (source, target) in [kernel, ramdisk].iter().zip(&targets) {
+        let incoming = if WebAddress::has_http_scheme(source) {
+            let downloaded = Box::pin(download(source, target, layout)).await;
+            downloaded.context(
+                "the deploy agent was not downloaded. Without direct access to the server, get kernel and ramdisk \
+                 with their .sha256 files elsewhere, and use --kernel FILE --ramdisk FILE",
+            )?
+        } else {
+            copy(
+                source.strip_prefix("file://").unwrap_or(source),
+                target,
+                layout,
+            )?
+        };
+        ensure!(incoming.bytes > 0, "{} is empty", incoming.source);
+        both.push(incoming);
+    }
+    both.into_iter().try_for_each(Incoming::install)
+}
+
+fn expected(listing: &[u8], name: &str) -> anyhow::Result<Box<str>> {
+    let found = sha256_in(listing, name).map_err(anyhow::Error::msg);
+    found.with_context(|| format!("could not use {name}.sha256"))
+}
+
+async fn download(url: &str, target: &Path, layout: &Layout) -> anyhow::Result<Incoming> {
+    let web = Web::new(WebOptions {
+        // The operator has chosen this server.
+        reach: HostPolicy {
+            loopback: true,
+            private_redirects: true,
+        },
+        retry_timeout: RETRY_TIMEOUT,
+        silence_max: SILENCE_MAX,
+        ..WebOptions::default()
+    });
+    let parse = |url: &str| WebAddress::parse(url).map_err(anyhow::Error::msg);
+    let address = parse(url)?;
+    let plain = url.split(['?', '#']).next().unwrap_or_default();
+    output::print(&format!("downloading {address}"));
+    let listing = web
+        .read(&parse(&format!("{plain}.sha256"))?, CHECKSUM_BYTES_MAX)
+        .await?;
+    let expected = expected(&listing, &address.to_string())?;
+    let mut incoming = Incoming::new(target, address.to_string(), layout)?;
+    let mut download = web.get(&address, true).await?;
+    while let Some(piece) = download.next().await? {
+        incoming.append(&piece)?;
+    }
+    incoming.verify(&expected)?;
+    Ok(incoming)
+}
+
+fn copy(path: &str, target: &Path, layout: &Layout) -> anyhow::Result<Incoming> {
+    let mut incoming = Incoming::new(target, path.to_owned(), layout)?;
+    incoming.append_all(open(path.as_ref())?)?;
+    match files::read_optional(format!("{path}.sha256").as_ref())? {
+        Some(listing) => incoming.verify(&expected(listing.as_bytes(), path)?)?,
+        None => output::warn(&format!(
+            "{path} was not verified, because there is no {path}.sha256; its SHA-256 is {}",
+            incoming.sha256()
+        )),
+    }
+    Ok(incoming)
+}

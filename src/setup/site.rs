@@ -1,0 +1,255 @@
+//! [`Site`]: the settings of `baton setup`. They are stored, so that a later run needs no options.
+
+use super::files::{self, Readers};
+use super::layout::{self, Layout};
+use anyhow::{Context as _, bail, ensure};
+use serde::{Deserialize, Serialize};
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+/// The smallest cluster that survives the loss of a conductor.
+pub(super) const CONDUCTORS_WITH_FAILOVER: usize = 3;
+
+/// A conductor that has been set up or invited.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Conductor {
+    pub(super) name: String,
+    pub(super) address: Ipv4Addr,
+}
+
+impl Conductor {
+    /// Checks that a certificate can be issued for the name, and that others can use the address.
+    pub(super) fn new(name: &str, address: Ipv4Addr) -> anyhow::Result<Self> {
+        let is_label = |label: &str| {
+            (1..=63).contains(&label.len())
+                && label
+                    .bytes()
+                    .all(|c| c.is_ascii_alphanumeric() || c == b'-')
+                && label.trim_matches('-') == label
+        };
+        let last = name.rsplit('.').next().unwrap_or_default();
+        // `ca` is the name of the files of the certificate authority.
+        ensure!(
+            name.split('.').all(is_label)
+                && !last.bytes().all(|c| c.is_ascii_digit())
+                && name != "ca",
+            "`{name}` cannot be the name of a conductor; use a host name such as c1"
+        );
+        ensure!(
+            !(address.is_unspecified() || address.is_multicast() || address.is_broadcast()),
+            "{address} is not the address of one host"
+        );
+        let name = name.to_owned();
+        Ok(Self { name, address })
+    }
+}
+
+impl FromStr for Conductor {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        let parts = text.split_once('=');
+        let parts = parts.and_then(|(name, address)| Some((name, address.trim().parse().ok()?)));
+        let (name, address) = parts.with_context(|| {
+            format!("`{text}` is not a name and an IPv4 address, as in c2=10.0.0.2")
+        })?;
+        Self::new(name.trim(), address)
+    }
+}
+
+/// What dnsmasq does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Dhcp {
+    Off,
+    /// It names boot files, and another server leases the addresses.
+    Proxy,
+    /// It also leases the addresses from the first to the last of these.
+    Range(Ipv4Addr, Ipv4Addr),
+}
+
+impl FromStr for Dhcp {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        let range = text.split_once(['-', ',']);
+        let range = range.map(|(first, last)| (first.trim().parse(), last.trim().parse()));
+        match (text, range) {
+            ("off", _) => Ok(Self::Off),
+            ("proxy", _) => Ok(Self::Proxy),
+            (_, Some((Ok(first), Ok(last)))) if first <= last => Ok(Self::Range(first, last)),
+            _ => bail!(
+                "--dhcp is `proxy`, `off` or a range such as 10.0.0.100-10.0.0.249, not `{text}`"
+            ),
+        }
+    }
+}
+
+/// An option that the operator has set or removed in the configuration of the first conductor.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Edit {
+    pub(super) section: String,
+    pub(super) key: String,
+    pub(super) value: Option<toml::Value>,
+}
+
+/// The ports on which each conductor listens.
+pub(super) struct Ports {
+    pub(super) api: u16,
+    pub(super) admin: u16,
+    pub(super) cluster: u16,
+    pub(super) deploy: u16,
+}
+
+/// The content of `setup.json`. Later versions must read it, so a new field needs a default.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Site {
+    /// In the order of their invitations, which decides their parts of a DHCP range.
+    pub(super) conductors: Vec<Conductor>,
+    /// The position of this conductor in `conductors`.
+    pub(super) position: usize,
+    pub(super) port: Option<u16>,
+    pub(super) dhcp: Dhcp,
+    pub(super) gateway: Option<Ipv4Addr>,
+    pub(super) dns: Vec<Ipv4Addr>,
+    pub(super) virtual_media: bool,
+    /// What came with the invitation. Empty on the first conductor.
+    pub(super) edits: Vec<Edit>,
+}
+
+impl Site {
+    pub(super) fn new(first: Conductor, port: Option<u16>) -> Self {
+        let is_local = first.address.is_loopback();
+        Self {
+            conductors: vec![first],
+            position: 0,
+            port,
+            dhcp: if is_local { Dhcp::Off } else { Dhcp::Proxy },
+            gateway: None,
+            dns: Vec::new(),
+            virtual_media: false,
+            edits: Vec::new(),
+        }
+    }
+
+    fn file(layout: &Layout) -> PathBuf {
+        layout.etc.join("setup.json")
+    }
+
+    /// Returns the settings of an earlier run. Refuses a conductor that was set up in another way.
+    pub(super) fn load(layout: &Layout) -> anyhow::Result<Option<Self>> {
+        let file = Self::file(layout);
+        let Some(text) = files::read_optional(&file)? else {
+            ensure!(
+                !layout.config().exists() && !layout::is_member(&layout.data),
+                "this conductor was not set up by `baton setup`, and was left as it is. {}",
+                layout.how_to_start_over()
+            );
+            return Ok(None);
+        };
+        let site = serde_json::from_str(&text).ok().filter(Self::is_valid);
+        let site = site.with_context(|| format!("{} is damaged", file.display()))?;
+        Ok(Some(site))
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
+        self.position < self.conductors.len()
+    }
+
+    pub(super) fn save(&self, layout: &Layout) -> anyhow::Result<()> {
+        let text = serde_json::to_string_pretty(self)?;
+        files::write(&Self::file(layout), &text, Readers::Nobody, layout)
+    }
+
+    pub(super) fn own(&self) -> &Conductor {
+        &self.conductors[self.position]
+    }
+
+    pub(super) fn is_first(&self) -> bool {
+        self.position == 0
+    }
+
+    /// Adds a conductor, or corrects the address of one that was invited before.
+    pub(super) fn add(&mut self, new: Conductor) -> anyhow::Result<()> {
+        let Conductor { name, address } = &new;
+        let is_named = |known: &Conductor| known.name.eq_ignore_ascii_case(name);
+        ensure!(
+            !is_named(self.own()),
+            "{name} is the name of this conductor"
+        );
+        let mut others = self.conductors.iter().filter(|known| !is_named(known));
+        if let Some(other) = others.find(|known| known.address == *address) {
+            bail!("{address} is the address of {}", other.name);
+        }
+        ensure!(
+            address.is_loopback() == self.own().address.is_loopback(),
+            "{address} and {} cannot reach each other, because one is a loopback address",
+            self.own().address
+        );
+        match self.conductors.iter().position(is_named) {
+            Some(position) => self.conductors[position] = new,
+            None => self.conductors.push(new),
+        }
+        Ok(())
+    }
+
+    pub(super) fn ports(&self) -> Ports {
+        let api = self.port.unwrap_or(6385);
+        Ports {
+            api,
+            admin: api.saturating_add(1),
+            cluster: api.saturating_add(2),
+            deploy: self.port.map_or(8089, |api| api.saturating_add(3)),
+        }
+    }
+
+    pub(super) fn api_url(&self) -> String {
+        format!("https://{}:{}", self.own().address, self.ports().api)
+    }
+
+    /// The URL of the first iPXE script at a conductor.
+    pub(super) fn script_url(&self, conductor: &Conductor) -> String {
+        format!(
+            "http://{}:{}/boot.ipxe",
+            conductor.address,
+            self.ports().deploy
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_conductor_needs_a_host_name_and_the_address_of_one_host() {
+        for text in [
+            "c2=10.0.0.2",
+            " C2.rack-1.example = 10.0.0.2 ",
+            "2c=10.0.0.2",
+        ] {
+            assert!(text.parse::<Conductor>().is_ok(), "{text}");
+        }
+        for name in ["", "ca", "../c2", "c 2", "c\"2", "-c2", "c2.", "10.0.0.2"] {
+            let error = format!("{name}=10.0.0.2").parse::<Conductor>().unwrap_err();
+            assert!(error.to_string().contains("use a host name"), "{name}");
+        }
+        for text in ["c2", "c2=", "c2=::1", "c2=10.0.0.2/24", "c2=0.0.0.0"] {
+            assert!(text.parse::<Conductor>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_conductor_that_is_invited_again_keeps_its_position() {
+        let mut site = Site::new("c1=10.0.0.1".parse().unwrap(), None);
+        for text in ["c2=10.0.0.22", "c3=10.0.0.3", "c2=10.0.0.2"] {
+            site.add(text.parse().unwrap()).unwrap();
+        }
+        for text in ["c1=10.0.0.9", "c4=10.0.0.3", "c4=127.0.0.4"] {
+            assert!(site.add(text.parse().unwrap()).is_err(), "{text}");
+        }
+        let hosts = site.conductors.iter().map(|one| one.address.octets()[3]);
+        assert_eq!(hosts.collect::<Vec<_>>(), [1, 2, 3]);
+    }
+}

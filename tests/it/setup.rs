@@ -1,0 +1,604 @@
+//! Tests `baton setup` as operators use it: on a new host, a second time, after an interruption,
+//! and to add conductors.
+
+#![expect(clippy::unwrap_used, reason = "helpers of tests")]
+
+use crate::namespace::Namespace;
+use crate::rack::Endpoint;
+use crate::support::{BATON, Running, client, eventually, without_rights};
+use sha2::{Digest as _, Sha256};
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+const KERNEL: &str = "a kernel";
+const RAMDISK: &str = "a ramdisk\nwith two lines";
+
+/// Returns whether the command succeeds, and everything that it prints.
+pub(crate) fn outcome(command: &mut Command) -> (bool, String) {
+    let output = command.output().unwrap();
+    let printed = [output.stdout, output.stderr].concat();
+    (
+        output.status.success(),
+        String::from_utf8_lossy(&printed).into(),
+    )
+}
+
+pub(crate) fn succeeds(command: &mut Command) -> String {
+    let (is_success, printed) = outcome(command);
+    assert!(is_success, "{command:?}: {printed}");
+    printed
+}
+
+fn fails(command: &mut Command, cause: &str) {
+    let (is_success, printed) = outcome(command);
+    assert!(
+        !is_success && printed.contains(cause),
+        "{command:?}: {printed}"
+    );
+}
+
+fn sha256_line(content: &str, name: &str) -> String {
+    let digits = data_encoding::HEXLOWER.encode(&Sha256::digest(content));
+    format!("{digits}  {name}\n")
+}
+
+/// A working directory with a kernel and a ramdisk. Each conductor has a directory in it.
+struct Lab {
+    dir: tempfile::TempDir,
+    port: u16,
+    namespace: Option<Namespace>,
+}
+
+impl Lab {
+    fn new() -> Self {
+        let dir = tempfile::Builder::new()
+            .prefix("a site, #")
+            .tempdir()
+            .unwrap();
+        // dnsmasq reads as `nobody`.
+        fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        for (name, content) in [("kernel", KERNEL), ("ramdisk", RAMDISK)] {
+            fs::write(dir.path().join(name), content).unwrap();
+            fs::write(
+                dir.path().join(format!("{name}.sha256")),
+                sha256_line(content, name),
+            )
+            .unwrap();
+        }
+        let port = Endpoint::loopback().port;
+        Self {
+            dir,
+            port,
+            namespace: None,
+        }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    fn command(&self, program: &str, line: &str) -> Command {
+        let namespace = self.namespace.as_ref();
+        let mut command =
+            namespace.map_or_else(|| Command::new(program), |one| one.command(program));
+        command.args(line.split_whitespace()).current_dir(&self.dir);
+        command
+    }
+
+    fn baton(&self, line: &str) -> Command {
+        self.command(BATON, line)
+    }
+
+    /// The first run of `baton setup` for a conductor on the loopback address.
+    fn first(&self, name: &str) -> Command {
+        self.first_from(name, "kernel", "ramdisk")
+    }
+
+    fn first_from(&self, name: &str, kernel: &str, ramdisk: &str) -> Command {
+        let port = self.port;
+        self.baton(&format!(
+            "setup --dir {name} --name {name} --address 127.0.0.1 --port {port} --kernel {kernel} --ramdisk {ramdisk}"
+        ))
+    }
+
+    fn password(&self, name: &str) -> String {
+        let clouds = self.read(&format!("{name}/clouds.yaml"));
+        clouds.split('"').nth(1).unwrap().to_owned()
+    }
+
+    /// Sends a request to the API at `127.0.0.HOST`, and returns the status and the body.
+    fn api(&self, name: &str, host: u8, password: &str, path: &str, options: &str) -> String {
+        let line = format!(
+            "-s -m 20 -w %{{http_code}} --noproxy * --cacert {name}/ca.pem -u admin:{password} {options} \
+             -H X-OpenStack-Ironic-API-Version:latest https://127.0.0.{host}:{}/v1/{path}",
+            self.port
+        );
+        outcome(&mut self.command("curl", &line)).1
+    }
+
+    /// Starts a conductor, and waits until the user of its `clouds.yaml` is served.
+    fn run(&self, name: &str, host: u8) -> Running {
+        let mut command = self.baton(&format!("run --config {name}/baton.toml"));
+        let running = Running(command.stdout(Stdio::null()).spawn().unwrap());
+        let password = self.password(name);
+        eventually("the API", || {
+            self.api(name, host, &password, "nodes", "")
+                .ends_with("200")
+                .then_some(())
+        });
+        running
+    }
+
+    /// The content of all files of a conductor, except its records.
+    fn files(&self, name: &str) -> BTreeMap<PathBuf, Vec<u8>> {
+        let folders = ["", "authority", "images"].map(|folder| self.path(name).join(folder));
+        let entries = folders
+            .into_iter()
+            .flat_map(|folder| fs::read_dir(folder).into_iter().flatten());
+        let paths = entries
+            .map(|entry| entry.unwrap().path())
+            .filter(|path| path.is_file());
+        paths
+            .map(|path| (path.clone(), fs::read(path).unwrap()))
+            .collect()
+    }
+
+    fn edit(&self, name: &str, from: &str, to: &str) {
+        let text = self.read(name);
+        assert!(text.contains(from), "{text}");
+        fs::write(self.path(name), text.replace(from, to)).unwrap();
+    }
+}
+
+#[test]
+fn a_new_site_needs_a_login_and_serves_the_real_client() {
+    let lab = Lab::new();
+    let printed = succeeds(&mut lab.first("c1"));
+    let password = lab.password("c1");
+    assert!(
+        password.len() >= 20 && !printed.contains(&password),
+        "{printed}"
+    );
+    for text in [
+        "does not overwrite data",
+        "baton run --config",
+        "baton enroll",
+        "--invite",
+    ] {
+        assert!(
+            printed.contains(text) && !printed.contains("warning"),
+            "{printed}"
+        );
+    }
+    for secret in [
+        "clouds.yaml",
+        "conductor.key",
+        "htpasswd",
+        "authority",
+        "data",
+    ] {
+        let mode = lab
+            .path("c1")
+            .join(secret)
+            .metadata()
+            .unwrap()
+            .permissions()
+            .mode();
+        assert_eq!(mode & 0o077, 0, "{secret}");
+    }
+    let checked = succeeds(&mut lab.baton("config check c1/baton.toml"));
+    assert!(!checked.contains("warning"), "{checked}");
+
+    let _conductor = lab.run("c1", 1);
+    assert!(lab.api("c1", 1, "wrong", "nodes", "").ends_with("401"));
+    let mut create = Command::new(client());
+    create.args(
+        "node create --driver ipmi --name n1 -f value -c boot_interface -c inspect_interface"
+            .split(' '),
+    );
+    create
+        .env("OS_CLIENT_CONFIG_FILE", lab.path("c1/clouds.yaml"))
+        .env("OS_CLOUD", "baton");
+    let created = succeeds(&mut create);
+    assert!(created.starts_with("ipxe\nagent\n"), "{created}");
+    // This command needs the admin token.
+    succeeds(&mut lab.baton("cluster backup saved --config c1/baton.toml"));
+    let script = format!(
+        "-sf --noproxy * http://127.0.0.1:{}/boot.ipxe",
+        lab.port + 3
+    );
+    assert!(succeeds(&mut lab.command("curl", &script)).starts_with("#!ipxe"));
+}
+
+#[test]
+fn a_second_run_keeps_keys_passwords_records_and_edits() {
+    let lab = Lab::new();
+    succeeds(&mut lab.first("c1"));
+    let _conductor = lab.run("c1", 1);
+    let before = lab.files("c1");
+    for mut again in [lab.first("c1"), lab.baton("setup --dir c1")] {
+        let printed = succeeds(&mut again);
+        assert!(
+            !printed.contains("wrote") && !printed.contains("created"),
+            "{printed}"
+        );
+        assert_eq!(lab.files("c1"), before);
+    }
+    for other in ["--address 127.0.0.2", "--name c2", "--port 9000"] {
+        fails(
+            &mut lab.baton(&format!("setup --dir c1 {other}")),
+            "cannot change",
+        );
+        assert_eq!(lab.files("c1"), before);
+    }
+
+    lab.edit("c1/baton.toml", "erase_devices_priority = 0", "");
+    let edited = lab.read("c1/baton.toml");
+    let printed = succeeds(&mut lab.baton("setup --dir c1"));
+    assert!(
+        printed.contains("baton.toml, with your changes"),
+        "{printed}"
+    );
+    assert!(
+        !printed.contains("does not overwrite") && !printed.contains("warning"),
+        "{printed}"
+    );
+    let printed = succeeds(&mut lab.baton("setup --dir c1 --virtual-media"));
+    assert!(printed.contains("baton.toml.new"), "{printed}");
+    assert!(
+        lab.read("c1/baton.toml.new")
+            .contains("redfish-virtual-media")
+    );
+    assert_eq!(lab.read("c1/baton.toml"), edited);
+
+    // The guide renews the password and the certificate in this way.
+    let old = lab.password("c1");
+    for name in ["clouds.yaml", "htpasswd", "conductor.pem"] {
+        fs::remove_file(lab.path("c1").join(name)).unwrap();
+    }
+    succeeds(&mut lab.baton("setup --dir c1"));
+    let new = lab.password("c1");
+    assert_ne!(new, old);
+    eventually("the new password", || {
+        lab.api("c1", 1, &new, "nodes", "")
+            .ends_with("200")
+            .then_some(())
+    });
+    assert_eq!(
+        lab.read("c1/ca.pem").as_bytes(),
+        before[&lab.path("c1/ca.pem")]
+    );
+}
+
+#[test]
+fn virtual_media_becomes_the_default_if_it_is_asked_for() {
+    let lab = Lab::new();
+    succeeds(lab.first("c1").arg("--virtual-media"));
+    let _conductor = lab.run("c1", 1);
+    let node = r#"-H content-type:application/json -d {"driver":"redfish"}"#;
+    let node = lab.api("c1", 1, &lab.password("c1"), "nodes", node);
+    assert!(
+        node.contains(r#""boot_interface":"redfish-virtual-media""#),
+        "{node}"
+    );
+}
+
+#[test]
+fn a_conductor_that_was_set_up_by_hand_is_left_alone() {
+    let lab = Lab::new();
+    fs::create_dir(lab.path("c1")).unwrap();
+    fs::write(lab.path("c1/baton.toml"), "[DEFAULT]\n").unwrap();
+    let before = lab.files("c1");
+    fails(&mut lab.first("c1"), "was not set up by `baton setup`");
+    assert_eq!(lab.files("c1"), before);
+}
+
+#[test]
+fn a_run_that_is_killed_after_any_step_is_completed_by_the_next() {
+    let lab = Lab::new();
+    let printed = succeeds(&mut lab.first("whole"));
+    let steps = printed.lines().take_while(|line| !line.is_empty()).count();
+    assert!(steps >= 9, "{printed}");
+    for step in 1..steps {
+        let name = format!("c{step}");
+        let mut child = lab
+            .first(&name)
+            .stdout(Stdio::piped())
+            .process_group(0)
+            .spawn()
+            .unwrap();
+        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        lines.nth(step - 1).unwrap().unwrap();
+        let group = rustix::process::Pid::from_child(&child);
+        rustix::process::kill_process_group(group, rustix::process::Signal::KILL).unwrap();
+        child.wait().unwrap();
+        let clouds = fs::read(lab.path(&name).join("clouds.yaml")).ok();
+        succeeds(&mut lab.first(&name));
+        let now = fs::read(lab.path(&name).join("clouds.yaml")).unwrap();
+        assert!(clouds.is_none_or(|clouds| clouds == now));
+        drop(lab.run(&name, 1));
+    }
+}
+
+/// Serves the files of a directory until the test ends. Returns the URL.
+fn serve(dir: &Path) -> String {
+    let (listener, dir) = (TcpListener::bind("127.0.0.1:0").unwrap(), dir.to_owned());
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+            let body = fs::read(dir.join(&head[0].split(' ').nth(1).unwrap()[1..]));
+            let status = if body.is_ok() {
+                "200 OK"
+            } else {
+                "404 Not Found"
+            };
+            let body = body.unwrap_or_default();
+            let head = format!(
+                "HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n",
+                body.len()
+            );
+            drop(stream.write_all(&[head.as_bytes(), &body].concat()));
+        }
+    });
+    url
+}
+
+#[test]
+fn only_a_verified_pair_of_kernel_and_ramdisk_is_installed() {
+    let lab = Lab::new();
+    let url = serve(lab.dir.path());
+    fs::write(lab.path("damaged"), "half a ramd").unwrap();
+    fs::write(lab.path("damaged.sha256"), sha256_line(RAMDISK, "damaged")).unwrap();
+    fs::write(lab.path("page"), RAMDISK).unwrap();
+    fs::write(lab.path("page.sha256"), "<html>Please log in</html>").unwrap();
+    fs::write(lab.path("bare"), "another kernel").unwrap();
+    fs::write(lab.path("empty"), "").unwrap();
+    let kernel = format!("{url}/kernel");
+    for (ramdisk, cause) in [
+        (format!("{url}/damaged"), "damaged is damaged"),
+        (format!("{url}/page"), "it holds no checksum"),
+        (
+            format!("{url}/bare"),
+            "bare.sha256: the server answers HTTP 404",
+        ),
+        // Nothing listens on this port of the test.
+        (
+            format!("http://127.0.0.1:{}/x", lab.port + 5),
+            "use --kernel FILE --ramdisk FILE",
+        ),
+        ("damaged".to_owned(), "damaged is damaged"),
+        ("empty".to_owned(), "empty is empty"),
+        ("missing".to_owned(), "could not open missing"),
+    ] {
+        fails(&mut lab.first_from("c1", &kernel, &ramdisk), cause);
+        assert_eq!(lab.files("c1"), BTreeMap::new());
+    }
+    succeeds(&mut lab.first_from("c1", &kernel, &format!("{url}/ramdisk")));
+    let installed =
+        || ["kernel", "initramfs"].map(|name| lab.read(&format!("c1/images/agent.{name}")));
+    assert_eq!(installed(), [KERNEL, RAMDISK]);
+    fails(&mut lab.first_from("c1", "bare", "damaged"), "is damaged");
+    assert_eq!(installed(), [KERNEL, RAMDISK]);
+    let printed = succeeds(&mut lab.first_from("c1", "bare", "ramdisk"));
+    assert!(printed.contains("bare was not verified"), "{printed}");
+    assert_eq!(installed(), ["another kernel", RAMDISK]);
+}
+
+#[test]
+fn two_invited_conductors_join_and_outlast_the_first() {
+    let lab = Lab::new();
+    fails(
+        &mut lab.baton("setup --dir c1 --invite c2=127.0.0.2"),
+        "has created the cluster",
+    );
+    succeeds(&mut lab.first("c1"));
+    let first = lab.run("c1", 1);
+    lab.edit(
+        "c1/baton.toml",
+        "erase_devices_priority = 0",
+        "fast_track = true",
+    );
+    lab.edit("c1/baton.toml", "[conductor]", "[conductor]\nrack = \"r1\"");
+    let printed =
+        succeeds(&mut lab.baton("setup --dir c1 --invite c2=127.0.0.2 --invite c3=127.0.0.3"));
+    assert!(
+        printed.contains("baton setup --join c3.invitation"),
+        "{printed}"
+    );
+    let mode = lab
+        .path("c2.invitation")
+        .metadata()
+        .unwrap()
+        .permissions()
+        .mode();
+    assert_eq!(mode & 0o777, 0o600);
+    let whole = lab.read("c2.invitation");
+    let authority = lab.read("c1/authority/ca.key");
+    assert!(!whole.contains(authority.lines().nth(2).unwrap()));
+
+    for (length, cause) in [
+        (5, "is not a file that"),
+        (99, "is damaged"),
+        (whole.len() - 1, "is damaged"),
+    ] {
+        fs::write(lab.path("cut"), &whole[..length]).unwrap();
+        fails(&mut lab.baton("setup --dir c2 --join cut"), cause);
+    }
+    fails(
+        &mut lab.baton("setup --dir c1 --join c2.invitation"),
+        "is already the conductor c1",
+    );
+    let _others = [("c2", 2), ("c3", 3)].map(|(name, host)| {
+        succeeds(&mut lab.baton(&format!("setup --dir {name} --join {name}.invitation")));
+        lab.run(name, host)
+    });
+    let config = lab.read("c3/baton.toml");
+    assert!(config.contains("fast_track = true"), "{config}");
+    assert!(
+        !config.contains("erase_devices") && !config.contains("\nrack ="),
+        "{config}"
+    );
+    assert!(lab.read("c3/clouds.yaml").contains("https://127.0.0.3:"));
+    let before = lab.files("c2");
+    for again in ["", "--join c2.invitation"] {
+        succeeds(&mut lab.baton(&format!("setup --dir c2 {again}")));
+        assert_eq!(lab.files("c2"), before);
+    }
+    fails(
+        &mut lab.baton("setup --dir c2 --invite c4=127.0.0.4"),
+        "has created the cluster",
+    );
+    eventually("three voters", || {
+        let (_, status) = outcome(&mut lab.baton("cluster status --config c3/baton.toml"));
+        (status.matches("follower").count() == 2 && !status.contains("learner")).then_some(())
+    });
+
+    let password = lab.password("c1");
+    drop(first);
+    for lost in ["data", "images"] {
+        fs::remove_dir_all(lab.path("c1").join(lost)).unwrap();
+    }
+    let node = r#"-H content-type:application/json -d {"driver":"ipmi","name":"n1"}"#;
+    eventually("a write without the first conductor", || {
+        lab.api("c2", 2, &password, "nodes", node);
+        lab.api("c3", 3, &password, "nodes/n1", "")
+            .ends_with("200")
+            .then_some(())
+    });
+    for name in ["c2", "c3"] {
+        let ramdisk = lab.path(name).join("images/agent.initramfs");
+        assert!(
+            lab.read(&format!("{name}/baton.toml"))
+                .contains(&format!("file://{}", ramdisk.display()))
+        );
+        assert_eq!(fs::read_to_string(ramdisk).unwrap(), RAMDISK);
+    }
+
+    // Without its data, the first one must join too, and not create a second cluster.
+    fs::rename(lab.path("c1/baton.toml.new"), lab.path("c1/baton.toml")).unwrap();
+    assert!(!succeeds(&mut lab.first("c1")).contains("created"));
+    let _first = lab.run("c1", 1);
+    assert!(lab.api("c1", 1, &password, "nodes/n1", "").ends_with("200"));
+}
+
+#[test]
+fn dnsmasq_starts_with_both_configurations_beside_another_dnsmasq() {
+    let Some(namespace) = Namespace::new() else {
+        return;
+    };
+    namespace.ip(&[
+        "link add rack type veth peer name office",
+        "address add 10.77.0.1/24 dev rack",
+        "address add 10.77.0.2/24 dev rack",
+        "address add 10.78.0.1/24 dev office",
+        "link set rack up",
+        "link set office up",
+        "route add default via 10.77.0.254",
+    ]);
+    let lab = Lab {
+        namespace: Some(namespace),
+        ..Lab::new()
+    };
+    let start = |options: &str| {
+        let mut command = lab.command(
+            "/usr/sbin/dnsmasq",
+            &format!("-k --log-facility=- {options}"),
+        );
+        let mut running = Running(command.stderr(Stdio::piped()).spawn().unwrap());
+        let mut log = BufReader::new(running.0.stderr.as_mut().unwrap())
+            .lines()
+            .map_while(Result::ok);
+        let line = log.find(|line| line.contains("DHCP, ") || line.contains("fail"));
+        (line.unwrap_or_default(), running)
+    };
+    let (line, _other) = start(
+        "-C /dev/null --no-resolv --pid-file= --leasefile-ro --bind-dynamic --interface office \
+         --dhcp-range 10.78.0.10,10.78.0.20",
+    );
+    assert!(line.contains("IP range 10.78.0.10"), "{line}");
+
+    let setup = "setup --dir c1 --name c1 --kernel kernel --ramdisk ramdisk";
+    fails(&mut lab.baton(setup), "--address 10.78.0.1  (office)");
+    fails(
+        &mut lab.baton(&format!("{setup} --address 10.77.0.9")),
+        "not an address of this host",
+    );
+    succeeds(&mut lab.baton(&format!("{setup} --address 10.77.0.1")));
+    let (line, _) = start("-C c1/dnsmasq.conf");
+    assert!(line.contains("proxy on subnet 10.77.0.1"), "{line}");
+    for loader in ["undionly.kpxe", "snponly.efi"] {
+        assert!(lab.path("c1/tftp").join(loader).is_file());
+    }
+
+    let printed =
+        succeeds(&mut lab.baton("setup --dir c1 --dhcp 10.77.0.100-10.77.0.249 --dns 10.78.0.53"));
+    assert!(printed.contains("at most 50 machines"), "{printed}");
+    succeeds(&mut lab.baton("setup --dir c1 --invite c2=10.77.0.2 --invite c3=10.77.0.3"));
+    succeeds(&mut lab.baton("setup --dir c2 --join c2.invitation"));
+    for (name, range, hosts) in [
+        ("c1", "10.77.0.100 -- 10.77.0.149", ["1", "2", "3"]),
+        ("c2", "10.77.0.150 -- 10.77.0.199", ["2", "3", "1"]),
+    ] {
+        let (line, _) = start(&format!("-C {name}/dnsmasq.conf"));
+        assert!(line.contains(range), "{line}");
+        let config = lab.read(&format!("{name}/dnsmasq.conf"));
+        assert!(config.contains("router,10.77.0.254") && config.contains("dns-server,10.78.0.53"));
+        let script = lab.read(&format!("{name}/tftp/baton.ipxe"));
+        let tried: Vec<_> = script
+            .split("http://10.77.0.")
+            .skip(1)
+            .map(|rest| &rest[..1])
+            .collect();
+        assert_eq!(tried, hosts);
+    }
+    lab.edit("c1/dnsmasq.conf", "port=0", "prot=0");
+    fails(&mut lab.baton("setup --dir c1"), "bad option at line");
+}
+
+#[test]
+fn as_root_it_starts_the_services_and_the_next_commands_need_no_options() {
+    let mut unshare = Command::new("unshare");
+    unshare.args([
+        "--mount",
+        "--net",
+        "--pid",
+        "--fork",
+        "--kill-child",
+        "--mount-proc",
+    ]);
+    if !outcome(Command::new("unshare").args(["--mount", "true"])).0 {
+        return without_rights("a mount namespace could not be created");
+    }
+    let lab = Lab::new();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    unshare
+        .arg(root.join("tests/it/setup.sh"))
+        .arg(BATON)
+        .current_dir(&lab.dir);
+    let printed = succeeds(&mut unshare);
+    for line in [
+        "baton.service is running",
+        "baton-dnsmasq.service is running",
+        "baton-dnsmasq.service is stopped",
+        "API           https://10.77.0.1:6385",
+        "/etc/baton/conductor.key root:baton 640",
+        "/etc/baton/clouds.yaml root:root 600",
+        "/etc/baton/authority root:root 700",
+        "/var/lib/baton/member.json baton:baton 600",
+        "run this as root",
+    ] {
+        assert!(printed.contains(line), "{line}: {printed}");
+    }
+}
